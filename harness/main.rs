@@ -1,8 +1,11 @@
-//! The entry point: dispatches to the reaper, a node of the built-in store, the file layer, the
-//! agent on a host, or `cli`.
+//! The entry point. One binary plays several roles: the reaper, a built-in store node, the file
+//! layer, the agent on a host, and the CLI.
 //!
-//! Only this file links the node, so that there is one program to install. The
-//! harness talks to the built-in store as it does to any other.
+//! For example, `splitbrain run` goes to `cli`. To test the built-in store, the harness then starts
+//! this same binary again as `splitbrain node`, once per node.
+//!
+//! We link the node here, and only here, so that users have just one program to install. The
+//! harness talks to the built-in store as it would to any other.
 
 use std::process::ExitCode;
 

@@ -1,11 +1,13 @@
-//! Benchmarks the proxy against a direct connection and a plain copy loop. They take turns within
-//! one run, so that the comparison holds on a shared machine. `scripts/bench/proxy.sh` runs it on
-//! one processor and on all. Exits with 1 if a limit is missed.
+//! Benchmarks the proxy against a direct connection and a plain copy loop. The three routes take
+//! turns within one run, so the comparison is fair even on a shared machine.
+//! `scripts/bench/proxy.sh` runs the benchmark on one processor and then on all of them. Exits with
+//! 1 if a limit is missed.
 //!
-//! The added round-trip latency is only judged on one processor. On several it is dominated by
-//! cross-processor wake-ups, of which any proxy needs two more than a direct connection.
+//! We only judge the added round-trip latency on one processor. On several, it is dominated by
+//! cross-processor wake-ups, and any proxy needs two more wake-ups than a direct connection.
 //!
-//! The server is a separate process. The client and the proxies share this one, as in a run.
+//! The server is a separate process. The client and the proxies share this process, as they do in a
+//! real run.
 
 #![allow(clippy::print_stdout, reason = "the numbers are what it is for")]
 
@@ -22,7 +24,7 @@ use splitbrain_testbed::linux::RunAddress;
 use splitbrain_testbed::network::{LinkProfile, Links as _, Proxies};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// The number of measurements of each route.
+/// How many times we measure each route.
 const ROUNDS: usize = 7;
 
 /// The number of 64-byte round trips per measurement.
@@ -31,7 +33,7 @@ const PINGS: usize = 2000;
 /// The duration of each throughput and connection-rate measurement.
 const SPAN: Duration = Duration::from_millis(700);
 
-/// The size of each write in the throughput measurement.
+/// The write size in the throughput measurement.
 const BLOCK: usize = 128 << 10;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -49,8 +51,8 @@ fn main() -> Result<()> {
     }
 }
 
-/// Serves each connection according to its first byte: `E` echoes; `S` discards all bytes and
-/// replies with their number.
+/// Serves each connection according to its first byte: `E` echoes, while `S` discards all bytes and
+/// replies with the byte count.
 fn server() -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("{}", listener.local_addr()?);
@@ -239,7 +241,7 @@ fn report(processors: usize, names: &[&str], samples: &[Vec<Sample>]) -> bool {
             of(|s| s.connections)
         );
     }
-    // Compare within each round, because background load affects all routes of a round alike.
+    // Compare within each round, because background load affects all routes in a round equally.
     let pairs = |one: usize, other: usize| samples[one].iter().zip(&samples[other]);
     let added = |route| median(pairs(0, route).map(|(direct, route)| route.p50 - direct.p50));
     let gbits = median(samples[2].iter().map(|s| s.gbits));
@@ -279,7 +281,7 @@ fn report(processors: usize, names: &[&str], samples: &[Vec<Sample>]) -> bool {
     all_met
 }
 
-/// Prints by how much the actual delays exceed the requested ones.
+/// Prints how much longer the actual delays are than the requested delays.
 async fn delays(network: &Proxies, node: NodeId, address: SocketAddr) -> Result<()> {
     println!("\ndelays, one way: how much later than asked");
     let mut base = ping(address, 200)?;

@@ -1,5 +1,6 @@
-//! Benchmarks the packet switch between two namespaces, against a connection within one. They take turns
-//! within one run, so that the comparison holds on a shared machine. Exits with 1 if a limit is missed.
+//! Benchmarks the packet switch between two namespaces against a connection within a single
+//! namespace. The two take turns within one run, so the comparison is fair even on a shared
+//! machine. Exits with 1 if a limit is missed.
 
 #![allow(clippy::print_stdout, reason = "the numbers are what it is for")]
 
@@ -22,13 +23,13 @@ const ROUNDS: usize = 7;
 /// The number of 64-byte round trips per measurement.
 const PINGS: usize = 2000;
 
-/// The duration of each measurement of the throughput, and of the idle time.
+/// How long each throughput or idle CPU measurement lasts.
 const SPAN: Duration = Duration::from_secs(1);
 
 const BLOCK: usize = 128 << 10;
 
 fn main() -> Result<ExitCode> {
-    // The helpers that hold the namespaces are this same program.
+    // The helper processes that keep the namespaces alive run this same program.
     if let Some(code) = reaper::main() {
         return Ok(code);
     }
@@ -109,7 +110,7 @@ fn megabytes_per_second(from: &Namespace, to: &Namespace) -> Result<f64> {
 }
 
 fn idle_cpu_percent() -> Result<f64> {
-    // The last connection must have ended.
+    // Give the last connection time to close.
     std::thread::sleep(SPAN);
 
     let before = ClockId::CLOCK_PROCESS_CPUTIME_ID.now()?;

@@ -1,5 +1,5 @@
-//! A driver for registers in Rust: the built-in store, by its HTTP API. docs/guides/drivers.md explains the
-//! lines.
+//! An example driver in Rust. It runs register operations against the built-in store's HTTP API.
+//! docs/guides/drivers.md explains the line protocol.
 //!
 //! ```yaml
 //! target: { like: store, driver: target/debug/examples/driver }

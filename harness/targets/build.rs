@@ -1,9 +1,9 @@
-//! Embeds the data of `workloads/` for `src/config/embedded.rs`.
+//! Embeds the data files in `workloads/` into the binary, for `src/embedded.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Writes `workloads.rs`: an array of the path and the contents of every file that the program carries.
+/// Writes `workloads.rs`, an array with each embedded file's path and contents.
 fn main() {
     let root = Path::new(&env("CARGO_MANIFEST_DIR")).join("../../workloads");
 
@@ -31,8 +31,8 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
     paths.into_iter().flat_map(expand).collect()
 }
 
-/// Leaves out what editors and tools create, which need not be UTF-8, and the library's example, which
-/// builds only inside the repository.
+/// Returns whether to embed a file. We skip files that editors and tools create, which may not be
+/// UTF-8, and the library example, which only builds inside the repository.
 fn is_carried(path: &Path) -> bool {
     let name = path.file_name().expect("an entry has a name").to_string_lossy();
     let is_generated = ["target", "runs", "__pycache__"].contains(&name.as_ref());

@@ -1,11 +1,11 @@
-//! Runs with several workloads: each is judged, and none sees the data of another.
+//! Tests runs with several workloads. Each workload is judged, and none sees another's data.
 
 use std::fs;
 use std::process::Command;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
-/// Returns a store with a workload of registers, and with these alongside.
+/// Returns a store that runs the register workload, with these workloads alongside.
 fn with_alongside(workloads: &str) -> Toy {
     let toy = Toy::new().target("timeouts: { settle: 5s }").run("clients: 9").run("rate: 180");
     toy.run(&format!("alongside: [{workloads}]"))

@@ -1,10 +1,10 @@
-//! Checks the rules of ARCHITECTURE.md on dependencies, output, file sizes and links. `layers.rs`
+//! Checks the rules in ARCHITECTURE.md on dependencies, output, file sizes and links. `layers.rs`
 //! checks the imports within the larger crates.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The maximum length of a source file. A longer one should be split.
+/// The maximum number of lines in a source file. Longer files should be split.
 const LINES_MAX: usize = 800;
 
 /// The crates without I/O.
@@ -30,7 +30,7 @@ const HARNESS: [&str; 8] = [
 ];
 
 pub(crate) struct Source {
-    /// Relative to the workspace's root, with slashes.
+    /// The path relative to the workspace root, with slashes.
     pub(crate) path: String,
     pub(crate) text: String,
 }
@@ -65,7 +65,7 @@ pub(crate) fn sources(folders: &[&str]) -> Vec<Source> {
     paths.into_iter().map(source).collect()
 }
 
-/// The names under `[dependencies]` of a member, without those for tests.
+/// Returns the names in a workspace member's `[dependencies]`, which excludes test dependencies.
 fn dependencies(member: &str) -> Vec<String> {
     let manifest = fs::read_to_string(root().join(member).join("Cargo.toml")).unwrap();
     let (_, rest) = manifest.split_once("[dependencies]").expect("a member has dependencies");
@@ -100,7 +100,7 @@ fn workloads_and_reports_are_pure() {
             assert!(!world.contains(&name.as_str()), "{member} depends on {name}");
         }
         let mut sources = sources(&[&format!("{member}/src")]);
-        // The library's entry point sets a time limit.
+        // The library's entry point needs the clock for its time limit.
         sources.retain(|source| source.path != "workloads/checker/src/api/mod.rs");
         for word in
             ["::now()", "SystemTime", "std::process", "TcpStream", "UdpSocket", "std::thread"]
@@ -113,10 +113,10 @@ fn workloads_and_reports_are_pure() {
 
 #[test]
 fn only_the_command_prints() {
-    // The node's library prints its own description; its log is a log.
+    // We skip the node's library, which prints its own description and its log.
     let sources = sources(&HARNESS);
     let bad = offenders(&sources, |source| {
-        // The parent of the user's commands is a program of its own, whose output is a log.
+        // The process that hosts the user's commands is a separate program, whose output is a log.
         let may = source.path.starts_with("harness/src/cli")
             || source.path.ends_with("/tests.rs")
             || source.path.ends_with("/command_host.rs");

@@ -1,5 +1,5 @@
-//! What the final audit must notice besides the flaws of the matrix: faults at the very end of
-//! the load, and nodes that refuse only some requests.
+//! Tests what the final audit must notice beyond the flaws in the matrix: faults at the very end of
+//! the workload, and nodes that reject only some requests.
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
@@ -78,7 +78,8 @@ fn one_element_that_has_moved_to_another_key_does_not_pass() {
         .ends(FAIL, &["lost"]);
 }
 
-/// Returns a store that hides an element of a set, or a register that the load writes once and never reads.
+/// Returns a store that hides one set element, or one register that the workload writes once and
+/// never reads.
 fn with_a_follower_that_hides_a_key() -> Toy {
     Toy::new().nodes(2).with_positions().target("timeouts: { settle: 5s }").flaw("hides=.+[-0]2")
 }
@@ -122,7 +123,8 @@ fn followers_may_refuse_everything_by_design() {
     toy.ends(PASS, &["serving held"]);
 }
 
-/// Returns a store whose followers refuse some final lists, and then omit an element.
+/// Returns a store whose followers reject the first few final list requests, and then omit an
+/// element.
 fn with_short_lists_after(refusals: u32) -> Toy {
     let toy = Toy::new().nodes(3).with_positions().target("timeouts: { settle: 5s }");
     toy.workload("{ set: { lists: 0 } }").flaw(&format!("short-lists={refusals}"))

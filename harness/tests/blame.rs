@@ -1,11 +1,12 @@
-//! A correct store is not blamed for what the harness, the machine or its description has done.
+//! Tests that we don't blame a correct store for problems caused by the harness, the machine or the
+//! target description.
 
 use std::fs;
 use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, USAGE, ends};
 
-/// Returns a store that is in the middle of several responses at almost any time.
+/// Returns a store that is almost always partway through several responses.
 fn streaming(fault: &str, victim: &str) -> Toy {
     Toy::new()
         .flaw("streams")

@@ -1,7 +1,8 @@
-//! Stores with one flaw each, and awkward but correct ones: each must get the right exit code.
+//! Tests stores that have one flaw each, and stores that are awkward but correct. Each must get the
+//! right exit code.
 //!
-//! All of them are `toy_store.py` with flaw switches. Runs are short, because every test starts a
-//! cluster.
+//! All of them are `toy_store.py` with flaw switches. We keep the runs short, because every test
+//! starts a cluster.
 
 use std::fs;
 use std::process::Command;
@@ -12,7 +13,7 @@ pub(crate) const USAGE: i32 = 2;
 pub(crate) const UNDECIDED: i32 = 3;
 pub(crate) const ENVIRONMENT: i32 = 4;
 
-/// The operations of the toy store, as a target description.
+/// The toy store's operations, as a target description.
 const HTTP: &str = r#"
   status: { GET: /status }
   http:
@@ -32,11 +33,11 @@ const HTTP: &str = r#"
   consistency: { linearizable: false, local: true }
   fails: [{ status: 503 }]"#;
 
-/// The command line of a node of the toy store.
+/// The command line for a toy store node.
 pub(crate) const COMMAND: &str =
     "python3 toy_store.py {node} {client} {peer} [{others.node}={others.dial}...]";
 
-/// A suite with one run of the toy store.
+/// A suite with a single test against the toy store.
 pub(crate) struct Toy {
     nodes: u16,
     flaws: Vec<String>,
@@ -48,7 +49,8 @@ pub(crate) struct Toy {
 }
 
 impl Toy {
-    /// One correct node, with reads and writes of two registers for two seconds.
+    /// Creates one correct node, with a workload that reads and writes two registers for two
+    /// seconds.
     pub(crate) fn new() -> Toy {
         let workload = "{ register: { keys: 2, compare-and-sets: 0 } }".to_string();
         Toy {
@@ -75,7 +77,7 @@ impl Toy {
         Toy { command: command.to_string(), ..self }
     }
 
-    /// Adds a flaw of `toy_store.py`: `NAME` or `NAME=ARGUMENT`.
+    /// Enables one of the flaws in `toy_store.py`, given as `NAME` or `NAME=ARGUMENT`.
     pub(crate) fn flaw(mut self, flaw: &str) -> Toy {
         self.flaws.push(flaw.to_string());
         self
@@ -87,7 +89,7 @@ impl Toy {
         self
     }
 
-    /// Adds the pointers for roles and log positions to the description.
+    /// Adds the status pointers for roles and log positions to the target.
     pub(crate) fn with_positions(self) -> Toy {
         self.target("role: /role").target("applied: /applied").target("committed: /committed")
     }
@@ -97,20 +99,20 @@ impl Toy {
         self.target("driver: python3 toy_driver.py").target("can: [atomic-list, increment]")
     }
 
-    /// Replaces a part of the description of the operations.
+    /// Replaces some text in the target's operation definitions.
     pub(crate) fn instead_of(self, old: &str, new: &str) -> Toy {
         assert!(self.http.contains(old), "no {old:?} in the description");
         Toy { http: self.http.replace(old, new), ..self }
     }
 
-    /// Adds one line of YAML to the run, such as `duration: 4s` or `faults: [...]`.
+    /// Adds one line of YAML to the test, such as `duration: 4s` or `faults: [...]`.
     pub(crate) fn run(mut self, line: &str) -> Toy {
         self.run.push(format!("\n  {line}"));
         self
     }
 
-    /// Runs the suite, and asserts its exit code and that the report contains each string.
-    /// Sequences of whitespace in the report count as one space. Returns the report in that form.
+    /// Runs the suite, and asserts its exit code and that the report contains each string. We
+    /// collapse the report's whitespace to single spaces, and return it in that form.
     #[track_caller]
     pub(crate) fn ends(self, code: i32, expected: &[&str]) -> String {
         self.ends_in(&tempfile::tempdir().unwrap(), code, expected)
@@ -127,9 +129,10 @@ impl Toy {
         ends(directory.path(), &self.write_to(directory), code, expected)
     }
 
-    /// Writes the programs of the store into a directory, and returns the suite.
+    /// Writes the store's programs into a directory, and returns the suite.
     pub(crate) fn write_to(self, directory: &tempfile::TempDir) -> String {
-        // The flaws go into the script, because braces in a command line are template names.
+        // We put the flaws into the script, because braces in a command line would be read as
+        // placeholders.
         let flaws: Vec<&str> = self.flaws.iter().flat_map(|flaw| ["--flaw", flaw]).collect();
         let flaws = serde_json::to_string(&flaws).unwrap();
         let script = format!("import sys; sys.argv += {flaws}\n{}", include_str!("toy_store.py"));

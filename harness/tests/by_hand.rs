@@ -1,4 +1,5 @@
-//! The prompt of `cluster up`, in a terminal and from a pipe. `docs.rs` runs the examples of its page.
+//! Tests the `cluster up` prompt, in a terminal and from a pipe. `docs.rs` runs the examples from
+//! its documentation page.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -38,7 +39,7 @@ fn a_typo_changes_nothing_and_a_killed_node_comes_back() {
     assert_eq!(directory.path().join("runs").read_dir().unwrap().count(), 0);
 }
 
-/// `cluster up` in a terminal. It is killed when this is dropped.
+/// `cluster up` running in a terminal. The process is killed on drop.
 struct Session {
     child: Child,
     keyboard: File,

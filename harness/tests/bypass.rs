@@ -1,8 +1,8 @@
-//! A network fault counts only if no traffic bypasses it.
+//! Tests that a network fault only counts if no traffic bypasses it.
 //!
-//! The toy store replicates through the proxies, so every cut here holds back some bytes.
-//! `side_channel.py` adds traffic that takes another path. Namespaces would prevent that, so they are
-//! switched off.
+//! The toy store replicates through the proxies, so every partition here holds back some bytes.
+//! `side_channel.py` adds traffic that takes another path. Namespaces would prevent that, so we
+//! turn them off.
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 
@@ -63,10 +63,11 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
         .nodes(2)
         .target("links: proxies")
         .target(&format!("sidecars: {{ own: '{own}', idle: '{idle}' }}"))
-        // The cluster is ready only after that connection has been used.
+        // The cluster only becomes ready once the idle connection has been used.
         .target("after: [{ command: 'test -e {n2.folder}/../idle-2/joined' }]")
         .run("duration: 7s")
-        // If n2 waits for answers when the cut begins, it sends nothing before its timeout of 2 s.
+        // If n2 is waiting for responses when the partition starts, it sends nothing until its 2 s
+        // timeout.
         .run("faults: [{ partition: { isolate: n2, at: 1s, for: 4s } }]")
         .ends(PASS, &[]);
 }
@@ -75,7 +76,8 @@ fn calls_within_a_node_and_an_idle_connection_are_no_bypass() {
 #[ignore = "long"]
 fn a_daemon_that_a_command_leaves_behind_is_a_bypass() {
     needs!(Namespaces);
-    // The first connects while its command still runs. Only a proxy can see the connections of the second.
+    // The first daemon connects while its command is still running. Only a proxy can see the second
+    // daemon's connections.
     let cases = [(pair(), "lasting"), (Toy::new().nodes(2).run("duration: 3s"), "short")];
     for (toy, way) in cases {
         let daemon = format!("python3 \"{SCRIPT}\" {way} - {{n1.client}} &");

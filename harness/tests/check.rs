@@ -1,4 +1,4 @@
-//! Tests the output and the exit codes of `splitbrain check` for histories of other tools.
+//! Tests the output and exit codes of `splitbrain check` on other tools' histories.
 
 use std::fs;
 use std::path::Path;

@@ -16,8 +16,8 @@ fn example(text: &str) -> Value {
     serde_yaml::from_str(block).unwrap()
 }
 
-/// Four suites with their exit codes: a correct store, one that loses writes, one with too little
-/// load, and one that is not installed.
+/// Four suites with their exit codes: a correct store, a store that loses writes, a test with too
+/// little load, and a store that is not installed.
 const STORES: [(&str, i32); 4] = [
     (
         "target: store
@@ -41,10 +41,10 @@ tests: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]",
     ),
 ];
 
-/// The directory of the release, below the runner's home.
+/// The release directory, below the runner's home.
 const RELEASE: &str = "owner/splitbrain/releases/download/v0.1.0";
 
-/// Prints a `file://` address, or copies several into `--output-dir`.
+/// A fake `curl` that prints a `file://` URL, or copies several into `--output-dir`.
 const CURL: &str = r#"#!/bin/sh
 for argument; do
     [ "${previous:-}" != --output-dir ] || directory=$argument
@@ -65,7 +65,8 @@ struct Runner {
 }
 
 impl Runner {
-    /// Creates a runner with a suite, the release v0.1.0 of Splitbrain, and stand-ins for `make` and `curl`.
+    /// Creates a runner with a suite, a Splitbrain v0.1.0 release, and stand-ins for `make` and
+    /// `curl`.
     fn with(suite: &str) -> Runner {
         let directory = tempfile::tempdir().unwrap();
         let file = |name: &str| directory.path().join(name);
@@ -104,7 +105,7 @@ impl Runner {
         shell
     }
 
-    /// Runs the shell steps of the action until one fails. Returns the exit code and the output.
+    /// Runs the action's shell steps until one fails. Returns the exit code and the output.
     fn run_action(&mut self, command: &str) -> (i32, String) {
         let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/.github/actions/splitbrain");
         let action = fs::read_to_string(format!("{directory}/action.yml")).unwrap();
@@ -125,7 +126,8 @@ impl Runner {
             shell.env("GITHUB_ACTION_PATH", directory).env("RUNNER_TEMP", &home);
             shell.env("GITHUB_SERVER_URL", format!("file://{}", home.display()));
             shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary");
-            // The action changes a setting of a hosted runner, on which this test may be running.
+            // On a hosted runner the action changes a system setting, and this test may itself be
+            // running on one.
             shell.env_remove("RUNNER_ENVIRONMENT");
             for (name, expression) in step["env"].as_mapping().into_iter().flatten() {
                 shell.env(name.as_str().unwrap(), evaluate(expression));
@@ -176,7 +178,8 @@ fn the_github_action_summarizes_a_search() {
     let mut runner = Runner::with(STORES[1].0);
     let (code, log) = runner.run_action("explore 'my-store.yaml' --budget 10s --no-shrink");
 
-    // So short a search may not reach a verdict, but the job must exit with whichever it reports.
+    // A search this short may not reach a verdict, but the job's exit code must match whatever it
+    // reports.
     let report = runner.read("runs/latest/report.txt");
     let verdicts = [("PASS", 0), ("FAIL", 1), ("UNDECIDED", 3)];
     let verdict = |line: &str| verdicts.iter().find(|(word, _)| line.starts_with(word));

@@ -1,7 +1,7 @@
-//! No process survives the harness, however the harness ends.
+//! Tests that no process outlives the harness, however the harness ends.
 //!
-//! The tests kill a harness that runs a real cluster, at moments spread over the start, the load
-//! with its restarts, and the heal.
+//! We kill a harness that is running a real cluster at various moments: during startup, during the
+//! workload and its restarts, and while healing.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,13 +17,13 @@ use splitbrain_testbed::linux::ProcessTable;
 
 use crate::broken_stores::Toy;
 
-/// The timeout of every wait, generous enough for a very busy machine.
+/// The timeout for every wait, generous enough for a very busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A target with a service in addition to its nodes.
 const WITH_SERVICE: &str = "{ store: { set: { election: lease } } }";
 
-/// Returns a suite that kills constantly, so that a node is restarting at most moments.
+/// Returns a suite that kills nodes constantly, so that some node is usually restarting.
 fn busy(target: &str) -> String {
     format!(
         "suite: busy\ntarget: {target}\ntests:\n  - name: busy\n    workload: set\n    \
@@ -47,7 +47,7 @@ fn start_suite(directory: &Path, suite: &str) -> Child {
         .unwrap()
 }
 
-/// Returns the ID and start time of every descendant of the harness.
+/// Returns the ID and start time for each of the harness's descendants.
 fn family(root: u32) -> BTreeSet<(u32, u64)> {
     let family = ProcessTable::read().family(root);
     family
@@ -65,7 +65,7 @@ fn alive(processes: &BTreeSet<(u32, u64)>) -> Vec<u32> {
     processes.iter().filter(same).map(|(pid, _)| *pid).collect()
 }
 
-/// Returns the contents of the run's event file so far.
+/// Returns the run's events so far, as text.
 fn events(directory: &Path) -> String {
     std::fs::read_to_string(directory.join("runs/latest/busy/events.jsonl")).unwrap_or_default()
 }
@@ -105,7 +105,7 @@ fn nothing_survives_a_killed_harness_at_any_moment() {
         ("\"phase\":\"start\"", 1),
         ("\"started\"", 2),
         ("\"phase\":\"load\"", 1),
-        // A node that was killed is started again.
+        // A killed node is restarted.
         ("\"started\"", 4),
         // A node is paused.
         ("\"stopped\"", 1),
@@ -265,7 +265,7 @@ fn services(processes: &BTreeSet<(u32, u64)>) -> BTreeSet<(u32, u64)> {
     processes.iter().filter(is_one).copied().collect()
 }
 
-/// Waits until a condition holds for the descendants of a harness.
+/// Waits until a condition holds for a harness's descendants.
 fn until(harness: &Child, what: &str, mut condition: impl FnMut(&BTreeSet<(u32, u64)>) -> bool) {
     let began = Instant::now();
     while !condition(&family(harness.id())) {
@@ -359,7 +359,7 @@ fn nothing_survives_an_interrupt() {
     assert_eq!(nothing_survives(Signal::SIGTERM, load, 1), Some(143));
 }
 
-/// Returns the report of the latest suite.
+/// Returns the latest suite's report.
 fn report_in(directory: &Path) -> String {
     std::fs::read_to_string(directory.join("runs/latest/report.txt")).unwrap_or_default()
 }
@@ -466,7 +466,7 @@ fn cluster_up_serves_until_it_is_interrupted() {
     let to_try = lines.split_off(3);
     let leader = lines.iter().find_map(|line| line.strip_suffix("  leader"));
     let url = leader.and_then(|line| line.split_whitespace().nth(1)).expect("one leads");
-    // The examples are the request sent below, and a read of the same key.
+    // The examples are the request that we send below, and a read for the same key.
     let write = "-H 'content-type: application/json' -d '{\"value\":\"7\"}'";
     let write = format!("  curl -X PUT {url}/kv/example {write}");
     let read = format!("  curl '{url}/kv/example?consistency=linearizable'");
@@ -482,7 +482,7 @@ fn cluster_up_serves_until_it_is_interrupted() {
             node.read_to_string(&mut answer).unwrap();
             answer
         };
-        // A request during an election is refused, so retry.
+        // The store rejects requests during an election, so retry.
         let began = Instant::now();
         let mut answer = put();
         while !answer.starts_with("HTTP/1.1 200") {
@@ -494,13 +494,13 @@ fn cluster_up_serves_until_it_is_interrupted() {
     let seen = family(harness.id());
     assert!(seen.len() >= 3, "three nodes run");
     kill(Pid::from_raw(harness.id() as i32), Signal::SIGINT).unwrap();
-    // `wait` would close the pipe, which ends the command too.
+    // Keep stdin open. `wait` would close the pipe, which would also end the command.
     let _commands = harness.stdin.take();
     assert_eq!(harness.wait().unwrap().code(), Some(130));
     all_end(&seen, "the end of the command");
 }
 
-/// A program that hangs when asked for its version, after it has recorded its process ID.
+/// A program that records its process ID and then hangs when asked for its version.
 const SLOW_TO_START: &str = "#!/bin/sh\necho $$ > asked.new\nmv asked.new asked\nexec sleep 1000\n";
 
 #[test]

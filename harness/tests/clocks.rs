@@ -1,4 +1,4 @@
-//! Clock faults in `clock_server.c`, which prints what its clocks and its timeouts do.
+//! Tests clock faults on `clock_server.c`, which prints what its clocks and timeouts do.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ fn server(script: &str, faults: &str) -> Server {
     Server::compile("clock_server.c", &[]).with(script, faults)
 }
 
-/// Returns the hours by which the wall clock was ahead, with equal neighbors merged. All ways to read it agree.
+/// Returns how many hours ahead the wall clock was over time, with consecutive duplicates removed.
+/// We only count samples where all ways to read the clock agree.
 fn offsets(server: &Server) -> Vec<i64> {
     let hours = |seconds: &str| (seconds.parse::<f64>().unwrap() / 3600.0).round() as i64;
     let log = server.log();

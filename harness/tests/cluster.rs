@@ -1,4 +1,4 @@
-//! Tests of the reaper, with real processes.
+//! Tests the reaper with real processes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +15,7 @@ use splitbrain_testbed::linux::{ProcessStat, ProcessTable};
 use splitbrain_testbed::process::{Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper};
 use tempfile::TempDir;
 
-/// The timeout of every wait, generous enough for a busy machine.
+/// The timeout for every wait, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
@@ -153,9 +153,9 @@ async fn a_pause_returns_when_the_kernel_reports_all_processes_stopped() {
     processes.shutdown().await.unwrap();
 }
 
-/// A node with daemons, like many databases: one in its own session, one orphan that works in
-/// another directory, and one orphan that has cleared its environment. Each forks constantly and
-/// counts in a file.
+/// A node with daemons, like many databases have: one in its own session, one orphan that works in
+/// another directory, and one orphan that cleared its environment. Each forks constantly and writes
+/// a counter to a file.
 const DAEMONS: &str = "
     count='echo $$ >> $1/pids; while :; do i=$((i+1)); echo $i > $1/$0; /bin/true; done'
     setsid sh -c \"$count\" session \"$PWD\" &
@@ -166,7 +166,7 @@ const DAEMONS: &str = "
 
 #[tokio::test]
 async fn a_pause_and_a_kill_reach_daemons() {
-    // Use tmpfs: a disk may still complete the writes of a stopped process.
+    // Use tmpfs, because a disk may still complete a stopped process's writes.
     let dir = TempDir::new_in("/dev/shm").unwrap();
     let processes = reaper();
     let node = shell(&processes, &dir, DAEMONS).await;
@@ -279,7 +279,7 @@ async fn signals_to_the_reaper_itself_change_nothing() {
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGPIPE] {
         kill(Pid::from_raw(processes.reaper_pid() as i32), signal).unwrap();
     }
-    // The reaper still answers requests, and its children do not inherit its blocked signals.
+    // The reaper still responds to requests, and its children don't inherit its blocked signals.
     let other = shell(&processes, &dir, "exec sleep 1000").await;
     let ended = other.terminate(Signal::SIGTERM, &[], TIMEOUT).await.unwrap();
     assert_eq!(ended, ExitStatus::Signal(Signal::SIGTERM as i32));
@@ -287,8 +287,8 @@ async fn signals_to_the_reaper_itself_change_nothing() {
     processes.shutdown().await.unwrap();
 }
 
-/// Processes that are hard to clean up: a background child, one in its own session, an orphan, and
-/// a stopped one.
+/// Processes that are hard to clean up: a background child, a child in its own session, an orphan,
+/// and a stopped process.
 const ESCAPEES: &str = "
     sleep 1000 & echo $! >> pids
     setsid sh -c 'echo $$ >> pids; exec sleep 1000' &
@@ -310,7 +310,8 @@ fn harness_to_be_killed() {
         let processes = reaper.into_async().unwrap();
         fs::write(dir.join("reaper"), format!("{}\n", processes.reaper_pid())).unwrap();
         let nasty = processes.spawn(spec(&dir, "sh", &["-c", ESCAPEES])).await.unwrap();
-        // Every node needs its own directory, because orphans are attributed by it.
+        // Every node needs its own directory, because that is how we tell which node an orphan
+        // belongs to.
         let other = dir.join("other");
         fs::create_dir(&other).unwrap();
         let paused = processes.spawn(spec(&other, "sleep", &["1000"])).await.unwrap();
@@ -343,7 +344,7 @@ fn a_harness_killed_while_it_starts_processes_leaves_nothing() {
             .spawn()
             .unwrap();
         let reaper = written_pids(&dir.path().join("reaper"), 1);
-        // Hit a different moment of the start each time.
+        // Kill the harness at a different point in its startup each time.
         std::thread::sleep(Duration::from_micros(500 * delay));
         harness.kill().unwrap();
         harness.wait().unwrap();

@@ -1,6 +1,6 @@
-//! Tests the output, files and exit codes of the command.
+//! Tests the `splitbrain` command's output, files and exit codes.
 //!
-//! Most tests share one short real run, or start no cluster.
+//! Most tests either share one short real run, or start no cluster at all.
 
 use std::fs;
 use std::io::Write;
@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use splitbrain_results::compressed;
 
-/// The shared run of the smoke suite.
+/// The smoke suite run that the tests share.
 struct Smoke {
     directory: tempfile::TempDir,
     output: Output,
@@ -58,7 +58,7 @@ fn run_to_end(command: &mut Command) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// The manual pages get this name too. By default it would be that of the library's package.
+/// The man pages use this name too. By default, clap would use the library's package name.
 #[test]
 fn the_version_begins_with_the_name_of_the_program() {
     let output = splitbrain(root()).arg("--version").output().unwrap();
@@ -158,7 +158,7 @@ fn the_report_of_a_run_is_the_same_byte_for_byte() {
     let (code, stdout, _) = run_to_end(&mut report);
     assert_eq!(code, 0);
     assert_eq!(fs::read_to_string(smoke.suite().join("report.txt")).unwrap(), stdout);
-    // The output of `run` fits on one screen.
+    // The `run` output fits on one screen.
     let screen = String::from_utf8(smoke.output.stdout.clone()).unwrap();
     assert!(screen.starts_with("PASS  ") && screen.lines().count() <= 40, "{screen}");
 }
@@ -277,7 +277,7 @@ fn a_read_altered_to_an_overwritten_value_is_a_stale_read_that_is_named() {
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("phantom value on \"r0\""), "{stdout}");
 
-    // Truncate after the stale read, and inside its response.
+    // Truncate once after the stale read, and once in the middle of its response.
     let answer = history.find(r#"{"read":1}"#).unwrap();
     for (length, expected) in [(history.len() - 40, 1), (answer, 3)] {
         fs::write(directory.path().join("cut.jsonl"), &history[..length]).unwrap();
@@ -297,7 +297,7 @@ fn read(history: &Path) -> String {
     std::io::read_to_string(compressed::open(history).unwrap()).unwrap()
 }
 
-/// Changes the value of one final read to one that was never written.
+/// Changes one final read to return a value that was never written.
 fn altered(history: &str) -> String {
     let is_ordinary_final_read = |line: &str| line.contains("final") && !line.contains("local");
     let mut lines = history.lines().skip_while(|line| !is_ordinary_final_read(line));
@@ -503,7 +503,7 @@ fn everything_that_can_be_named_in_a_suite_is_listed_and_explained() {
         assert!(list.contains(name), "{name} is missing in\n{list}");
     }
     assert!(list.lines().all(|line| line.chars().count() <= 100), "{list}");
-    // One name from each category of `list`.
+    // One name from each `list` category.
     for name in [
         "release",
         "kill",
@@ -540,7 +540,7 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
     assert_eq!(list(&["faults", "redis"]).0, 2);
 }
 
-/// Runs many clients after the shell command `limits` has limited the open files.
+/// Runs many clients after using the shell command `limits` to limit the number of open files.
 fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let suite = "suite: many\ntarget: store\ndefaults: { clients: 100, rate: 100, duration: 4s }\n\

@@ -1,5 +1,6 @@
-//! Tests of targets with `compose`, on a Docker engine in namespaces of its own. They need root, etcd, and
-//! SPLITBRAIN_TEST_ENGINE (see scripts/dev/engine.sh). The harness itself runs as the user `nobody`.
+//! Tests `compose` targets on a Docker engine that runs in its own namespaces. These tests need
+//! root, etcd, and SPLITBRAIN_TEST_ENGINE (see scripts/dev/engine.sh). The harness itself runs as
+//! the user `nobody`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -106,7 +107,8 @@ fn until(what: &str, is_done: impl Fn() -> bool) {
     }
 }
 
-/// The example's cluster, and a dependency that sends datagrams to its first member from its very start.
+/// The example's cluster, plus a dependency that sends datagrams to the first member as soon as it
+/// starts.
 const WITH_SENDER: &str = r#"
 include: [compose.yaml]
 services:
@@ -115,7 +117,7 @@ services:
     command: [bash, -c, "while true; do echo hello >/dev/udp/etcd1/9; sleep 0.05; done"]
 "#;
 
-/// The same, but the sender has a further address for a moment.
+/// Like `WITH_SENDER`, but the sender briefly has an extra address.
 const WITH_VIRTUAL_IP: &str = r#"
 include: [compose.yaml]
 services:

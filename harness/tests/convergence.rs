@@ -1,5 +1,5 @@
-//! Stores without one leader: a correct one passes however slowly it replicates, and each flaw gets its
-//! own verdict. The store is `gossip_store.py`.
+//! Tests stores without a single leader, using `gossip_store.py`. A correct store passes however
+//! slowly it replicates, and each flaw gets its own verdict.
 
 use std::fs;
 use std::process::Command;
@@ -18,10 +18,11 @@ const HTTP: &str = r#"http:
 
 const REGISTER: &str = "workload: { register: { keys: 2, compare-and-sets: 0 } }";
 const SET: &str = "workload: { set: { lists: 0 } }";
-/// A partition that lasts until the load ends.
+/// A partition that lasts until the workload ends.
 const CUT_OFF: &str = "faults: [{ partition: { isolate: n1, at: 1s, for: 5s } }]";
 const MANY: &str = "leaders: many";
-/// For a store that never gets its data right, so that the test need not wait long.
+/// A short settle timeout for a store that never gets its data right, so that the test doesn't wait
+/// long.
 const IMPATIENT: &str = "leaders: many\n  timeouts: { settle: 4s }";
 
 fn directory() -> TempDir {
@@ -30,8 +31,8 @@ fn directory() -> TempDir {
     directory
 }
 
-/// Runs the store with `arguments`, and asserts the exit code and parts of the report. `target` and `run`
-/// are keys of the description and of the run.
+/// Runs the store with `arguments`, and asserts the exit code and that the report contains each
+/// expected string. `target` and `run` are extra keys for the target and the test.
 #[track_caller]
 fn gossip(arguments: &str, target: &str, run: &[&str], code: i32, expected: &[&str]) -> String {
     let suite = format!(
@@ -56,8 +57,8 @@ fn a_correct_store_passes_although_it_replicates_slowly() {
 fn writes_that_leave_a_queue_late_delay_the_convergence_and_are_not_lost() {
     let report = gossip("0.2 queued", MANY, &[SET], PASS, &["lost-write pass"]);
 
-    // The nodes agree on an empty set at once, which must not count. A gate cannot show that, since a busy
-    // machine would excuse the delay.
+    // The nodes immediately agree on an empty set, which must not count. We can't use a gate to
+    // show that, since a busy machine would excuse the delay.
     let (_, rest) = report.split_once("all nodes held the same data ").expect(&report);
     let seconds = rest.split_once(" s after the heal").and_then(|(time, _)| time.parse().ok());
     assert!(seconds > Some(2.0), "{report}");
@@ -127,7 +128,7 @@ fn without_local_reads_convergence_is_not_measured() {
 #[test]
 #[ignore = "long"]
 fn a_wiped_node_gets_its_data_from_the_others() {
-    // Writes that only n2 had are overwritten by the end of the load.
+    // Any writes that only n2 had get overwritten before the workload ends.
     let run = [REGISTER, "duration: 10s", "faults: [{ wipe: { node: n2, at: 2s, for: 1s } }]"];
     gossip("0.2 none", MANY, &run, PASS, &["1 of 1 fault took effect", "convergence held"]);
 }

@@ -1,4 +1,4 @@
-//! `explore --crash-points` against `toy_store.py`.
+//! Tests `explore --crash-points` against `toy_store.py`.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::process::Command;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
 
-/// Runs the program, and asserts its exit code and parts of its output with normalized whitespace.
+/// Runs the program, and asserts its exit code and that its output contains each expected string,
+/// ignoring differences in whitespace.
 #[track_caller]
 pub(crate) fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&str]) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -19,7 +20,8 @@ pub(crate) fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&st
     }
 }
 
-/// Searches the crash images of a store. Returns the directory, and the report with normalized whitespace.
+/// Searches a store's crash images. Returns the directory, and the report with normalized
+/// whitespace.
 #[track_caller]
 fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
     let directory = tempfile::tempdir().unwrap();

@@ -1,10 +1,11 @@
-//! A node that crashes during a graceful stop fails the run; an orderly exit does not.
+//! Tests that a node that crashes during a graceful stop fails the run, while an orderly exit
+//! doesn't.
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED};
 
 const STOP: &str = "faults: [{ stop: { node: n1, at: 700ms, for: 100ms } }]";
 
-/// Returns a store that this shell script starts; `"$@"` is the command of the server.
+/// Returns a store that is started by this shell script. `"$@"` is the server's command line.
 fn behind(script: &str) -> Toy {
     Toy::new()
         .command("sh {folder}/start.sh python3 toy_store.py {node} {client} {peer}")

@@ -1,5 +1,5 @@
-//! Tests of target descriptions: placeholders, `like`, `include`, shell quoting, secrets, and the
-//! errors of a cluster that does not start.
+//! Tests target descriptions: placeholders, `like`, `include`, shell quoting, secrets, and the
+//! errors when a cluster doesn't start.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -16,10 +16,10 @@ const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 const RUNS: &str = "tests: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
                     clients: 2, rate: 100, duration: 2s, timeout: 2s }]";
 
-/// The keys of a minimal valid description.
+/// The keys for a minimal valid target.
 const MINIMAL: &str = "run: kv, http: { read: { GET: / }, write: { PUT: / } }";
 
-/// A directory with a suite, whose name needs quoting in a shell.
+/// A directory with a suite. The directory name needs quoting in a shell.
 struct Project {
     root: TempDir,
     directory: PathBuf,
@@ -342,7 +342,7 @@ fn a_driver_without_writes_is_explained_before_the_load() {
     assert_contains(&driver.call(&["run", "suite.yaml"], &[], 4), &expected);
 }
 
-/// A driver that answers every request with an error of the store.
+/// A driver that responds to every request with a store error.
 const REFUSING: &str = r#"while read -r line; do
     id=${line#*\"id\":}
     echo "{\"id\":${id%%[,\}]*},\"failed\":\"unknown variable\"}"

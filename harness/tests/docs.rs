@@ -1,4 +1,5 @@
-//! Tests of the documentation: the program accepts every command in it, and the tutorial works.
+//! Tests the documentation. The program must accept every command in it, and the tutorial must
+//! work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -32,8 +33,8 @@ fn without_variables(line: &str) -> String {
     parts.fold(first, |line, part| line + "1" + part.trim_start_matches(is_name))
 }
 
-/// Splits a command into its arguments. Drops a comment after two spaces or `#`, pipes and
-/// redirections.
+/// Splits a command into its arguments. Drops pipes, redirections, and any comment after two spaces
+/// or `#`.
 fn words(line: &str) -> Vec<String> {
     let line = line.split("  ").next().unwrap_or_default().split(" #").next().unwrap_or_default();
     let words =
@@ -42,8 +43,8 @@ fn words(line: &str) -> Vec<String> {
     words.into_iter().take_while(|word| !ends.contains(&word.as_str())).collect()
 }
 
-/// Returns the commands of a page, each with whether it is in a code block. A command within a
-/// sentence may omit required arguments.
+/// Returns the commands on a page, and whether each is in a code block. A command within a sentence
+/// may omit required arguments.
 fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
     let page = page.replace("\\\n", "").replace("cargo run -- ", "splitbrain ");
     let mut commands = Vec::new();
@@ -142,7 +143,7 @@ fn every_command_in_the_documents_is_one_that_the_program_takes() {
     assert!(parsed > 100, "only {parsed} commands were found");
 }
 
-/// Returns the words of a text that are paths into the repository, or into its build directory.
+/// Returns the words in a text that are paths into the repository or its build directory.
 fn repository_paths(text: &str) -> Vec<&str> {
     const DIRECTORIES: [&str; 8] =
         ["harness/", "node/", "reports/", "scripts/", "workloads/", "docs/", ".ci/", "target/"];
@@ -165,7 +166,8 @@ fn no_command_for_users_needs_the_repository() {
         let text = fs::read_to_string(&page).unwrap();
         let mut code: Vec<String> =
             commands(&text).iter().map(|(words, _)| words.join(" ")).collect();
-        // The other pages also tell maintainers how to run the scripts of the repository.
+        // We only check all code spans on the user-facing pages. The other pages also tell
+        // maintainers how to run the repository's scripts.
         if for_users.contains(&page) {
             code.extend(text.replace("```", "`").split('`').skip(1).step_by(2).map(String::from));
         }
@@ -176,7 +178,8 @@ fn no_command_for_users_needs_the_repository() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Returns `None` for the reader's own files, and for placeholders. Panics if the suite does not exist.
+/// Returns a shipped suite's text, or `None` for the reader's own files and for placeholders.
+/// Panics if the suite does not exist.
 fn text_of_suite(name: &str) -> Option<String> {
     if name.contains(char::is_uppercase) {
         return None;
@@ -190,7 +193,7 @@ fn text_of_suite(name: &str) -> Option<String> {
     Some(text.to_string())
 }
 
-/// These commands are only planned, because not every machine has the stores.
+/// We only plan these commands, because not every machine has the stores installed.
 #[test]
 #[ignore = "long"]
 fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
@@ -211,7 +214,7 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         let parse = || suite::parse(name, &text, &kinds).unwrap_or_else(|error| panic!("{error}"));
         let suite = parsed.entry(name.to_string()).or_insert_with(parse).clone();
         let (suite, _) = settings::apply(suite, &set, &kinds).unwrap();
-        // Without `--set`, parsing has made the same checks.
+        // Without `--set`, parsing already did the same checks.
         if !set.is_empty() {
             settings::check(&suite, &kinds).unwrap_or_else(|error| panic!("{words:?}: {error}"));
         }
@@ -238,7 +241,7 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
 
     assert!(screen.lines().count() < 24, "the screen is too long");
 
-    // A slow machine may add a warning, so the lines are compared one by one.
+    // A slow machine may add a warning, so we compare the lines one by one.
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let (_, section) = readme.split_once("## The release gate").unwrap();
     let (shown, _) = section.split("```text\n").nth(1).unwrap().split_once("```").unwrap();
@@ -250,7 +253,7 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
 }
 
 /// Checks that a text has the expected lines in this order. `...` matches any text within a line,
-/// or any lines if it is alone.
+/// or any number of lines if it stands alone.
 pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
     let mut lines = text.lines();
     for expected in expected.lines().filter(|line| *line != "...") {
@@ -367,7 +370,8 @@ fn a_script_gets_its_verdict_as_its_page_says() {
     );
 }
 
-/// The two tests of all pages check the commands of Splitbrain itself.
+/// We only check that each concept has a command. The two tests that cover all pages check the
+/// commands themselves.
 #[test]
 fn every_concept_has_a_command() {
     let page = fs::read_to_string(root().join("docs/guides/concepts.md")).unwrap();
@@ -387,8 +391,8 @@ fn the_first_example_of_a_history_is_judged_as_its_page_says() {
     assert_eq!(execute(example, shows), 2);
 }
 
-/// Returns the vocabulary of a report: headings, column names, row labels, and the reasons of
-/// failed operations.
+/// Returns the vocabulary in a report: headings, column names, row labels, and the reasons why
+/// operations failed.
 fn printed(report: &str) -> BTreeSet<String> {
     const TABLES: [&str; 7] =
         ["RUNS", "GATES", "EVIDENCE", "OPERATIONS", "FAULTS", "COVERAGE", "LAG"];

@@ -1,11 +1,11 @@
-//! `explore` against `toy_store.py`.
+//! Tests `explore` against `toy_store.py`.
 
 use std::fs;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
 use crate::crash_images::ends;
 
-/// Shapes with one harm each, so that the test does not depend on what a search draws.
+/// Shapes with one fault each, so that the test doesn't depend on what a search draws.
 const SHAPES: &str = "
 parts:
   shape:

@@ -1,13 +1,15 @@
-//! Sharded stores: a correct one passes, and a flaw in one group is found and named. The store is the
-//! example in `workloads/examples/sharded-store/`, with three groups and a router.
+//! Tests sharded stores. A correct store must pass, and a flaw in one group must be found and
+//! attributed to that group. We use the example store in `workloads/examples/sharded-store/`, which
+//! has three groups and a router.
 
 use std::fs;
 use std::path::Path;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, UNDECIDED, ends};
 
-/// Runs the store with a bug, and asserts the exit code and parts of the report. `edit` is a replacement in
-/// the description or in the program, and `run` has the keys of the run.
+/// Runs the store with a bug, and asserts the exit code and that the report contains each expected
+/// string. `edit` is a text replacement in the target file or the program, and `run` has the test's
+/// keys.
 #[track_caller]
 fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&str]) -> String {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("workloads/examples/sharded-store");
@@ -37,9 +39,11 @@ fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
     let faults = "faults: [{ task: { name: move-slot, at: 500ms, for: 7s } }, \
                   { pause: { node: leader of r0, at: 4s, for: 2s } }]";
     let expected = ["n3 (leader of g3)", "agreement pass", "3 of 3 groups served", "keys moved"];
-    // A move shows only at a key that is used afterwards, and the fault retires some.
+    // A move is only visible on a key that is used afterwards, and the fault retires some keys, so
+    // use plenty.
     let workload = "workload: { register: { keys: 40, compare-and-sets: 0 } }";
-    // The timeline ends with the load, and a busy store takes seconds to name the owners of all keys.
+    // The timeline ends with the workload, and a busy store takes seconds to report every key's
+    // owner.
     let run = [workload, faults, "duration: 20s", "rate: 20"];
     sharded("none", UNCHANGED, &run, PASS, &expected);
 }
@@ -47,7 +51,7 @@ fn a_correct_store_passes_while_keys_move_and_a_group_is_down() {
 #[test]
 #[ignore = "long"]
 fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
-    // A sixth of the elements is in the slot that moves, and a long copy makes a loss certain.
+    // One in six elements is in the slot that moves, and a slow copy makes a loss certain.
     let slow = ("run: python3", "env: { COPY_SECONDS: '4' }\nrun: python3");
     let expected = ["lost-write fail", "in group g1 (led by n1)"];
     sharded("no-freeze", slow, &["workload: set", MOVE], FAIL, &expected);
@@ -56,8 +60,8 @@ fn writes_that_stay_behind_in_a_move_are_lost_in_the_former_group() {
 #[test]
 #[ignore = "long"]
 fn a_dead_group_fails_liveness_while_the_others_serve() {
-    // The group keeps a sixth of the keys, and must get writes without a break. On a busy machine, the
-    // move alone takes half of the default duration.
+    // The group keeps one in six keys, and must get writes continuously. On a busy machine, the
+    // move alone takes half the default duration.
     let workload = "workload: { register: { keys: 60, reads: 20, compare-and-sets: 0 } }";
     let run = [workload, MOVE, "liveness: 2s", "duration: 14s"];
     let expected = ["no write succeeded in group g1 at n1", "serving BROKEN", "linearizable pass"];

@@ -1,4 +1,4 @@
-//! Tests of `splitbrain install`, with a script in place of Go, which "builds" a stand-in for etcd.
+//! Tests `splitbrain install`. We replace Go with a script that "builds" a stand-in for etcd.
 //! `.ci/run` installs the real stores.
 
 use std::fs;
@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// Knows three releases. Its builds copy the file `server`, unless the file `build` replaces them.
+/// A fake `go` that knows three releases. To build, it copies the file `server`, unless a `build`
+/// script overrides that.
 const GO: &str = r#"#!/bin/sh
 case $1 in
 list) echo "$4 v3.5.9 v3.5.21 v3.6.0 v3.7.0-rc.1" ;;
@@ -22,7 +23,7 @@ build)
 esac
 "#;
 
-/// Answers the status request, in which n1 always leads.
+/// A fake etcd that responds to the status request, always naming n1 as the leader.
 const SERVER: &str = r#"#!/usr/bin/env python3
 import http.server, json, sys
 if "--version" in sys.argv:
@@ -40,7 +41,7 @@ host, port = option("--listen-client-urls").removeprefix("http://").split(":")
 http.server.ThreadingHTTPServer((host, int(port)), Status).serve_forever()
 "#;
 
-/// A user who has installed nothing.
+/// A home directory in which nothing is installed yet.
 struct Home(tempfile::TempDir);
 
 impl Home {
@@ -67,7 +68,7 @@ impl Home {
         command
     }
 
-    /// Runs Splitbrain, checks its exit code, and returns all that it printed.
+    /// Runs Splitbrain, checks its exit code, and returns everything that it printed.
     fn run(&self, line: &str, code: i32) -> String {
         expect(self.command(line).output().unwrap(), code)
     }
@@ -157,7 +158,7 @@ fn an_interrupted_installation_stops_its_tools_and_leaves_nothing_installed() {
     kill(Pid::from_raw(installer.id() as i32), Signal::SIGINT).unwrap();
     let printed = expect(installer.wait_with_output().unwrap(), 130);
     assert!(printed.contains("interrupted in step [1/2]"), "{printed}");
-    // The second one goes on, and finds that its version does not exist.
+    // The second installation now proceeds, and finds that its version does not exist.
     expect(second.wait_with_output().unwrap(), 2);
 
     let tool = fs::read_to_string(home.path("pid")).unwrap();

@@ -1,7 +1,7 @@
-//! The packet switch as the default network, and the stores that cannot talk through it.
+//! Tests the packet switch as the default network, and stores that cannot talk through it.
 //!
-//! The toy store replicates through the addresses that it is given. `data_channel.py` adds a
-//! connection to a port that the description does not know.
+//! The toy store replicates through the addresses that we give it. `data_channel.py` adds a
+//! connection to a port that the target description doesn't mention.
 
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED};
 
@@ -9,7 +9,7 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/data_ch
 
 const CUT: &str = "partition: { isolate: n2, at: 1s, for: 1500ms }";
 
-/// Returns two nodes whose data goes directly to `host`, with `check` to run on it afterwards.
+/// Returns two nodes that send data directly to `host`. We run `check` on that data afterwards.
 fn with_data_channel(host: &str, fault: &str, check: &str) -> Toy {
     let script = format!("python3 \"{SCRIPT}\"");
     Toy::new()

@@ -1,4 +1,5 @@
-//! Generates docs/reference/keys.md from the JSON Schema of suites, and checks that it is current.
+//! Generates docs/reference/keys.md from the suite JSON Schema, and checks that the file is up to
+//! date.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +13,7 @@ Every key of a suite and of a store's description. [Suites](suites.md), [descrip
 This page is generated from `splitbrain schema`, by `SPLITBRAIN_UPDATE_CASES=1 cargo test --test harness key_reference`.
 ";
 
-/// The types whose sections come first. The others follow by name.
+/// The types whose sections come first. The others follow in alphabetical order.
 const MAIN_TYPES: [&str; 5] = ["Run", "WorkloadSpec", "Fault", "Gates", "Description"];
 
 #[test]
@@ -40,7 +41,7 @@ fn page(schema: &Json) -> String {
     page
 }
 
-/// Returns the section of a type: its keys, its alternatives, or the form of its text.
+/// Returns a type's section, which lists its keys, its alternatives, or its text format.
 fn section(name: &str, schema: &Json) -> String {
     let body = if let Some(keys) = schema["properties"].as_object() {
         key_table(keys, schema)
@@ -56,7 +57,7 @@ fn section(name: &str, schema: &Json) -> String {
     format!("\n{}", paragraphs.join("\n\n"))
 }
 
-/// Returns the keys that all faults share, and then those of each fault.
+/// Returns the keys that all faults share, followed by each fault's own keys.
 fn faults(schema: &Json) -> String {
     let kinds = schema["properties"].as_object().unwrap();
     let keys_of = |kind: &Json| kind["properties"].as_object().unwrap().clone();
@@ -90,7 +91,7 @@ fn key_table(keys: &Map<String, Json>, map: &Json) -> String {
     table
 }
 
-/// Returns the default of a key, unless it only says that the key is not set.
+/// Returns a key's default, unless that default just means "not set".
 fn default_of(schema: &Json) -> String {
     match &schema["default"] {
         Json::String(text) if !text.is_empty() => format!("`{text}`"),
@@ -99,7 +100,7 @@ fn default_of(schema: &Json) -> String {
     }
 }
 
-/// Describes the values that a schema accepts, with links to the sections of named types.
+/// Describes the values that a schema accepts, linking to the sections for named types.
 fn type_of(schema: &Json) -> String {
     if let Some(reference) = schema["$ref"].as_str() {
         let title = title(reference.rsplit('/').next().unwrap()).to_lowercase();
@@ -140,16 +141,16 @@ fn map_type(schema: &Json) -> String {
     }
 }
 
-/// Returns the description of a schema as one line of a table.
+/// Returns a schema's description as a single line for a table cell.
 fn meaning(schema: &Json) -> String {
     let text = schema["description"].as_str().unwrap_or_default();
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
 
-    // Links of rustdoc lead nowhere on this page.
+    // Rustdoc links don't work on this page.
     line.replace("[`", "`").replace("`]", "`").replace('|', "\\|")
 }
 
-/// Turns the name of a type, such as `BoundedReadsSpec`, into words: "Bounded reads".
+/// Turns a type name, such as `BoundedReadsSpec`, into words: "Bounded reads".
 fn title(name: &str) -> String {
     let mut title = String::new();
     for letter in name.trim_end_matches("Spec").chars() {
@@ -163,7 +164,7 @@ fn title(name: &str) -> String {
     title
 }
 
-/// Returns the items of a list, a single value alone, and nothing for an absent one.
+/// Iterates over a list's items. A single value yields itself, and an absent value yields nothing.
 fn items(value: &Json) -> impl Iterator<Item = &Json> {
     let all = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     all.iter().filter(|item| !item.is_null())

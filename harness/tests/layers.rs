@@ -1,10 +1,14 @@
-//! Checks that imports go one way where no crate boundary enforces it.
+//! Checks that imports only go one way, in places where no crate boundary enforces that.
+//!
+//! For example, in `harness/runner`, `run` may import from `suite`, but `suite` may not import from
+//! `run`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::architecture::sources;
 
-/// The top-level modules of each crate, highest layer first. Modules of one layer are independent.
+/// Each crate's top-level modules, highest layer first. Modules in the same layer must not import
+/// each other.
 const LAYERS: [(&str, &[&str]); 3] = [
     ("harness/runner", &["run", "suite"]),
     (
@@ -37,7 +41,7 @@ const LAYERS: [(&str, &[&str]); 3] = [
 /// A module path below the crate root, such as `["faults", "disk", "wipe"]`.
 type Module = Vec<String>;
 
-/// The production code of a crate by module, without comments and test modules.
+/// Returns a crate's production code by module, without comments and test modules.
 fn modules(member: &str) -> BTreeMap<Module, String> {
     let mut modules = BTreeMap::new();
     let mut test_modules = Vec::new();
@@ -68,7 +72,8 @@ fn modules(member: &str) -> BTreeMap<Module, String> {
     modules
 }
 
-/// Every path in `code` that begins with `crate` or `super`, made absolute, with braces expanded.
+/// Returns every path in `code` that starts with `crate` or `super`, made absolute and with braces
+/// expanded.
 fn imports(module: &Module, code: &str) -> Vec<Module> {
     let mut found = Vec::new();
     for (start, _) in code.match_indices("crate::").chain(code.match_indices("super::")) {

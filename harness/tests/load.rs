@@ -1,4 +1,4 @@
-//! How the load is generated and measured. The nodes only sleep, and a driver answers from memory
+//! Tests how we generate and measure load. The nodes only sleep, and a driver responds from memory
 //! after a given delay.
 
 use std::path::Path;
@@ -16,8 +16,8 @@ use splitbrain_runner::suite::{self, plan};
 use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::process::Reaper;
 
-/// Executes and judges a run against `memory_driver.py`, which answers after `delay_ms`. When the load ends,
-/// the driver gets the flaw of the given name.
+/// Executes and judges a run against `memory_driver.py`, which responds after `delay_ms`. When the
+/// workload ends, we turn on the named `flaw` in the driver.
 async fn run_and_judge(delay_ms: u64, run: &str, flaw: Option<&'static str>) -> RunRecord {
     let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
@@ -26,7 +26,7 @@ async fn run_and_judge(delay_ms: u64, run: &str, flaw: Option<&'static str>) -> 
     let (_stop, interrupt) = tokio::sync::watch::channel(false);
     let flaws = scratch.path().to_path_buf();
     let driver = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/memory_driver.py");
-    // This tells the driver the names of the nodes, but gives each client a proxy to every node.
+    // This tells the driver the node names, but also gives each client a proxy to every node.
     let redirect = if flaw.is_some() { "redirect: driver" } else { "" };
     let text = format!(
         "suite: load
@@ -77,7 +77,7 @@ async fn arrivals_after_the_last_operation_of_the_workload_are_not_shed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_for_a_free_client_counts_as_latency() {
-    // Two clients complete forty operations per second, and a hundred arrive.
+    // Two clients can complete forty operations per second, but a hundred arrive.
     let run = "workload: { set: { lists: 0 } }, rate: 100, clients: 2, duration: 3s, \
                timeout: 1s, gates: { p50: \"<= 300ms\" }";
     let record = run_and_judge(50, run, None).await;
@@ -99,7 +99,7 @@ async fn waiting_for_a_free_client_counts_as_latency() {
 async fn the_run_ends_even_if_the_final_reads_get_no_answer() {
     let run = "workload: { register: { keys: 30, compare-and-sets: 0 } }, duration: 2s, timeout: 1s, \
          liveness: 1s";
-    // Without a time limit, the timeouts of all final reads would add up to nine minutes.
+    // Without a time limit, the final reads' timeouts would add up to nine minutes.
     let bound = Duration::from_secs(240);
     let record = tokio::time::timeout(bound, run_and_judge(0, run, Some("no-answers"))).await;
     let record = record.expect("the run ends");

@@ -1,7 +1,8 @@
-//! Skips the tests that this machine can't run, such as those that need FUSE.
+//! Skips the tests that this machine can't run, such as tests that need FUSE.
 //!
-//! A test starts with `needs!(Fuse)`. If the machine lacks that, the test prints a line and returns. CI must not
-//! skip by accident, so it sets `SPLITBRAIN_MAY_SKIP` to the names that may be missing, and any other fails.
+//! Such a test starts with `needs!(Fuse)`. If the machine lacks FUSE, the test prints a line and
+//! returns. CI must not skip tests by accident, so it sets `SPLITBRAIN_MAY_SKIP` to the
+//! requirements that may be missing. Any other missing requirement then fails the test.
 
 use std::io::Write as _;
 use std::process::Command;
@@ -31,7 +32,8 @@ pub(crate) enum Requirement {
 }
 
 impl Requirement {
-    /// Returns what a developer must provide, and shell commands that all succeed if it is there.
+    /// Returns what a developer must provide, and shell commands that all succeed if it is
+    /// available.
     fn probe(self) -> (&'static str, &'static [&'static str]) {
         match self {
             Self::Bridge => (
@@ -70,7 +72,7 @@ impl Requirement {
         }
     }
 
-    /// Probes the machine, and reports the skip if it falls short.
+    /// Probes the machine. If the requirement is not met, reports that we are skipping the test.
     pub(crate) fn is_met(self) -> bool {
         let (what, commands) = self.probe();
         let probe = Command::new("sh").args(["-c", &commands.join(" && ")]).output();

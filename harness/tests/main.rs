@@ -1,4 +1,8 @@
-//! Tests of the harness against real processes, files and sockets.
+//! Tests the harness against real processes, files and sockets.
+//!
+//! A typical test gives a small store one flaw, runs `splitbrain` on it, and checks the exit code
+//! and the report. For example, a store that drops writes after a restart must fail, with "lost" in
+//! the report. Start with `Toy` in `broken_stores.rs`, which many of the other tests build on.
 
 #[macro_use]
 mod machine;

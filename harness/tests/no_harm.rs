@@ -1,4 +1,4 @@
-//! Tests that no store and no suite makes the harness change files outside of its own results.
+//! Tests that no store or suite can make the harness change files outside its own results.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED, USAGE};
 
-/// Large enough to be the file that a disk fault chooses.
+/// Large enough that a disk fault would choose this file.
 static CONTENTS: [u8; 100_000] = [b'7'; 100_000];
 
 /// Runs `test` with a directory that holds one file, and asserts that the file is unchanged afterwards.
@@ -82,7 +82,8 @@ fn a_directory_that_only_resembles_results_is_neither_pruned_nor_replaced() {
     assert!(files.iter().all(|file| fs::read_to_string(file).unwrap() == "theirs"));
 }
 
-/// Three nodes without roles, of which one is wiped. The toy store keeps nothing in `{data}`.
+/// Returns three nodes without roles, and wipes one of them. The toy store keeps nothing in
+/// `{data}`.
 fn wiped() -> Toy {
     Toy::new()
         .nodes(3)

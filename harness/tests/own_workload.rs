@@ -1,4 +1,5 @@
-//! The workload `commands` on live clusters. The judge's rules have pure tests, and the matrix has more rows.
+//! Tests the `commands` workload on live clusters. The judge's rules have their own pure tests, and
+//! the matrix covers more cases.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,11 +9,12 @@ use std::process::Command;
 use splitbrain_record::{CommandKind, Event, Execution, ExecutionEnd};
 use splitbrain_runner::run::evaluate::read_events;
 
-/// A description with only a start command and a readiness check.
+/// A target with only a start command and a readiness check.
 pub(crate) const BARE_TARGET: &str = "{ nodes: 1, ready: { GET: /status }, run: '{splitbrain} node --id {node} \
                            --data-dir {data} --client-listen {client} --peer-listen {peer}' }";
 
-/// Functions for every script: `ask` sends a request, and `report TYPE MESSAGE CONDITION` an assertion.
+/// Functions for every script: `ask` sends a request, and `report TYPE MESSAGE CONDITION` reports
+/// an assertion.
 const PRELUDE: &str = r#"#!/usr/bin/env bash
 ask() { exec 3<>"/dev/tcp/${SPLITBRAIN_NODES/://}"; printf 'GET /status HTTP/1.0\r\n\r\n' >&3; read -r <&3; }
 report() {
@@ -21,14 +23,16 @@ report() {
 }
 "#;
 
-/// Makes a node fail an assertion on its first start, and truncate its file on every start.
+/// Makes a node fail an assertion on its first start, and truncate its assertion file on every
+/// start.
 pub(crate) const ASSERTING_NODE: &str = r#": >"$ANTITHESIS_SDK_LOCAL_OUTPUT"
 [ -e asserted ] || echo '{"antithesis_assert": {"assert_type": "always", "message": "in a node", "condition": false}}' >>"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
 : >asserted
 exec "$@"
 "#;
 
-/// The runs of a suite that passes only if its command reaches n1, and [`ASSERTING_NODE`] is heard.
+/// The tests for a suite that only passes if its command reaches n1, and we receive the assertion
+/// from [`ASSERTING_NODE`].
 pub(crate) const RUNS_WITH_RESTART: &str = r#"
 tests:
   - name: r
@@ -54,7 +58,7 @@ impl Project {
         self.0.path().join(name)
     }
 
-    /// Runs a suite of one run with these keys.
+    /// Runs a suite that has a single test with these keys.
     #[track_caller]
     fn run(&self, target: &str, keys: &str, code: i32, expected: &[&str]) {
         let suite = format!(

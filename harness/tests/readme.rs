@@ -8,7 +8,7 @@ use std::{fs, thread};
 
 use crate::broken_stores::{FAIL, PASS};
 
-/// The start of a command in the README, its exit code, and a text that it prints.
+/// How a README command starts, its expected exit code, and some text that it must print.
 type Claim = (&'static str, i32, &'static str);
 
 const OWN_STORE: &[Claim] = &[
@@ -51,7 +51,7 @@ fn commands() -> Vec<String> {
     commands
 }
 
-/// Runs the README's command for each claim, one after the other in the same directory.
+/// Runs the README's command for each claim, one after another in the same directory.
 fn verify(claims: &[Claim]) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     for (start, code, text) in claims {
@@ -76,7 +76,8 @@ fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
     assert!(unwrapped.contains(text), "splitbrain {arguments}: no {text:?} in\n{screen}");
 }
 
-/// `docs.rs` runs the release gate, which the README starts with `cargo run`.
+/// The release gate is not covered here, because the README starts it with `cargo run`. `docs.rs`
+/// runs it.
 #[test]
 fn every_command_has_a_claim() {
     let claims = [OWN_STORE, OWN_WORKLOAD, REDIS, PUBLISHED_BUGS].concat();
@@ -115,7 +116,8 @@ fn the_published_bugs_reproduce() {
     verify(PUBLISHED_BUGS);
 }
 
-/// The example once recorded the first node's number again, and so blamed a correct store.
+/// Regression test: the example used to record the first node's number again, and so blamed a
+/// correct store.
 #[test]
 fn the_order_script_records_no_number_after_a_connection_reset() {
     let [answering, resetting] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());

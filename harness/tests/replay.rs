@@ -1,7 +1,7 @@
-//! Replays many short faults on a real cluster. The order must be the recorded one, and the
-//! reported offsets must match the events of both runs.
+//! Replays many short faults on a real cluster. The faults must keep their recorded order, and the
+//! reported offsets must match the events in both runs.
 //!
-//! The offsets depend on the load of the machine, so only the replay benchmark asserts a bound on
+//! The offsets depend on how busy the machine is, so only the replay benchmark asserts a bound on
 //! them.
 
 use std::collections::BTreeMap;
@@ -15,8 +15,8 @@ use splitbrain_record::{FaultId, json, units};
 
 use super::search::{newest, splitbrain};
 
-/// Faults on the leader begin during the election that the previous one caused, and faults of
-/// different kinds overlap on one node.
+/// Each fault on the leader starts during the election that the previous fault caused, and faults
+/// of different kinds overlap on one node.
 const SUITE: &str = "\
 suite: many
 target: store
@@ -44,7 +44,7 @@ fn fault_timings(directory: &Path, run: &str) -> BTreeMap<FaultId, FaultTiming> 
     schedule::fault_timings(&json::read_events(BufReader::new(events)).unwrap())
 }
 
-/// Returns the faults that began, in the order in which they did.
+/// Returns the faults that started, in start order.
 fn order(faults: &BTreeMap<FaultId, FaultTiming>) -> Vec<FaultId> {
     let began = |(id, timing): (&FaultId, &FaultTiming)| Some((timing.requested?, *id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
@@ -72,7 +72,7 @@ fn a_replay_keeps_the_order_of_many_faults_and_reports_their_offsets() {
     let recorded_ids = order(&then);
     assert!(recorded_ids.len() >= 10, "only {} faults began: {then:?}", recorded_ids.len());
 
-    // Extend the load, so that a late fault still begins in the replay.
+    // Extend the workload, so that a late fault still starts in the replay.
     let plan = directory.join("first/latest/many/plan.yaml");
     let recorded = fs::read_to_string(&plan).unwrap();
     assert!(recorded.contains("duration: 12s"), "{recorded}");

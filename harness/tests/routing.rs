@@ -1,4 +1,4 @@
-//! Clients move to the leader, and follow redirects through the proxies.
+//! Tests that clients move to the leader, and follow redirects through the proxies.
 
 use splitbrain_history::Operation;
 use splitbrain_history::operation::NodeId;
@@ -6,7 +6,7 @@ use splitbrain_runner::run::evaluate::read_history;
 
 use crate::broken_stores::{FAIL, PASS, Toy};
 
-/// Runs three nodes, which must pass, and returns the operations of the load.
+/// Runs three nodes, asserts that the run passes, and returns its operations except the final ones.
 fn load(toy: Toy) -> Vec<Operation> {
     let directory = tempfile::tempdir().unwrap();
     toy.nodes(3).with_positions().run("clients: 7").ends_in(&directory, PASS, &[]);

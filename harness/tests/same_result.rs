@@ -1,4 +1,5 @@
-//! Every subcommand gives the same result for the same runs, also with known bugs and after the final restart.
+//! Tests that every subcommand gives the same result for the same runs, including with known bugs
+//! and after the final restart.
 
 use std::fs;
 

@@ -1,5 +1,6 @@
-//! The JSON Schema of suites accepts what the parser accepts, refuses misspellings, and describes
-//! every key. The tests validate with the small part of JSON Schema that it uses.
+//! Tests that the suite JSON Schema accepts what the parser accepts, rejects misspellings, and
+//! describes every key. We validate with our own implementation of the small JSON Schema subset
+//! that it uses.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ pub(crate) fn schema() -> Json {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-/// Returns the path and the reason of the first violation of `schema` by `value`.
+/// Returns where and why `value` first violates `schema`.
 fn violation(root: &Json, schema: &Json, value: &Json, path: &str) -> Option<String> {
     let check = |schema: &Json, value: &Json, key: &str| {
         violation(root, schema, value, &format!("{path}/{key}"))
@@ -137,12 +138,12 @@ fn a_misspelled_word_and_a_wrong_unit_are_refused() {
 #[test]
 fn every_key_has_a_description() {
     fn undescribed(schema: &Json, path: &str, found: &mut Vec<String>) {
-        // The description of an enum variant is beside its one key.
+        // An enum variant's description sits next to its single key, rather than inside it.
         let is_variant = schema["required"].as_array().is_some_and(|keys| keys.len() == 1)
             && schema["properties"].as_object().is_some_and(|keys| keys.len() == 1)
             && schema["description"].is_string();
         for (key, value) in schema["properties"].as_object().into_iter().flatten() {
-            // The operations under `http` share the description of a request.
+            // The operations under `http` all share the request type's description.
             if !is_variant && !path.ends_with("/http") && !value["description"].is_string() {
                 found.push(format!("{path}/{key}"));
             }

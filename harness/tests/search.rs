@@ -1,8 +1,8 @@
 //! Tests the commands that build on a recorded run, on real clusters: `replay`, `shrink`,
 //! `explore`, `merge` and `compare`.
 //!
-//! All share one short run that reliably fails: an isolated leader with asynchronous replication
-//! keeps acknowledging writes, which are lost at the heal.
+//! The tests share one short run that reliably fails: an isolated leader with asynchronous
+//! replication keeps acknowledging writes, which are lost when the partition heals.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -54,7 +54,8 @@ pub(crate) fn splitbrain(directory: &Path, arguments: &[&str]) -> (i32, String, 
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// Returns the newest results in `out`. Only `run` sets the link `latest`.
+/// Returns the newest results in `out`. We can't use the `latest` link, because not every command
+/// sets it.
 pub(crate) fn newest(out: &Path) -> PathBuf {
     let entries = fs::read_dir(out).unwrap().map(|entry| entry.unwrap());
     let entries = entries.filter(|entry| entry.file_type().unwrap().is_dir());
@@ -83,7 +84,7 @@ fn a_replay_has_the_recorded_order_and_the_same_binary() {
 #[test]
 #[ignore = "long"]
 fn a_replay_needs_no_summary() {
-    // Copy only two files of the run, as if they came from another machine.
+    // Copy only two of the run's files, as if they came from another machine.
     let copy = tempfile::tempdir().unwrap();
     let run = directory().join("first/latest/cut-off");
     for file in ["plan.yaml", "events.jsonl"] {
@@ -185,7 +186,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
         line(&stdout, "REPLAY").contains("-unsafe/cut-off, 2 at a time, a fresh seed"),
         "{stdout}"
     );
-    // A busy machine can leave a run undecided, and that one is not counted.
+    // A busy machine can leave a run undecided, and such runs are not counted.
     let failed = line(&stdout, "failed");
     let counts = ["1 of 1", "1 of 2", "2 of 2", "1 of 3", "2 of 3", "3 of 3"];
     assert!(counts.iter().any(|count| failed.contains(&format!("failed {count} ("))), "{failed}");

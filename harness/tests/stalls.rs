@@ -1,4 +1,4 @@
-//! The fault `stall` and `explore --stall-points` against `racy_server.c`.
+//! Tests the `stall` fault and `explore --stall-points` against `racy_server.c`.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! A cluster that fails to start leaves no process and reports the cause at once. A node that does
-//! not come back after a fault fails the run.
+//! Tests that a cluster that fails to start leaves no processes behind and reports the cause right
+//! away. Also tests that a node that doesn't come back after a fault fails the run.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -29,7 +29,7 @@ async fn a_failed_start_of_one_node_leaves_no_process() {
     let processes = Arc::new(reaper.into_async().unwrap());
     let scratch = tempfile::tempdir().unwrap();
     let directory = SuiteDirectory::at(scratch.path()).run("it");
-    // The directory of the third node is missing.
+    // Leave out the third node's directory.
     directory.create(2).unwrap();
     let events = EventLog::create(&directory.events(), Clock::start()).unwrap();
     let mut subscription = events.subscribe();
@@ -106,7 +106,7 @@ async fn a_node_that_exits_during_the_start_aborts_the_run_with_its_log_tail() {
     let (_stop, interrupt) = watch::channel(false);
     let script = "echo unknown flag --frob >&2; exit 64";
     let record = run_and_judge(script, Box::new(|_, _, _| {}), interrupt).await;
-    // The timeout for joining would give another message, a minute later.
+    // If we had waited for the join timeout, we would get a different message, a minute later.
     assert_eq!(record.result, RunResult::Environment);
     let why = record.why;
     let mut lines = why.lines();

@@ -1,6 +1,7 @@
-//! Runs that stop early, on real clusters.
+//! Tests runs that stop early, on real clusters.
 //!
-//! With `reads: any`, the built-in store returns stale values within the first moments of any load.
+//! With `reads: any`, the built-in store returns stale values almost as soon as any workload
+//! starts.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tests of the suites and store descriptions that ship with the project.
+//! Tests the suites and targets that ship with the project.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{KnownTargets, kinds_of};
 
-/// Returns the kinds of target of the program under test.
+/// Returns the targets that the program under test knows.
 pub(crate) fn kinds() -> KnownTargets {
     let kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
     // The `check` command would run this test binary.
@@ -32,7 +32,7 @@ fn files_in(directory: &Path) -> Vec<PathBuf> {
     entries.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
-/// Returns the suites of the built-in store and of all other stores.
+/// Returns the suites for the built-in store and for all other stores.
 pub(crate) fn suite_files() -> Vec<PathBuf> {
     let is_suite = |path: &PathBuf| {
         path.extension().is_some_and(|extension| extension == "yaml")
@@ -45,7 +45,7 @@ pub(crate) fn suite_files() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Returns the README of each store.
+/// Returns each store's README.
 pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
     files_in(&suites().join("../stores")).into_iter().filter(|path| path.ends_with("README.md"))
 }
@@ -127,7 +127,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
             }
         }
     }
-    // The values of a profile count if a suite uses that profile.
+    // A profile's values count as covered if some suite uses that profile.
     let used = profiles.iter().filter(|profile| {
         word(&profile["name"]) == "raft"
             || suites.contains(&format!("profile: {}", word(&profile["name"])))
@@ -139,7 +139,7 @@ fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
         let (name, values) = (word(&switch["name"]), word(&switch["values"]));
         for value in values.split(", ") {
             let value = value.strip_prefix("or ").unwrap_or(value);
-            // `after <duration>` is any duration; `a number such as 3` any number.
+            // `after <duration>` stands for any duration, and `a number such as 3` for any number.
             let free =
                 ["a ", "nodes such", "n2", "keys "].iter().any(|word| value.starts_with(word));
             let value = if free { "" } else { value.split(" <").next().unwrap() };
@@ -186,7 +186,8 @@ fn every_store_directory_is_embedded_and_equals_its_description_on_disk() {
     for file in files_in(&stores).into_iter().filter(|path| path.ends_with("target.yaml")) {
         let directory = file.parent().unwrap();
         let name = directory.file_name().unwrap().to_str().unwrap();
-        // Its `check` would run this test binary. Every suite in workloads/suites uses it.
+        // Skip the built-in target, because its `check` would run this test binary. Every suite in
+        // workloads/suites covers it.
         if name == "builtin" {
             continue;
         }

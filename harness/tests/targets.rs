@@ -1,5 +1,5 @@
-//! Tests of the features for third-party stores: external clusters, drivers, and `splitbrain init`.
-//! The built-in store stands in for such a store.
+//! Tests the features for third-party stores: external clusters, drivers, and `splitbrain init`.
+//! The built-in store stands in for a third-party store.
 
 use std::fs;
 use std::path::Path;
@@ -76,7 +76,7 @@ impl Drop for ExternalCluster {
     fn drop(&mut self) {
         for node in ["n1.pid", "n2.pid", "n3.pid"] {
             let pid = fs::read_to_string(self.directory.path().join(node)).unwrap();
-            // Nodes that the harness restarted have already exited with it.
+            // Any nodes that the harness restarted have already exited along with it.
             kill(Pid::from_raw(pid.trim().parse().unwrap()), Signal::SIGKILL).ok();
         }
     }
@@ -121,14 +121,15 @@ tests:
   require: [{{ fault: partition }}, {{ fault: kill }}, {{ fault: pause }}]
 "#
     );
-    // First, because a node that the harness restarts ends with it. The node that is not killed must
-    // not be started again: that would replace its pid file, and the node would outlive the test.
+    // This case must go first, because a node that the harness restarts exits along with the
+    // harness. The kill fails here, so we must not start the node again. That would replace its pid
+    // file, and the node would outlive the test.
     let typo = suite[..suite.find("  duration").unwrap()]
         .replace(".sh KILL", ".sh KLIL")
         .replace("sh cluster.sh start", "echo")
         + "  duration: 2s\n  faults: [{ kill: { node: n1, at: 500ms, for: 100ms } }]\n";
     run(cluster.directory.path(), &typo, 4, &["KLIL"]);
-    // Each run finds the data of the earlier ones, which its key prefix must hide.
+    // Each run finds the data from earlier runs, which its key prefix must hide.
     run(cluster.directory.path(), &suite, 0, &["linearizable"]);
     let by_command = "\n  process: sh cluster.sh process {node}\n  paused: sh cluster.sh paused {node}\n  start:";
     let by_command = suite[..suite.find("  duration").unwrap()].replace("\n  start:", by_command)
@@ -197,7 +198,7 @@ fn final_reads_are_marked_for_the_driver() {
     let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
     assert!(first > 0 && finals >= 4, "{are_final:?}");
 
-    // The load and then two rounds of rewrites, each followed by final reads.
+    // First the workload and then two rounds of rewrites, each followed by final reads.
     let mut rounds = are_final;
     rounds.dedup();
     assert_eq!(rounds, [false, true, false, true, false, true]);
@@ -409,7 +410,7 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     run(directory.path(), &refused, 2, &["no node `n5`"]);
 }
 
-/// `n4` is the sidecar of `n1`, `n5` that of `n2`, and `n6` that of `n3`.
+/// `n4`, `n5` and `n6` are the sidecars for `n1`, `n2` and `n3`.
 #[test]
 #[ignore = "long"]
 fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {

@@ -19,7 +19,7 @@ use crate::docs::shows;
 /// Starting three nodes takes a second, and much longer on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The size of the terminal.
+/// The terminal size.
 const ROWS: NonZeroU16 = NonZeroU16::new(24).unwrap();
 const COLUMNS: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
@@ -74,7 +74,8 @@ impl Session {
         Session { child, keyboard, screen }
     }
 
-    /// Waits for the exit, and compares the screen. The last expected line must be the last one, and start in `color`.
+    /// Waits for the program to exit, and compares the screen. The last expected line must also be
+    /// last on the screen, and must start in `color`.
     fn expect(mut self, code: i32, color: Color, expected: &str) {
         let status = self.child.wait().unwrap();
         let screen = self.screen.join().unwrap();

@@ -1,10 +1,11 @@
-//! Clusters with several kinds of nodes, named ports, and UDP between namespaces.
+//! Tests clusters with several kinds of nodes, named ports, and UDP between namespaces.
 
 use crate::broken_stores::{PASS, Toy};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/datagrams.py");
 
-/// The router is no HTTP server, so the run fails if it is sent an operation or asked for a position.
+/// The router is not an HTTP server, so the run fails if we send it an operation or ask for its
+/// position.
 #[test]
 fn a_node_without_clients_and_data_runs_its_own_command() {
     let router = "{ name: router, nodes: 1, clients: false, data: false, ready: { log: router n3 }, \

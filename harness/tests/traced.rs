@@ -1,4 +1,5 @@
-//! A store for the tests of the tracer: a C program that only listens, and a driver that has the data.
+//! A store for the tracer tests. The server is a C program that only listens, while the driver
+//! holds the data.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,7 @@ use tempfile::TempDir;
 pub(crate) struct Server(TempDir);
 
 impl Server {
-    /// Compiles a file of this directory with these options.
+    /// Compiles a C file from this directory with these options.
     pub(crate) fn compile(source: &str, options: &[&str]) -> Server {
         let directory = tempfile::tempdir().unwrap();
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/tests").join(source);
@@ -21,7 +22,8 @@ impl Server {
         Server(directory)
     }
 
-    /// Writes a suite with one run. Its node runs `script`, in which `$1` and `$2` are its host and its port.
+    /// Writes a suite with a single test. Its node runs `script`, in which `$1` and `$2` are the
+    /// node's host and port.
     pub(crate) fn with(self, script: &str, faults: &str) -> Server {
         let path = self.path().display();
         fs::write(self.path().join("start.sh"), format!("cd {path}\n{script}\n")).unwrap();
@@ -44,7 +46,8 @@ tests: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 5
         self.0.path()
     }
 
-    /// Runs the suite, and asserts its exit code and a part of its output or its events.
+    /// Runs the suite, and asserts its exit code and that `expected` appears in its output or
+    /// events.
     #[track_caller]
     pub(crate) fn run(&self, code: i32, expected: &str) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
@@ -60,7 +63,7 @@ tests: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 5
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
 
-    /// Returns what the server has printed in the latest run.
+    /// Returns what the server printed in the latest run.
     pub(crate) fn log(&self) -> String {
         self.read("nodes/n1/stdout.log")
     }

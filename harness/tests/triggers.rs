@@ -1,4 +1,4 @@
-//! Faults that begin on events, against `toy_store.py`.
+//! Tests faults that are triggered by events, against `toy_store.py`.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! The user's own checks: their inputs, and how their exit codes affect the result of a run.
+//! Tests the user's own checks: their inputs, and how their exit codes affect a run's result.
 
 use std::fs;
 use std::path::Path;

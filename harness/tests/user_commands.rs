@@ -1,4 +1,4 @@
-//! A failing user command is never blamed on the store, and never counts as evidence.
+//! Tests that we never blame a failing user command on the store, and never count it as evidence.
 
 use std::fs;
 

@@ -1,7 +1,7 @@
-//! Decoding of bytes from the network with bounded memory and stack.
+//! Decodes bytes from the network with bounded memory and stack use.
 //!
-//! A length limit on the input is not enough. One byte of postcard can decode to an enum value of
-//! 70 bytes, and a recursive type can be nested until the stack overflows.
+//! Limiting the input length is not enough. One byte of postcard can decode to a 70-byte enum
+//! value, and a recursive type can be nested until the stack overflows.
 
 use std::cell::Cell;
 
@@ -9,11 +9,12 @@ use postcard::de_flavors::{Flavor, Slice};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
-/// Limit on the structure of one message; see [`decode_within`]. The largest valid message is a
-/// list of 100,000 keys and values, whose lengths take about 270,000 bytes.
+/// The most tag, number and length bytes in one message; see [`decode_within`]. The largest valid
+/// message is a list of 100,000 keys and values, whose lengths take about 270,000 bytes.
 const MESSAGE_STRUCTURE_MAX: usize = 400_000;
 
-/// The deepest valid nesting is a repeated answer that holds the results of a transaction.
+/// The nesting limit. The deepest valid value is a replayed response that holds a transaction's
+/// results.
 const DEPTH_MAX: u8 = 2;
 
 /// Encodes a value as postcard.
@@ -21,7 +22,7 @@ pub(crate) fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     postcard::to_allocvec(value).expect("encoding into memory cannot fail")
 }
 
-/// Puts its length and its CRC32C before a payload, each as a little-endian `u32`.
+/// Prefixes a payload with its length and CRC32C, each as a little-endian `u32`.
 pub(crate) fn frame(payload: &[u8]) -> Vec<u8> {
     let length = payload.len() as u32;
     let checksum = crc32c::crc32c(payload);
@@ -33,9 +34,9 @@ pub(crate) fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Option<T> {
     decode_within(bytes, MESSAGE_STRUCTURE_MAX)
 }
 
-/// Decodes a value that fills `bytes`. At most `structure_max` of the bytes may be tags, numbers
-/// and lengths; the contents of strings do not count. Every element of a collection has such a
-/// byte, so this bounds the number of allocations.
+/// Decodes a value that takes up all of `bytes`. At most `structure_max` bytes may be tags, numbers
+/// and lengths; string contents don't count. Every collection element needs at least one such byte,
+/// so this bounds the number of allocations.
 pub(crate) fn decode_within<'de, T: Deserialize<'de>>(
     bytes: &'de [u8],
     structure_max: usize,

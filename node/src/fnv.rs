@@ -1,5 +1,5 @@
-//! 64-bit FNV-1a (draft-eastlake-fnv). Its results are written to disk, so it must never change. It
-//! is not a cryptographic hash.
+//! The 64-bit FNV-1a hash (draft-eastlake-fnv). We store its results on disk, so it must never
+//! change. It is not cryptographic.
 
 pub(crate) fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {

@@ -1,6 +1,13 @@
-//! The built-in store: a replicated key-value store whose protections are switches.
+//! The built-in store: a replicated key-value store whose safeguards can be switched off one by
+//! one. We use it to test the harness, which must find the predicted anomaly when a safeguard is
+//! off.
 //!
-//! One process is one node. Each module imports only those below it:
+//! For example, with the `raft` profile, `server/` turns an HTTP put into a request for
+//! `single_leader/`. The leader appends the put to its log, `storage/` syncs it, and `transport/`
+//! carries it to the followers. Once a majority has it, `state/` applies it and the client gets a
+//! response.
+//!
+//! Each process runs one node. Each module imports only the modules below it:
 //!
 //! ```text
 //! server/                  arguments, event loop, HTTP API
@@ -9,7 +16,7 @@
 //! eventual/                multi-leader and leaderless replication, without I/O
 //! replica.rs               the interface between the server and these three
 //! storage/, transport/     the write-ahead log and snapshots; connections to other nodes
-//! request.rs, settings/    requests of clients; switches, profiles and seeded bugs
+//! request.rs, settings/    client requests; switches, profiles and seeded bugs
 //! state/                   the replicated state machine
 //! types.rs, codec.rs       identifiers and times; encoding
 //! ```

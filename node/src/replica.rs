@@ -1,8 +1,12 @@
 //! The interface between the server and a replication model.
 //!
-//! A [`Replica`] is a deterministic state machine without clock, I/O, threads or randomness of its
-//! own. Messages, log records and snapshots cross this interface as bytes, so the event loop, the
-//! storage and the transport work for any model.
+//! A [`Replica`] is a deterministic state machine, with no clock, I/O, threads or randomness of its
+//! own. Messages, log records and snapshots cross this interface as bytes, so the event loop,
+//! storage and transport work with any model.
+//!
+//! For example, the server passes in a client's write as `Input::Request`, and gets back
+//! `Effect::Persist` and `Effect::Send`. It carries those out, and later passes in `Input::Flushed`
+//! and the peers' responses. The replica then returns `Effect::Reply`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -23,13 +27,13 @@ pub(crate) trait Replica {
     /// Ends a batch of inputs. The caller must carry out the effects in order.
     fn finish(&mut self, now: Now) -> Vec<Effect>;
 
-    /// The time at which the caller must step with [`Input::Tick`].
+    /// When the caller must next send [`Input::Tick`].
     fn next_timer(&self) -> Now;
 
     fn status(&self) -> Status;
 }
 
-/// Creates the replica of a model at time zero. Fails if the data cannot be decoded.
+/// Creates a model's replica at time zero. Fails if the data cannot be decoded.
 pub(crate) type Open = fn(&Startup, &Model) -> anyhow::Result<Box<dyn Replica>>;
 
 /// Everything that a replica starts from, besides its settings.
@@ -40,9 +44,9 @@ pub(crate) struct Startup {
     pub(crate) initial_peers: Option<Vec<NodeId>>,
     /// Seeds all randomness. It must be different at every start.
     pub(crate) seed: u64,
-    /// The image of the last [`Effect::Save`].
+    /// The image from the last [`Effect::Save`].
     pub(crate) snapshot: Option<Vec<u8>>,
-    /// Whether the snapshot counts even if the log does not reach it.
+    /// Whether the snapshot is valid even if the log ends before it.
     pub(crate) snapshot_stands_alone: bool,
     pub(crate) records: Vec<Record>,
     /// Whether earlier records were purged.
@@ -71,7 +75,7 @@ pub(crate) enum Input {
         number: u64,
         bytes: u64,
     },
-    /// The job of an [`Effect::Compute`] has run.
+    /// An [`Effect::Compute`] job finished.
     Computed {
         number: u64,
     },
@@ -93,8 +97,9 @@ pub(crate) enum Input {
 
 #[derive(Debug, Serialize)]
 pub(crate) enum Effect {
-    /// Sends a frame at most once. A `replaceable` frame that is still queued can be replaced by
-    /// the next one. If a frame with a `receipt` is dropped unsent, [`Input::Unsent`] follows.
+    /// Sends a frame at most once. If a `replaceable` frame is still queued, the next one may
+    /// replace it. If a frame with a `receipt` is dropped before being sent, the replica gets
+    /// [`Input::Unsent`].
     Send {
         to: NodeId,
         payload: Vec<u8>,
@@ -106,7 +111,8 @@ pub(crate) enum Effect {
         records: Vec<Record>,
         token: Token,
     },
-    /// Allows deleting this many records, counted from the first one of [`Startup::records`].
+    /// Lets the server delete this many log records, counted from the start of
+    /// [`Startup::records`].
     Purge {
         records: u64,
     },
@@ -115,14 +121,16 @@ pub(crate) enum Effect {
         name: String,
         lines: Job<Vec<u8>>,
     },
-    /// Replaces the snapshot. With `blocks_log`, later records are persisted only afterwards.
+    /// Replaces the snapshot. With `blocks_log`, later records aren't persisted until the snapshot
+    /// is saved.
     Save {
         number: u64,
         image: Job<Vec<u8>>,
         stands_alone: bool,
         blocks_log: bool,
     },
-    /// Runs and drops a job in another thread. With a number, [`Input::Computed`] follows.
+    /// Runs and drops a job on another thread. If `number` is set, the replica then gets
+    /// [`Input::Computed`].
     Compute {
         number: Option<u64>,
         #[serde(skip)]
@@ -137,7 +145,7 @@ pub(crate) enum Effect {
         number: u64,
         request: LockRequest,
     },
-    /// The nodes to which connections must be kept from now on.
+    /// The nodes that the server must stay connected to from now on.
     Members(Arc<Configuration>),
     /// A line for the operator's log.
     Log(Severity, String),
@@ -170,7 +178,7 @@ impl<T> fmt::Debug for Job<T> {
     }
 }
 
-/// A recording holds the result of the job.
+/// Serializes the job's result, which is what a recording stores.
 impl<T: Serialize> Serialize for Job<T> {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.run().serialize(serializer)
@@ -187,7 +195,8 @@ pub(crate) enum LockRequest {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LockResponse {
-    /// The node holds the lock under this fencing token, since some time after its request.
+    /// The node holds the lock with this fencing token. It was granted at some point after the
+    /// request was sent.
     Held {
         token: u64,
     },
@@ -196,7 +205,7 @@ pub(crate) enum LockResponse {
     Unknown,
 }
 
-/// The model's part of the three pages on which a node describes itself.
+/// The model's contribution to `/status`, `/members` and `/metrics`.
 #[derive(Debug)]
 pub(crate) struct Status {
     /// An object whose fields go into `GET /status`.
@@ -211,7 +220,7 @@ pub(crate) struct Status {
 pub(crate) struct Metric {
     pub(crate) name: &'static str,
     pub(crate) help: &'static str,
-    /// Labels, such as `{peer="n2"}` or nothing, and the value.
+    /// Each sample's labels, such as `{peer="n2"}` or an empty string, and its value.
     pub(crate) samples: Vec<(String, String)>,
 }
 

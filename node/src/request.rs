@@ -1,4 +1,4 @@
-//! The requests of clients and their outcomes, independent of HTTP.
+//! Client requests and their outcomes, independent of HTTP.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::state::{Answer, Change, Query, check_key, check_value};
 use crate::types::{EntryId, NodeId};
 
-/// The longest time for which a request can wait.
+/// The maximum request timeout.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
-/// Unique within the process that received the request.
+/// A request's ID, unique within the process that received it.
 pub(crate) type RequestId = u64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(crate) enum Request {
     Write(Change),
     /// A read with the strongest consistency that the settings offer.
     Read(Query),
-    /// A read of the state that the receiving node has applied.
+    /// A read from the receiving node's applied state.
     ReadLocal(Query),
     /// An operator wants the receiving node to lead.
     Promote,
@@ -30,7 +30,7 @@ pub(crate) enum Request {
         query: Query,
         max_staleness_ms: u64,
     },
-    /// A read that sees a certain entry.
+    /// A read that must see at least the entry `after`.
     ReadAfter {
         query: Query,
         after: EntryId,
@@ -38,14 +38,15 @@ pub(crate) enum Request {
     Mergeable(MergeableRequest),
 }
 
-/// The requests that only the models without a single leader offer.
+/// Requests that only the multi-leader and leaderless models support.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MergeableRequest {
     /// Adds to a counter, without returning the sum.
     Add { key: Arc<str>, by: i64 },
     /// With `local`, only the receiving node's own data is read.
     ReadSiblings { key: Arc<str>, local: bool },
-    /// Replaces the values that the read with this context returned; none if it is empty.
+    /// Writes `value`, replacing the siblings returned by the read that supplied `context`. An
+    /// empty context replaces none.
     WriteSiblings { key: Arc<str>, value: Arc<str>, context: Arc<str> },
 }
 
@@ -62,7 +63,7 @@ pub(crate) enum ConfigurationChange {
 }
 
 impl Request {
-    /// Whether the request can change the state. The failure of any other request is definite.
+    /// Whether the request can change the state. A request that can't always fails definitely.
     pub(crate) fn is_write(&self) -> bool {
         match self {
             Request::Mergeable(request) => {
@@ -72,7 +73,7 @@ impl Request {
         }
     }
 
-    /// Checks the request against the limits of the store.
+    /// Checks the request against the store's limits.
     pub(crate) fn validate(&self) -> Result<(), String> {
         match self {
             Request::Write(change) => change.validate_request(),
@@ -101,7 +102,7 @@ pub(crate) enum Outcome {
         source: Source,
     },
     Failed(Failure),
-    /// The answer of a model that has no roles and no common log.
+    /// A response from a model that has no roles and no shared log.
     Answered(Answer),
 }
 
@@ -111,14 +112,14 @@ pub(crate) struct Source {
     pub(crate) node: NodeId,
     pub(crate) role: RoleName,
     pub(crate) epoch: u64,
-    /// The index of a write's entry, or the last applied index for a read.
+    /// For a write, its log index. For a read, the last applied index.
     pub(crate) index: u64,
-    /// The id of that entry; `None` before the first.
+    /// The ID of the entry at `index`; `None` if there is no entry yet.
     pub(crate) gtid: Option<EntryId>,
     pub(crate) leader: Option<NodeId>,
     /// Entries known to be committed but not applied; `None` without a leader.
     pub(crate) lag_entries: Option<u64>,
-    /// An upper bound on the age of the state, if one is known.
+    /// An upper bound on how stale the state is, if known.
     pub(crate) lag_ms: Option<u64>,
     /// Set for writes.
     pub(crate) acknowledgement: Option<Acknowledgement>,
@@ -152,7 +153,7 @@ pub(crate) enum RoleName {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) kind: FailureKind,
-    /// Whether the request certainly had no effect and never will.
+    /// Whether the request definitely had no effect and never will.
     pub(crate) definite: bool,
     pub(crate) message: Arc<str>,
     /// The node that the client should ask instead.
@@ -165,7 +166,7 @@ impl Failure {
     }
 }
 
-/// `docs/reference/http-api.md` explains each of these.
+/// Why a request failed. `docs/reference/http-api.md` explains each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FailureKind {

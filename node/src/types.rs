@@ -7,10 +7,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
 
-/// A reading of the monotonic clock: the time since an arbitrary start.
+/// A monotonic clock reading: the time since an arbitrary start.
 pub(crate) type Now = Duration;
 
-/// A node of the cluster, numbered from 1 and written `n1`.
+/// A node's ID, numbered from 1 and displayed as `n1`.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -35,7 +35,8 @@ impl FromStr for NodeId {
 
 /// A leader and its epoch (Raft: term), ordered by epoch and then by node.
 ///
-/// With majority elections the epoch alone would do. Without them two leaders can share an epoch.
+/// With majority elections, the epoch alone would be enough. Without them, two leaders can share an
+/// epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct LeaderId {
     pub(crate) epoch: u64,
@@ -53,18 +54,18 @@ impl fmt::Display for LeaderId {
     }
 }
 
-/// Identifies a log entry. Logs are compared by the id of their last entry: first by leader, then
-/// by index (Raft paper, section 5.4.1).
+/// Identifies a log entry. We compare logs by their last entry's ID: first by leader, then by index
+/// (Raft paper, section 5.4.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct EntryId {
     /// The leader that created the entry.
     pub(crate) leader_id: LeaderId,
-    /// Counted from 1.
+    /// The position in the log, starting at 1.
     pub(crate) index: u64,
 }
 
 impl EntryId {
-    /// The position before the first entry of every log.
+    /// The position before any log's first entry.
     pub(crate) const ORIGIN: EntryId = EntryId { leader_id: LeaderId::NONE, index: 0 };
 }
 
@@ -74,8 +75,9 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// An entry id as clients see it, a global transaction identifier: `n1@3:17` is entry 17, created
-/// by n1 in epoch 3. Unlike in MySQL, the sequence number is the log index and does not restart.
+/// A global transaction identifier, which is an entry ID as clients see it: `n1@3:17` is entry 17,
+/// created by n1 in epoch 3. Unlike in MySQL, the sequence number is the log index, and doesn't
+/// restart with each leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Gtid(pub EntryId);
 
@@ -104,9 +106,9 @@ fn parse_gtid(text: &str) -> Option<Gtid> {
     (leader_id.epoch > 0 && id.index > 0).then_some(Gtid(id))
 }
 
-/// Microseconds since 1970-01-01 00:00 UTC, written as RFC 3339.
+/// Microseconds since 1970-01-01 00:00 UTC, displayed as RFC 3339.
 ///
-/// Wall clocks differ between machines and can step back, so no protection depends on them.
+/// Wall clocks differ between machines and can step back, so no safeguard depends on them.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -119,7 +121,7 @@ impl WallTime {
         WallTime(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
     }
 
-    /// Zero if `earlier` is in fact later.
+    /// The time elapsed since `earlier`, or zero if `earlier` is in fact later.
     pub(crate) fn since(self, earlier: WallTime) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
     }

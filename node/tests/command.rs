@@ -1,4 +1,4 @@
-//! The command line of a node: refused arguments, and `--describe`.
+//! Tests a node's command line: rejected arguments, and `--describe`.
 
 use std::process::Command;
 

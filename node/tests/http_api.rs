@@ -1,4 +1,5 @@
-//! The examples of docs/reference/http-api.md, run against real nodes and compared with what the page says.
+//! Runs the examples in docs/reference/http-api.md against real nodes, and compares the output with
+//! what the page says.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-/// The test replaces these addresses of the page with free ones.
+/// The addresses that the page uses. The test replaces them with free ones.
 const ADDRESSES: [&str; 6] = [
     "127.0.0.1:7001",
     "127.0.0.1:7002",
@@ -27,8 +28,8 @@ enum Step {
     Ask { command: String, answer: String },
 }
 
-/// Parses the `sh` blocks. A line that starts with `#>` is the output of the command before it;
-/// commands without one are skipped.
+/// Parses the `sh` blocks. A line that starts with `#>` is the preceding command's output. We skip
+/// commands that have no such line.
 fn steps(page: &str) -> Vec<Step> {
     let mut steps = Vec::new();
     for block in page.split("```sh\n").skip(1) {
@@ -57,7 +58,7 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// A node that is killed with the test.
+/// A node that is killed when the test ends.
 struct Node(Child);
 
 impl Drop for Node {
@@ -98,7 +99,7 @@ fn curl(command: &str) -> Option<Value> {
     serde_json::from_slice(&output.stdout).ok()
 }
 
-/// The page with free addresses, and with its directories under this one.
+/// Returns the page with free addresses, and with its directories moved under `dir`.
 fn page_in(dir: &Path) -> String {
     let free: Vec<TcpListener> =
         ADDRESSES.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
@@ -137,7 +138,7 @@ fn every_example_of_the_page_is_answered_as_the_page_says() {
     assert!(asked > 30, "{asked} examples");
 }
 
-/// The time left on a lock depends on the speed of the test, so only its range is checked.
+/// The time left on a lock depends on how fast the test runs, so we only check its range.
 fn same_but_for_time(mut expected: Value, mut got: Value, command: &str) {
     let take = |answer: &mut Value| answer.as_object_mut()?.remove("left_ms")?.as_u64();
     let (expected_left, got_left) = (take(&mut expected), take(&mut got));

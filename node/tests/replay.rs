@@ -1,4 +1,4 @@
-//! `--replay-to` on the data directory of a real node, and a node that starts from its result.
+//! Tests `--replay-to` on a real node's data directory, and starts a node from the result.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-/// A node that is killed with the test.
+/// A node that is killed when the test ends.
 struct Node {
     child: Child,
     address: String,
@@ -22,7 +22,7 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Starts a cluster of one node, and waits until it leads.
+    /// Starts a single-node cluster, and waits until the node leads.
     fn start(data_dir: &Path) -> Node {
         let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = free.local_addr().expect("its address").to_string();

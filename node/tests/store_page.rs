@@ -27,7 +27,7 @@ fn rust_files(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The code of every file below `src`, without its inline tests.
+/// The code in every file under `src`, without inline tests.
 fn sources() -> BTreeMap<String, String> {
     let mut paths = Vec::new();
     rust_files(&source_root(), &mut paths);
@@ -45,7 +45,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
-/// The page leaves out the directory of the protocol.
+/// Resolves a path from the page, which leaves out the `single_leader/` directory.
 fn full_path(file: &str) -> String {
     if source_root().join(file).exists() { file.into() } else { format!("single_leader/{file}") }
 }
@@ -78,7 +78,7 @@ fn every_file_and_function_that_the_page_names_exists() {
     assert!(files > 40 && functions > 40, "{files} files, {functions} functions");
 }
 
-/// The places in one cell of the table.
+/// The code locations in one table cell.
 fn places(cell: &str) -> Vec<CodeLocation> {
     let mut file = None;
     let mut places = Vec::new();

@@ -1,7 +1,12 @@
-//! Renders results: [`text`] for people, and [`export`] for CI systems (JUnit, Markdown, annotations and SVG).
+//! Renders results: [`text`] for people, and [`export`] for CI systems (JUnit, Markdown,
+//! annotations and SVG).
 //!
-//! The crate decides nothing, opens no file and reads no clock. Start with `text/run.rs`, the report of one run.
-//! `reports/samples/` has the expected output of each report.
+//! For example, suppose the judge found that killing the leader lost a write. On the terminal, that
+//! becomes `FAIL  leader-killed  1 lost write`, followed by a short account of what happened. In
+//! the full report it gets a timeline and a counterexample, and in JUnit it is a failed test case.
+//!
+//! This crate makes no decisions, opens no files and never reads the clock. Start with
+//! `text/run.rs`, which reports on one run. `reports/samples/` has each report's expected output.
 
 pub mod export;
 #[cfg(test)]

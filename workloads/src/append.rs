@@ -1,6 +1,9 @@
-//! The `append` workload: appends of unique elements to a few lists, and reads of whole lists,
-//! optionally in transactions. A full list is replaced by the next one, so reads stay short and the
-//! history's size is linear.
+//! The `append` workload: clients append unique elements to a few lists and read whole lists,
+//! optionally in transactions.
+//!
+//! A read reveals the order of the appends. For example, if one client reads `[1, 2]` and another
+//! reads `[2, 1]`, the store didn't agree on an order. We replace a full list with a new one, so
+//! that reads stay short and the history grows linearly.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -18,13 +21,13 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 
-/// Parameters of the `append` workload.
+/// The `append` workload's parameters.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct AppendSpec {
-    /// The total number of lists, from 1 to 10000, named from `l0`. Clients stop when all are full.
-    /// Default: no limit.
+    /// The total number of lists, from 1 to 10000, named `l0`, `l1` and so on. Clients stop when
+    /// all are full. Default: no limit.
     pub keys: Option<u32>,
     /// The number of lists in use at a time, from 1 to 100. Default: 4, so that transactions conflict.
     pub open: Option<u32>,
@@ -43,16 +46,16 @@ impl Default for AppendSpec {
     }
 }
 
-/// The maximum number of lists. Limited because each is read at the end, at every node.
+/// The maximum number of lists. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
-/// The maximum list length. A value of the built-in store holds 64 KiB, or about 6,000 ten-digit
+/// The maximum list length. The built-in store limits values to 64 KiB, or about 6,000 ten-digit
 /// elements.
 const ELEMENTS_MAX: u32 = 5_000;
 
 const STEPS_MAX: u8 = 16;
 
-/// The default and the maximum of `open`.
+/// The default and maximum for `open`.
 const OPEN: u32 = 4;
 const OPEN_MAX: u32 = 100;
 
@@ -141,7 +144,7 @@ struct AppendGenerator {
     spec: AppendSpec,
     random: Stream,
     open: Vec<OpenList>,
-    /// The lists with an acknowledged append since the last retirement.
+    /// The lists that had an append acknowledged since the last `retire_keys` call.
     changed: BTreeSet<Key>,
     next_list: u32,
     /// Unique across lists, so that an element identifies one operation.
@@ -171,7 +174,8 @@ impl AppendGenerator {
         Some(Step::Append(key, element))
     }
 
-    /// Puts the next list into a slot, or removes the slot if the number of lists is used up.
+    /// Replaces the list in a slot with a new one, or removes the slot if we've reached the list
+    /// limit.
     fn replace_full_list(&mut self, slot: usize) {
         if self.spec.keys.is_none_or(|keys| self.next_list < keys) {
             self.open[slot] = OpenList::new(self.next_list);
@@ -199,8 +203,8 @@ impl Generator for AppendGenerator {
         (!then.is_empty()).then(|| Op::transaction(then))
     }
 
-    /// Replaces the longest lists that have changed since the previous call, at most half of all. A limited
-    /// number of lists would be used up too early.
+    /// Replaces the longest lists that changed since the previous call, but at most half of all
+    /// open lists. We skip this if the number of lists is limited, since we'd run out too early.
     fn retire_keys(&mut self) {
         if self.spec.keys.is_some() {
             return;
@@ -217,8 +221,8 @@ impl Generator for AppendGenerator {
         }
     }
 
-    /// A failed append frees its slot. Otherwise nodes that reject every request would use up the
-    /// lists before a fault is injected.
+    /// A failed append doesn't count towards its list's length. Otherwise, nodes that reject every
+    /// request would use up the lists before any fault is injected.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let lists: Vec<&Key> = match op {
             Op::Append { key, .. } => vec![key],

@@ -1,11 +1,12 @@
-//! The `bank` workload: transfers between accounts, and reads of all accounts, whose total must
-//! never change.
+//! The `bank` workload: clients transfer money between accounts and read all accounts. The total
+//! must never change.
 //!
-//! A transfer is a conditional transaction on the two balances that were last seen. If they have
-//! changed, it only reads them. Balances may become negative.
+//! A transfer is a transaction that is conditional on the two balances we last saw. For example, to
+//! move 3 from `a0` to `a1`, we send "if `a0` = 100 and `a1` = 100, write 97 and 103". If the
+//! balances changed, it only reads them. Balances may become negative.
 //!
-//! Losing a whole transfer keeps the total right. So each transfer also writes a *receipt*, a key of its
-//! own with the value 0, which the final reads must find.
+//! Losing a whole transfer wouldn't change the total. So each transfer also writes a *receipt*, a
+//! new key with the value 0, which the final reads must find.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +21,11 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 
-/// Parameters of the `bank` workload.
+/// The `bank` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BankSpec {
-    /// The number of accounts, from 2 to 64, named from `a0`. Each starts with 100.
+    /// The number of accounts, from 2 to 64, named `a0`, `a1` and so on. Each starts with 100.
     pub accounts: u8,
     /// The percentage of operations that read all accounts, from 1 to 99.
     pub reads: u8,
@@ -40,10 +41,10 @@ impl Default for BankSpec {
 /// allow 128 steps.
 const ACCOUNTS_MAX: u8 = 64;
 
-/// The initial balance of each account.
+/// Each account's initial balance.
 const OPENING: i64 = 100;
 
-/// The maximum amount of a transfer.
+/// The most that one transfer moves.
 const AMOUNT_MAX: i64 = 5;
 
 impl Workload for BankSpec {
@@ -112,7 +113,7 @@ fn account_of(key: &Key) -> Option<usize> {
 struct BankGenerator {
     spec: BankSpec,
     random: Stream,
-    /// The last observed balance of each account.
+    /// Each account's last observed balance.
     balances: Vec<Option<Value>>,
     transfers: u64,
 }

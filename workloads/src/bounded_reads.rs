@@ -1,4 +1,6 @@
-//! The `bounded-reads` workload: writes of registers, and reads with a staleness bound at any node.
+//! The `bounded-reads` workload: clients write registers, and read them from any node with a
+//! staleness bound. For example, with a 500 ms bound, a read may miss a write that was acknowledged
+//! 200 ms earlier, but not one from 600 ms earlier.
 
 use rand::RngExt;
 use schemars::JsonSchema;
@@ -13,15 +15,16 @@ use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Preserve, Workload};
 
-/// Parameters of the `bounded-reads` workload.
+/// The `bounded-reads` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct BoundedReadsSpec {
-    /// The number of registers in use at a time, from 1 to 10000. The first are named from `r0`.
+    /// The number of registers in use at a time, from 1 to 10000, initially named `r0`, `r1` and so
+    /// on.
     pub keys: u32,
     /// The percentage of operations that are reads, from 1 to 99.
     pub reads: u8,
-    /// The maximum staleness of a read in milliseconds, from 1 to 3600000.
+    /// How stale a read may be, in milliseconds, from 1 to 3600000.
     pub within_ms: u32,
 }
 
@@ -31,7 +34,7 @@ impl Default for BoundedReadsSpec {
     }
 }
 
-/// The maximum number of keys. Limited because each is read at the end, at every node.
+/// The maximum number of keys. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
 /// One hour: a bound longer than any run would constrain nothing.

@@ -1,4 +1,5 @@
-//! The parameters of the user's own workload. It generates no operations; the runner executes its commands.
+//! Parameters for the user's own workload. It generates no operations; the runner executes its
+//! commands instead.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,8 +30,8 @@ pub struct CommandsSpec {
     /// Environment variables, with placeholders such as `{all.client}` and `{scratch}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// How long a command may run before or after the load; 60s by default. Without this key, `run` may take
-    /// longer as long as it keeps using the store.
+    /// How long a command may run before or after the load; 60s by default. Without this key, `run`
+    /// may take longer, provided that it keeps using the store.
     pub timeout: Option<String>,
 }
 
@@ -47,7 +48,7 @@ impl Default for CommandsSpec {
 }
 
 impl CommandsSpec {
-    /// The directory in which the containers of an Antithesis project keep their test templates.
+    /// The directory where an Antithesis project's containers keep their test templates.
     pub const TEMPLATES: &str = "/opt/antithesis/test";
 
     /// Returns the Compose service that `in: service:NAME` names.
@@ -81,7 +82,7 @@ impl Workload for CommandsSpec {
         Box::new(NoOperations)
     }
 
-    /// The level concerns only the workloads alongside.
+    /// The consistency level only applies to workloads that run alongside the commands.
     fn supports(&self, _: Level) -> bool {
         true
     }

@@ -1,6 +1,8 @@
-//! The `counter` workload: increments by one of a few counters, and reads. Each increment returns
-//! the new sum, which reveals the order of the increments. With `sums: false` none does, as in a
-//! CRDT, and only totals can be compared.
+//! The `counter` workload: clients increment a few counters by one, and read them.
+//!
+//! Each increment returns the new sum, which reveals the increments' order. For example, if two
+//! increments both return 7, one of them was lost. With `sums: false`, increments return nothing,
+//! as in a CRDT, and we can only compare totals.
 
 use rand::RngExt;
 use rustc_hash::FxHashSet;
@@ -15,13 +17,13 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Workload};
 
-/// Parameters of the `counter` workload.
+/// The `counter` workload's parameters.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct CounterSpec {
-    /// The number of counters in use at a time, from 1 to 10000: by default 4, or 32 without sums. The
-    /// first are named from `num0`.
+    /// The number of counters in use at a time, from 1 to 10000: by default 4, or 32 without sums.
+    /// They are initially named `num0`, `num1` and so on.
     pub keys: Option<u32>,
     /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
@@ -31,8 +33,8 @@ pub struct CounterSpec {
 }
 
 impl CounterSpec {
-    /// Without sums, an add of unknown outcome can hide a lost one on the same counter. With many
-    /// counters, most have none.
+    /// Returns the number of counters. Without sums, an indeterminate add can hide a lost add on
+    /// the same counter. We then use more counters, so that most have no indeterminate adds.
     fn keys(&self) -> u32 {
         self.keys.unwrap_or(if self.sums { 4 } else { 32 })
     }
@@ -44,7 +46,7 @@ impl Default for CounterSpec {
     }
 }
 
-/// The maximum number of counters. Limited because each is read at the end, at every node.
+/// The maximum number of counters. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
 impl Workload for CounterSpec {
@@ -95,7 +97,7 @@ struct CounterGenerator {
     random: Stream,
     keys: Keys,
     /// The clients that have had an add acknowledged. A client gets a new ID after an unknown
-    /// outcome, so the others are new, or their node does not answer.
+    /// outcome, so any other client is either new or talking to a node that isn't responding.
     served: FxHashSet<ClientId>,
 }
 
@@ -112,7 +114,8 @@ impl Generator for CounterGenerator {
         } else if self.served.contains(&client) {
             Op::Add { key: self.keys.for_write(slot), by: 1 }
         } else {
-            // The adds that are likely to time out go to one counter, which keeps the other totals exact.
+            // This add is likely to time out. Send all such adds to one counter, to keep the other
+            // totals exact.
             Op::Add { key: self.keys.current(0), by: 1 }
         })
     }

@@ -1,5 +1,7 @@
 //! The `deletes` workload: keys are written, deleted and written again. It finds deleted values
-//! that come back because a snapshot or a replica missed the delete.
+//! that come back because a snapshot or a replica missed the delete. For example, if `r0` is
+//! deleted while n3 is down, n3 may still have the old value when it rejoins, and spread it to the
+//! other nodes.
 
 use rand::RngExt;
 use schemars::JsonSchema;
@@ -15,11 +17,11 @@ use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Preserve, Workload};
 
-/// Parameters of the `deletes` workload.
+/// The `deletes` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct DeletesSpec {
-    /// The number of keys in use at a time, from 1 to 10000. The first are named from `r0`.
+    /// The number of keys in use at a time, from 1 to 10000, initially named `r0`, `r1` and so on.
     pub keys: u32,
     /// The percentage of operations that are reads, from 1 to 98.
     pub reads: u8,
@@ -34,7 +36,7 @@ impl Default for DeletesSpec {
     }
 }
 
-/// The maximum number of keys. Limited because each is read at the end, at every node.
+/// The maximum number of keys. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
 impl Workload for DeletesSpec {

@@ -1,7 +1,10 @@
-//! The `idempotent-retry` workload: appends under an idempotency key, which are sent again after a
-//! lost response, and sometimes after a successful one. A store that forgets the key appends the
-//! element twice. Each retry is a separate operation in the history, because clients never retry by
-//! themselves.
+//! The `idempotent-retry` workload: clients append to lists under an idempotency key, and resend
+//! the request after a lost response, or sometimes after a successful one.
+//!
+//! For example, appending 5 under the key `q5` times out because the leader crashes, so we resend
+//! it. If the first attempt took effect but the new leader doesn't know `q5`, the list ends up with
+//! 5 twice. Each retry is a separate operation in the history, because clients never retry on their
+//! own.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,20 +21,20 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 
-/// Parameters of the `idempotent-retry` workload.
+/// The `idempotent-retry` workload's parameters.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct IdempotentRetrySpec {
-    /// The total number of lists, from 1 to 10000, named from `l0`. Clients stop when all are full.
-    /// Default: no limit.
+    /// The total number of lists, from 1 to 10000, named `l0`, `l1` and so on. Clients stop when
+    /// all are full. Default: no limit.
     pub keys: Option<u32>,
     /// The maximum number of elements per list, from 1 to 5000.
     pub elements: u32,
     /// The percentage of operations that read a list, up to 90.
     pub reads: u8,
-    /// The percentage of acknowledged requests that are sent again. Unless it is 0, so is the last one
-    /// before each fault and heal.
+    /// The percentage of acknowledged requests that are resent. Unless it is 0, the last request
+    /// before each fault and heal is also resent.
     pub again: u8,
     /// The minimum number of new requests, up to 10000, between an acknowledged request and its
     /// repetition. It does not apply once the lists are full.
@@ -44,18 +47,18 @@ impl Default for IdempotentRetrySpec {
     }
 }
 
-/// The maximum number of lists. Limited because each is read at the end, at every node.
+/// The maximum number of lists. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
-/// The maximum list length. A value of the built-in store holds 64 KiB, or about 6,000 ten-digit
+/// The maximum list length. The built-in store limits values to 64 KiB, or about 6,000 ten-digit
 /// elements.
 const ELEMENTS_MAX: u32 = 5_000;
 
 /// The maximum number of attempts per request, so that retries end when the store is down.
 const SENDINGS_MAX: u8 = 4;
 
-/// The built-in store remembers the keys of its last 100,000 log entries, up to 16 MiB. Other
-/// operations use log entries too.
+/// The maximum for `apart`. The built-in store only remembers idempotency keys from its last
+/// 100,000 log entries, up to 16 MiB, and other operations use log entries too.
 const APART_MAX: u32 = 10_000;
 
 impl Workload for IdempotentRetrySpec {
@@ -112,15 +115,15 @@ struct RetryGenerator {
     random: Stream,
     /// The number of elements appended to all lists, which fill up in order.
     appended: u32,
-    /// Like `appended`, plus the unused room of retired lists.
+    /// Like `appended`, but also counting the unused room in retired lists.
     position: u32,
     /// The requests to resend as soon as possible.
     resend_now: VecDeque<Op>,
     /// The requests to resend once `appended` reaches their number.
     resend_later: VecDeque<(u32, Op)>,
-    /// The number of attempts of each request that may still be resent.
+    /// The attempt count for each request that may still be resent.
     attempts: FxHashMap<RequestKey, u8>,
-    /// The last acknowledged request that is not to be resent.
+    /// The last acknowledged request that we didn't schedule for resending.
     last_done: Option<Op>,
 }
 
@@ -130,7 +133,8 @@ impl RetryGenerator {
         self.spec.keys.map_or(u32::MAX, |keys| keys * self.spec.elements)
     }
 
-    /// Removes and returns a request that is to be resent now. When the lists are full, all are.
+    /// Removes and returns a request that is due for resending. Once the lists are full, all
+    /// requests are due.
     fn take_due_request(&mut self) -> Option<Op> {
         if let Some(op) = self.resend_now.pop_front() {
             return Some(op);
@@ -167,8 +171,8 @@ impl Generator for RetryGenerator {
         Some(Op::Once { request: RequestKey(number), op: Box::new(op) })
     }
 
-    /// Resends the last request, whose key must outlast the fault, and continues with the next list. A
-    /// limited number of lists would be used up too early.
+    /// Resends the last request, to test that the store remembers its key across the fault. Also
+    /// moves on to the next list, unless the number of lists is limited and we'd run out too early.
     fn retire_keys(&mut self) {
         if self.spec.again > 0
             && let Some(op @ Op::Once { request, .. }) = self.last_done.take()
@@ -182,14 +186,14 @@ impl Generator for RetryGenerator {
         }
     }
 
-    /// Decides whether a request is sent again with the same idempotency key, and when. A later repetition
-    /// is due after `spec.apart` new requests, which `appended` counts.
+    /// Decides whether and when to resend a request with the same idempotency key. A delayed resend
+    /// is due after `spec.apart` new requests, as counted by `appended`.
     fn completed(&mut self, _client: ClientId, op: &Op, outcome: &Outcome) {
         let Op::Once { request, .. } = op else { return };
 
-        // A repetition that was refused, as during an outage, is tried again later: it tests whether the
-        // store remembers the key across the outage. But a limited load ends only when nothing is left to
-        // send, so there such retries could go on forever.
+        // If a resend was rejected, e.g. during an outage, try again later, to test whether the
+        // store remembers the key across the outage. We skip this for a limited load: it only ends
+        // when there's nothing left to send, so the retries could go on forever.
         let is_repetition = self.attempts.contains_key(request);
         let is_load_unlimited = self.spec.keys.is_none();
         if is_repetition && matches!(outcome, Outcome::Fail(_)) && is_load_unlimited {
@@ -198,7 +202,8 @@ impl Generator for RetryGenerator {
             return;
         }
 
-        // `self.attempts` counts the sendings of a request, and keeps it only if it will be sent again.
+        // `self.attempts` counts how often we sent a request, and only keeps requests that we'll
+        // send again.
         let attempts = self.attempts.remove(request).unwrap_or(0) + 1;
         // After a lost response, retry at once, as a real client would.
         let is_lost = matches!(outcome, Outcome::Info(_));
@@ -229,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the number of attempts of each request if every attempt has this outcome.
+    /// Returns each request's attempt count, given that every attempt has this outcome.
     fn sendings(outcome: &Outcome) -> HashMap<RequestKey, u32> {
         let spec = IdempotentRetrySpec { keys: Some(4), elements: 50, ..Default::default() };
         let mut generator = spec.generator(Seed(1));

@@ -1,8 +1,10 @@
-//! The `jobs` workload: workers take the lease of a job, do the job, and release the lease.
+//! The `jobs` workload: workers take a job's lease, do the job, and release the lease. Each job
+//! must be done exactly once, even though some workers crash while they hold the lease.
 //!
-//! The lease of job N is the lock `jN`. Doing the job appends N to a list such as `done-8`, under the
-//! idempotency key of the job. Some workers crash before or after that, without releasing the lease. When it has
-//! expired, a successor does the job again under the same key, and the list must have N once.
+//! For example, a worker acquires the lock `j9`, and does job 9 by appending 9 to the list
+//! `done-8`, under the job's idempotency key. It then crashes without releasing the lease. Once the
+//! lease expires, another worker does the job again under the same key, and the list must still
+//! contain 9 only once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,11 +20,11 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
 
-/// Parameters of the `jobs` workload.
+/// The `jobs` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct JobsSpec {
-    /// The time to live of a lease in milliseconds, from 100 to 60000.
+    /// A lease's time to live in milliseconds, from 100 to 60000.
     pub ttl_ms: u32,
     /// The percentage of workers that crash while they hold a lease, from 1 to 50.
     pub crashes: u8,
@@ -78,8 +80,9 @@ impl Workload for JobsSpec {
     }
 }
 
-/// Half of the jobs have a list of their own. A job can stay open for long, and its late append to a shared
-/// list could repair a replica that has missed the earlier ones.
+/// Returns the list that a job appends to. Half of the jobs get their own list. A job can stay open
+/// for a long time, and its late append to a shared list could repair a replica that missed the
+/// earlier appends.
 fn list_of_job(job: Value) -> Key {
     let block = job.0 / JOBS_PER_LIST;
     let first_job = if block % 2 == 0 { block * JOBS_PER_LIST } else { job.0 };
@@ -94,7 +97,7 @@ fn lease(job: Value) -> Key {
     Key::new(format!("j{job}"))
 }
 
-/// The state of a client that is not looking for a job.
+/// What a client is doing, unless it's looking for a job.
 #[derive(Clone, Copy)]
 enum Worker {
     Acquiring(Value),
@@ -106,7 +109,7 @@ enum Worker {
 struct JobsGenerator {
     spec: JobsSpec,
     random: Stream,
-    /// The number of the newest job.
+    /// The newest job's number.
     started: i64,
     /// The jobs that no surviving worker has finished.
     open: Vec<Value>,
@@ -116,8 +119,8 @@ struct JobsGenerator {
 }
 
 impl JobsGenerator {
-    /// Chooses an open job, whose worker may have crashed, or a new one. The more jobs are open, the less
-    /// often it is a new one.
+    /// Chooses either an open job, whose worker may have crashed, or a new job. The more jobs are
+    /// open, the less likely we are to start a new one.
     fn choose(&mut self) -> Value {
         let index = self.random.random_range(0..OPEN_MAX);
         if index >= self.open.len() {
@@ -128,7 +131,8 @@ impl JobsGenerator {
         self.open[index]
     }
 
-    /// Decides at one of the two points at which a worker can crash.
+    /// Decides whether the worker crashes now. There are two crash points per job, so each gets
+    /// half the probability.
     fn crashes(&mut self) -> bool {
         self.random.random_range(0..200) < self.spec.crashes
     }

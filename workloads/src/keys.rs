@@ -1,16 +1,20 @@
-//! The keys of a workload that overwrites its data.
+//! Manages the keys for workloads that overwrite their data.
 //!
-//! A later write repairs a key that a fault has damaged, so the final reads would find nothing. Keys are
-//! therefore *retired*: they are never written again, and keep their last value until the end.
+//! If a fault damages a key and a later write overwrites it, the final reads find nothing wrong. We
+//! therefore *retire* keys: we never write them again, so they keep their last value until the end.
 //!
-//! - When a fault begins or ends, the most recently written keys are retired and get successors. The
-//!   other keys stay in use, because some bugs need a key that lives through the fault.
-//! - Some writes go to a new key that is retired at once. They show damage at any other time.
-//! - While a node recovers, far more writes do. The harness learns of a catch-up or an election only from
-//!   the next status, when a key in use may already have been overwritten.
+//! - When a fault starts or ends, we retire the most recently written keys and give them
+//!   successors. The other keys stay in use, because some bugs need a key that lives through the
+//!   fault.
+//! - Every so often, a write goes to a new key that we retire at once. These keys reveal damage at
+//!   any other time.
+//! - While a node recovers, we do that for far more writes. The harness only learns about a
+//!   catch-up or an election from the next status, and by then a key in use may already have been
+//!   overwritten.
 //!
-//! A new key is named after a first one, such as `r3-17` after `r3`, so that both lie in the same range
-//! of a sharded store.
+//! For example, if `r3` was just written when n1 is killed, later writes go to a successor such as
+//! `r3-17`. If the kill lost the last write to `r3`, the final reads will show it. We name the
+//! successor after the original key so that both fall in the same range in a sharded store.
 
 use std::cmp::Reverse;
 
@@ -19,21 +23,21 @@ use splitbrain_history::operation::{Key, Op, Outcome};
 
 use super::Preserve;
 
-/// The most keys that are retired together.
+/// The most keys that we retire at once.
 const RETIRED_MAX: usize = 16;
 
-/// At first, one of this many writes goes to a key of its own.
+/// Initially, one in this many writes goes to its own new key.
 const FIRST_INTERVAL: u64 = 8;
 
-/// That interval grows by one for this many new keys. The number of final reads then grows only with the
-/// square root of the number of writes.
+/// The interval between writes that get their own key grows by one each time we've created this
+/// many keys. The number of final reads then grows only with the square root of the write count.
 const KEYS_PER_STEP: u64 = 16;
 
-/// The number of writes that are preserved after the first step of a recovery.
+/// How many writes we preserve after the run's first recovery step.
 const PRESERVED_AT_FIRST: u64 = 32;
 
-/// That number has halved when this many writes were preserved, so that their total grows only with the
-/// square root of the number of faults.
+/// Once we've preserved this many writes in total, each recovery step preserves only half as many.
+/// The total then grows only with the square root of the fault count.
 const PRESERVED_UNTIL_HALVED: u64 = 64;
 
 /// The keys in use. Each has a *slot*, an index that its successor inherits.
@@ -41,20 +45,20 @@ const PRESERVED_UNTIL_HALVED: u64 = 64;
 pub(super) struct Keys {
     slots: Vec<Slot>,
     slots_by_key: FxHashMap<Key, usize>,
-    /// The number of keys that were created besides the first ones.
+    /// How many keys we've created, not counting the original ones.
     created: u64,
-    /// The number of writes since the last one to a key of its own.
+    /// How many writes there have been since the last one that got its own key.
     writes: u64,
     acknowledged: u64,
-    /// The value of `acknowledged` when keys were last retired together.
+    /// What `acknowledged` was at the last `retire_recent` call.
     acknowledged_at_retirement: u64,
-    /// The slot of the last acknowledged write.
+    /// The slot that had the most recent acknowledged write.
     last_written: Option<usize>,
-    /// For each of the next writes, whether it goes to a key of its own because a node is recovering.
+    /// For each upcoming write, whether it gets its own key because a node is recovering.
     to_preserve: Vec<bool>,
-    /// The number of writes that did.
+    /// How many writes got their own key because a node was recovering.
     preserved: u64,
-    /// The keys of those that have not completed, with their slots.
+    /// The keys for preserved writes that are still in flight, with their slots.
     being_preserved: FxHashMap<Key, usize>,
     reads: u64,
 }
@@ -62,10 +66,10 @@ pub(super) struct Keys {
 struct Slot {
     first: Key,
     current: Key,
-    /// The retired key, until a write of `current` is acknowledged.
+    /// The retired key, until a write to `current` is acknowledged.
     predecessor: Option<Key>,
     reads: u64,
-    /// The number of the last acknowledged write of `current`, among those of all keys.
+    /// The value of `Keys::acknowledged` at the last acknowledged write to `current`.
     last_write: Option<u64>,
     is_pinned: bool,
 }
@@ -101,7 +105,7 @@ impl Keys {
         self.slots.len()
     }
 
-    /// Returns the slot of a key; `None` if the key is retired.
+    /// Returns a key's slot, or `None` if the key is retired.
     pub(super) fn slot_of(&self, key: &Key) -> Option<usize> {
         self.slots_by_key.get(key).copied()
     }
@@ -110,13 +114,13 @@ impl Keys {
         self.slots[slot].current.clone()
     }
 
-    /// Returns whether a write of the slot's current key was acknowledged.
+    /// Returns whether the slot's current key has an acknowledged write.
     pub(super) fn is_written(&self, slot: usize) -> bool {
         self.slots[slot].last_write.is_some()
     }
 
-    /// Returns the key for a read. A key without a value cannot be stale, so until a successor has one,
-    /// every second read goes to the retired key.
+    /// Returns the key for a read. A key without a value can't be stale, so until a successor is
+    /// written, every second read goes to the retired key.
     pub(super) fn for_read(&mut self, slot: usize) -> Key {
         let slot = &mut self.slots[slot];
         slot.reads += 1;
@@ -127,8 +131,8 @@ impl Keys {
         }
     }
 
-    /// Like [`Keys::for_read`], but every second read goes to the key that was written last. Among many
-    /// keys, a random one has rarely changed recently enough to be stale.
+    /// Like [`Keys::for_read`], but every second read goes to the most recently written key. With
+    /// many keys, a random key has rarely changed recently enough for the read to be stale.
     pub(super) fn for_read_among_many(&mut self, slot: usize) -> Key {
         self.reads += 1;
         let recent = if self.reads % 2 == 1 { self.last_written } else { None };
@@ -154,7 +158,7 @@ impl Keys {
         self.create(slot)
     }
 
-    /// Sends the next writes to keys of their own. The keys in use live on.
+    /// Sends the next few writes to their own new keys. The keys in use aren't retired.
     pub(super) fn preserve_next_writes(&mut self, share: Preserve) {
         let writes = (PRESERVED_AT_FIRST * PRESERVED_UNTIL_HALVED)
             .div_ceil(PRESERVED_UNTIL_HALVED + self.preserved);
@@ -162,9 +166,9 @@ impl Keys {
             (0..writes).map(|write| share == Preserve::All || write % 2 == 0).collect();
     }
 
-    /// Records the outcome of any operation.
+    /// Records an operation's outcome. Call this for every operation.
     pub(super) fn completed(&mut self, op: &Op, outcome: &Outcome) {
-        // Reads must follow the preserved writes, or none could be stale during a recovery.
+        // Direct reads to the preserved key, or we'd never catch a stale read during a recovery.
         if let Some((key, slot)) = self.being_preserved.remove_entry(op.key())
             && op.is_acknowledged_write(outcome)
         {
@@ -182,10 +186,10 @@ impl Keys {
         }
     }
 
-    /// Retires the most recently written keys, at most half of all. Returns their slots.
+    /// Retires the most recently written keys, but at most half of all keys. Returns their slots.
     ///
-    /// Only writes since the previous call count. Otherwise the two calls of a fault that stops all writes
-    /// would retire one half each, and no key would live through it.
+    /// Only writes since the previous call count. Otherwise, if a fault stops all writes, the calls
+    /// at its start and end would each retire half the keys, and none would live through the fault.
     pub(super) fn retire_recent(&mut self) -> Vec<usize> {
         let since = std::mem::replace(&mut self.acknowledged_at_retirement, self.acknowledged);
         let can_retire = |slot: &usize| {

@@ -1,7 +1,13 @@
-//! Workloads: generators of client operations, and their parameters.
+//! Workloads decide which operations the clients send. Each has parameters, which come from the
+//! suite, and a generator.
 //!
-//! To add a workload, implement [`Workload`] in a new file, and add a row to `workloads!` below, a [`Kind`] of
-//! the same name, and its checkers in the checker crate's `check/table.rs`.
+//! For example, `register: { keys: 8 }` becomes a [`WorkloadSpec`] whose generator produces reads,
+//! writes and compare-and-sets on `r0` to `r7`. The runner asks it for each client's next operation
+//! and reports the outcome back, so that a compare-and-set can expect a value that was just read.
+//! At the end, the workload lists the final reads that cover everything it wrote.
+//!
+//! To add a workload, implement [`Workload`] in a new file. Then add a row to `workloads!` below, a
+//! [`Kind`] with the same name, and its checkers in the checker crate's `check/table.rs`.
 //!
 //! Start with `register.rs`.
 
@@ -51,12 +57,12 @@ macro_rules! workloads {
             $(#[doc = $summary] $kind($spec),)*
         }
 
-        /// The name and a one-line summary of every workload.
+        /// Every workload's name and one-line summary.
         pub const WORKLOADS: [(&str, &str); [$($summary,)*].len()] =
             [$((Kind::name(const { &Kind::$kind }), $summary),)*];
 
         impl WorkloadSpec {
-            /// Returns the name in suites.
+            /// Returns the name used in suites.
             pub fn name(&self) -> &'static str {
                 match self { $(WorkloadSpec::$kind(_) => Kind::name(const { &Kind::$kind }),)* }
             }
@@ -98,7 +104,7 @@ workloads! {
     Commands(commands::CommandsSpec) "your own scripts or programs, judged by their assertions",
 }
 
-/// The behavior of a workload, implemented by its parameters.
+/// A workload's behavior. Each workload implements this on its parameter type.
 pub trait Workload {
     /// Returns a short description for reports, such as `register, 8 keys`.
     fn describe(&self) -> String;
@@ -108,20 +114,20 @@ pub trait Workload {
         Ok(())
     }
 
-    /// Returns the capabilities that a target must have. The final local reads are not among them: without
-    /// those, only the agreement of the replicas is undecided.
+    /// Returns the capabilities that a target must have. This excludes local reads for the final
+    /// audit: without them, we just can't decide whether the replicas agree.
     fn needs(&self) -> Vec<Capability>;
 
     /// Returns the kinds of operation that clients issue, not counting the final reads.
     fn kinds(&self) -> Vec<OpKind>;
 
-    /// Returns the generator for all clients of a run. It uses the seed's stream `workload`.
+    /// Returns the generator that all clients in a run share. It uses the seed's `workload` stream.
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send>;
 
     /// Returns reads that together cover all data under the `written` keys; see [`written_keys`].
     ///
-    /// The default reads each key as a register. There are no local reads if the workload's data cannot
-    /// be read from one replica.
+    /// The default reads each key as a register. If the workload's data can't be read from a single
+    /// replica, it returns no local reads.
     fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
         written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect()
     }
@@ -132,12 +138,12 @@ pub trait Workload {
     }
 }
 
-/// The source of client operations.
+/// Produces client operations.
 ///
-/// All clients of a run share one generator, so values are unique across the run. Its output depends only on
-/// the seed and the order of the calls.
+/// All clients in a run share one generator, so values are unique across the run. Its output
+/// depends only on the seed and the order in which it's called.
 pub trait Generator {
-    /// Returns a client's next operation, or `None` if a limit that the suite has set is reached. The
+    /// Returns a client's next operation, or `None` once a limit from the suite is reached. The
     /// client then idles until the run ends.
     fn next(&mut self, client: ClientId) -> Option<Op>;
 
@@ -150,12 +156,13 @@ pub trait Generator {
     /// Records an outcome, so that later operations can build on it. Call this in completion order.
     fn completed(&mut self, _client: ClientId, _op: &Op, _outcome: &Outcome) {}
 
-    /// Stops writing to the most recently written keys, so that no later write repairs them. Call this
-    /// when a fault has taken effect, when its heal begins, and when a node has recovered.
+    /// Stops writing to the most recently written keys, so that later writes can't hide a fault's
+    /// damage. Call this when a fault has taken effect, when its heal starts, and when a node has
+    /// recovered.
     fn retire_keys(&mut self) {}
 
-    /// Sends the next few writes to keys that are never overwritten. Call this at each step of a node's
-    /// recovery.
+    /// Sends the next few writes to keys that are never overwritten. Call this at each step in a
+    /// node's recovery.
     fn preserve_next_writes(&mut self, _share: Preserve) {}
 }
 
@@ -169,8 +176,8 @@ pub enum Preserve {
 }
 
 impl WorkloadSpec {
-    /// Returns the kind of history that the workload produces. The elements of a set that is read key by key
-    /// are registers.
+    /// Returns the kind of history that the workload produces. If a set is read key by key, we
+    /// check its elements as registers.
     pub fn kind(&self) -> Kind {
         match self {
             WorkloadSpec::Set(set) if set.removes > 0 => Kind::Deletes,
@@ -194,13 +201,14 @@ impl WorkloadSpec {
         }
     }
 
-    /// Returns the final reads of the workload's first keys, as examples before a run has a history.
+    /// Returns final reads for the workload's first keys. These serve as examples before a run has
+    /// a history.
     pub fn first_reads(&self, consistency: Consistency) -> Vec<Op> {
         let keys = self.first_of_load().iter().flat_map(Op::keys).cloned().collect();
         self.final_reads(&keys, consistency)
     }
 
-    /// Returns examples of the operations of the load and of the final reads.
+    /// Returns example operations from both the load and the final reads.
     pub fn first_operations(&self) -> Vec<Op> {
         [self.first_of_load(), self.first_reads(Consistency::Linearizable)].concat()
     }

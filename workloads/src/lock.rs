@@ -1,6 +1,10 @@
 //! The `lock` workload: clients acquire locks, write to the protected resources, and release the
 //! locks. Some holders sleep past their time to live and then write anyway, like a process that was
 //! paused between checking its lease and writing.
+//!
+//! For example, c1 acquires `l0` for 400 ms with token 7, and sleeps for 800 ms. Meanwhile, c2
+//! acquires `l0` with token 8 and writes to `g0`. When c1 wakes up and writes with token 7, the
+//! store must reject it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,14 +22,14 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Workload};
 
-/// Parameters of the `lock` workload.
+/// The `lock` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LockSpec {
-    /// The number of locks, from 1 to 1000, named from `l0`. Each protects one resource, named from
-    /// `g0`.
+    /// The number of locks, from 1 to 1000, named `l0`, `l1` and so on. Each protects one resource:
+    /// `l0` protects `g0`.
     pub locks: u32,
-    /// The time to live of a lock in milliseconds, from 100 to 60000.
+    /// A lock's time to live in milliseconds, from 100 to 60000.
     pub ttl_ms: u32,
     /// Whether writes carry the fencing token. If not, a resource is a plain key, and no client
     /// sleeps, because nothing could reject a late write.
@@ -41,14 +45,14 @@ impl Default for LockSpec {
     }
 }
 
-/// The maximum number of locks. Limited because the resource of each is read at the end.
+/// The maximum number of locks. We read each lock's resource at the end, which takes time.
 const LOCKS_MAX: u32 = 1_000;
 
 /// The maximum time to live. A late holder sleeps longer than its lease, and most runs last only
 /// seconds.
 const TTL_MS_MAX: u32 = 60_000;
 
-/// Stores do not measure shorter leases reliably.
+/// The minimum time to live. Stores don't measure shorter leases reliably.
 const TTL_MS_MIN: u32 = 100;
 
 /// The maximum number of writes per grant. Many short grants test more than a few long ones.
@@ -148,15 +152,16 @@ struct Holder {
 struct LockGenerator {
     spec: LockSpec,
     random: Stream,
-    /// The slot of a resource is the number of its lock.
+    /// The protected resources. Each one's slot is its lock's number.
     resources: Keys,
     next_value: i64,
     holders: FxHashMap<ClientId, Holder>,
-    /// The token of the first acknowledged write of each resource.
+    /// The token from each resource's first acknowledged write.
     first_tokens: FxHashMap<Key, Token>,
-    /// The resources that have since accepted a greater token, and so must refuse the first one.
+    /// The resources that have accepted a higher token than their first, and so must now reject the
+    /// first.
     fenced: BTreeSet<Key>,
-    /// Those of them that were retired.
+    /// The fenced resources that we've since retired.
     retired: Vec<Key>,
 }
 
@@ -173,8 +178,9 @@ impl LockGenerator {
         }
     }
 
-    /// Returns a write of a retired resource with an outdated token. If a fault has erased the greatest
-    /// token of a resource in use, its next holder restores that before any late write arrives.
+    /// Returns a write to a retired resource with an outdated token. This tests whether a fault
+    /// erased the resource's highest token. A resource that's still in use wouldn't show that,
+    /// because its next holder restores the token before any late write arrives.
     fn outdated_write(&mut self) -> Op {
         let value = Value(self.next_value);
         self.next_value += 1;
@@ -183,7 +189,7 @@ impl LockGenerator {
         Op::WriteGuarded { token: self.first_tokens[&resource], resource, value }
     }
 
-    /// Returns the next operation of a client without a lock, usually an acquire.
+    /// Returns the next operation for a client without a lock, usually an acquire.
     fn next_without_lock(&mut self, client: ClientId) -> Op {
         let lock = self.random.random_range(0..self.spec.locks);
         match self.percent() {
@@ -196,7 +202,7 @@ impl LockGenerator {
         }
     }
 
-    /// Records the token of an acknowledged write.
+    /// Records an acknowledged write's token.
     fn record_token(&mut self, resource: &Key, token: Token) {
         let first = *self.first_tokens.entry(resource.clone()).or_insert(token);
         if token > first {
@@ -242,12 +248,12 @@ impl Generator for LockGenerator {
         self.retired.extend(self.fenced.extract_if(.., is_retired));
     }
 
-    /// Tracks which lock the client believes it holds. For each grant, draws the number of writes before
-    /// the release, and whether the holder is *late*: whether it sleeps past the time to live before the
-    /// last write.
+    /// Tracks which lock the client believes it holds. For each grant, we randomly pick how many
+    /// writes precede the release, and whether the holder is *late*, i.e. sleeps past the time to
+    /// live before its last write.
     fn completed(&mut self, client: ClientId, op: &Op, outcome: &Outcome) {
-        // Note which resources were written, and under which tokens. One that has accepted a greater token
-        // than its first can later be tested with a write under the first, which it must refuse.
+        // Record which resources were written, and with which tokens. Once a resource accepts a
+        // higher token than its first, we can test that it rejects a write with the first token.
         self.resources.completed(op, outcome);
         if let Op::WriteGuarded { resource, token, .. } = op
             && matches!(outcome, Outcome::Ok(Reply::Written))
@@ -262,15 +268,16 @@ impl Generator for LockGenerator {
                 let lock = lock_number(lock);
                 self.holders.insert(client, Holder { lock, token: *token, writes, is_late });
             }
-            // The client has released its lock, or learned that it has lost it. After an unknown outcome,
-            // it continues under a new ID, also without the lock.
+            // The client released its lock, or learned that it lost it. After an unknown outcome,
+            // it continues under a new ID, which doesn't hold the lock either.
             (Op::Release { .. }, Outcome::Ok(_))
             | (Op::Renew { .. }, Outcome::Ok(Reply::WasHeld(false)))
             | (Op::WriteGuarded { .. }, Outcome::Ok(Reply::StaleToken))
             | (_, Outcome::Info(_)) => {
                 self.holders.remove(&client);
             }
-            // One write fewer remains before the release. Without `spec.fencing`, it is a plain `Write`.
+            // One less write remains before the release. Without `spec.fencing`, it's a plain
+            // `Write`.
             (Op::WriteGuarded { .. } | Op::Write { .. }, Outcome::Ok(_)) => {
                 if let Some(holder) = self.holders.get_mut(&client) {
                     holder.writes = holder.writes.saturating_sub(1);

@@ -1,7 +1,8 @@
 //! The `log` workload: producers send unique messages to a few logs, and consumers poll them.
 //!
-//! Each client is a consumer of every log. It keeps its own offsets and names one in each poll, so a store
-//! needs no consumer groups.
+//! Each client consumes every log. It tracks its own offsets and passes one in each poll, so the
+//! store doesn't need consumer groups. For example, if a poll of `p000` returns offsets 4 and 5,
+//! that client's next poll of `p000` starts at 6.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +21,11 @@ use super::{Generator, Workload};
 /// The share of operations that are polls. The rest are sends.
 const POLL_PERCENT: u8 = 30;
 
-/// Parameters of the `log` workload.
+/// The `log` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct LogSpec {
-    /// The number of logs, from 1 to 1000, named from `p000`.
+    /// The number of logs, from 1 to 1000, named `p000`, `p001` and so on.
     pub logs: u32,
     /// Whether a message may be stored more than once, as with a producer that retries after a lost
     /// response. The report counts such messages.
@@ -65,7 +66,7 @@ impl Workload for LogSpec {
         })
     }
 
-    /// A poll cannot ask for the data of one replica.
+    /// There are no local final reads, because a poll can't ask for one replica's data.
     fn final_reads(&self, _written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
         match consistency {
             Consistency::Local => Vec::new(),
@@ -74,7 +75,8 @@ impl Workload for LogSpec {
     }
 }
 
-/// No name is a prefix of another, so that a watch of a prefix can serve as a poll.
+/// Returns a log's name. It's zero-padded so that no name is a prefix of another, which lets a
+/// target implement a poll as a prefix watch.
 fn key(log: u32) -> Key {
     Key::new(format!("p{log:03}"))
 }
@@ -83,10 +85,10 @@ struct LogGenerator {
     spec: LogSpec,
     random: Stream,
     next_value: i64,
-    /// The next offset of each consumer in each log.
+    /// Each consumer's next offset in each log.
     offsets: FxHashMap<(ClientId, Key), u64>,
-    /// The offset at which the last poll of each log began. A new consumer starts there, like one that
-    /// resumes at a committed offset.
+    /// The offset at which each log's last poll started. A new consumer starts there, as if it
+    /// resumed from a committed offset.
     last_polled: FxHashMap<Key, u64>,
 }
 

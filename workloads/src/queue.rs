@@ -1,8 +1,9 @@
 //! The `queue` workload: enqueues and dequeues on a few FIFO queues. Each operation states the
-//! position at which the tail or head was last seen; see [`splitbrain_history::operation::queue`].
+//! position where we last saw the tail or head; see [`splitbrain_history::operation::queue`].
 //!
-//! A dequeue of unknown outcome explains any missing element, and every fault causes such dequeues. So
-//! queues are retired like keys: no dequeue follows, and their elements must be there at the end.
+//! Every fault causes dequeues with an unknown outcome, and these can hide data loss. For example,
+//! if 5 is missing after a dequeue timed out, that dequeue may have taken it. So we retire queues
+//! just like keys: we stop dequeuing from them, and their elements must still be there at the end.
 
 use std::collections::BTreeSet;
 
@@ -19,11 +20,11 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Workload};
 
-/// Parameters of the `queue` workload.
+/// The `queue` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct QueueSpec {
-    /// The number of queues, from 1 to 1000, named from `q0`.
+    /// The number of queues, from 1 to 1000, named `q0`, `q1` and so on.
     pub queues: u32,
 }
 
@@ -33,11 +34,11 @@ impl Default for QueueSpec {
     }
 }
 
-/// The maximum number of queues. Limited because each is read at the end, at every node.
+/// The maximum number of queues. We read each one on every node at the end, which takes time.
 const QUEUES_MAX: u32 = 1_000;
 
-/// The percentage of operations that are enqueues. Just above half, so that the queues are seldom empty
-/// and a single final read can still return each of them.
+/// The percentage of operations that are enqueues. It's just above half, so that the queues are
+/// seldom empty, but stay short enough for a single final read each.
 const ENQUEUE_PERCENT: u8 = 55;
 
 impl Workload for QueueSpec {
@@ -83,7 +84,8 @@ struct QueueGenerator {
     queues: Keys,
     /// Unique across queues, so that a value identifies one operation.
     next_value: i64,
-    /// The last observed tail and head position of each queue; 0 if absent.
+    /// Each queue's last observed tail (`ends`) and head (`fronts`) position. A missing entry means
+    /// 0.
     ends: FxHashMap<Key, u32>,
     fronts: FxHashMap<Key, u32>,
 }

@@ -1,6 +1,8 @@
-//! The `register` workload: reads, writes and compare-and-sets of a few keys. Written values are
-//! unique, so the exact near-linear checker applies. A compare-and-set expects a recently observed
-//! value of its key.
+//! The `register` workload: reads, writes and compare-and-sets on a few keys.
+//!
+//! Written values are unique, so we can use the exact near-linear checker. A compare-and-set
+//! expects a value that was recently observed in its key. For example, after a client reads 7 from
+//! `r0`, the next operation may be "set `r0` to 12 if it's 7".
 
 use rand::RngExt;
 use schemars::JsonSchema;
@@ -15,11 +17,12 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Preserve, Workload};
 
-/// Parameters of the `register` workload.
+/// The `register` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct RegisterSpec {
-    /// The number of registers in use at a time, from 1 to 10000. The first are named from `r0`.
+    /// The number of registers in use at a time, from 1 to 10000, initially named `r0`, `r1` and so
+    /// on.
     pub keys: u32,
     /// The percentage of operations that are reads, up to 99.
     pub reads: u8,
@@ -27,7 +30,7 @@ pub struct RegisterSpec {
     /// rest are writes.
     pub compare_and_sets: u8,
     /// The percentage of operations that go to `r0`. The rest are spread evenly over all keys,
-    /// including that one.
+    /// including `r0`.
     pub hot: u8,
 }
 
@@ -37,8 +40,8 @@ impl Default for RegisterSpec {
     }
 }
 
-/// The maximum number of keys. Each is read at the end, at every node; with more, that would take
-/// longer than the run.
+/// The maximum number of keys. We read each one on every node at the end; with more keys, that
+/// would take longer than the run.
 const KEYS_MAX: u32 = 10_000;
 
 /// The percentage of compare-and-sets that expect the second-to-last observed value, so that
@@ -115,7 +118,7 @@ impl Workload for RegisterSpec {
     }
 }
 
-/// Returns the key of a register.
+/// Returns a register's key.
 pub(super) fn key(index: u32) -> Key {
     Key::new(format!("r{index}"))
 }
@@ -124,7 +127,7 @@ struct RegisterGenerator {
     spec: RegisterSpec,
     random: Stream,
     keys: Keys,
-    /// By slot.
+    /// The observed values, indexed by slot.
     registers: Vec<Register>,
     /// Unique across keys, so that a value identifies one operation.
     next_value: i64,

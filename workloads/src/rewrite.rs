@@ -1,4 +1,9 @@
-//! The writes with which a workload ends. They show whether the keys that it has retired are still writable.
+//! Chooses the rewrites for the final audit, which check that the workload's retired keys are still
+//! writable.
+//!
+//! For example, suppose that a crash leaves `r3` locked by a transaction that never finishes. We
+//! retire `r3` at the fault, so the load never writes it again and doesn't notice. Writing it once
+//! more at the end does.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +15,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_history::{History, Kind, Micros, Operation};
 
-/// Rewrites use values from here on, which no generator reaches.
+/// The first value that rewrites use. No generator gets this high.
 pub const FIRST_VALUE: i64 = 1_000_000_000;
 
 /// The latest attempt to write a key.
@@ -18,15 +23,16 @@ pub const FIRST_VALUE: i64 = 1_000_000_000;
 pub struct LastWrite {
     /// The request.
     pub op: Op,
-    /// Its outcome.
+    /// The request's outcome.
     pub outcome: Outcome,
-    /// The node to which the load sent it.
+    /// The node that the load sent the request to.
     pub node: NodeId,
     key: Key,
     kind: Kind,
 }
 
-/// Returns whether a rewrite with this outcome needs no successor. Only a lock holder has a newer token.
+/// Returns whether a rewrite with this outcome is finished, or needs another attempt. A stale token
+/// counts as finished, because only a lock holder could do better.
 pub fn is_done(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Ok(reply) => *reply == Reply::StaleToken || !outcome.is_unmet_condition(),
@@ -34,7 +40,7 @@ pub fn is_done(outcome: &Outcome) -> bool {
     }
 }
 
-/// Returns what a rewrite of `key` shows to be writable: the key itself, or the prefix of its set.
+/// Returns what a rewrite of `key` proves to be writable: the key itself, or its set's prefix.
 pub fn subject<'k>(kind: &Kind, key: &'k Key) -> &'k str {
     match kind {
         Kind::Set => key.as_str().trim_end_matches(|c: char| c.is_ascii_digit()),
@@ -44,8 +50,8 @@ pub fn subject<'k>(kind: &Kind, key: &'k Key) -> &'k str {
 
 /// Chooses up to `count` keys that the `faults` are most likely to have left locked.
 ///
-/// Of the keys last written during a fault, every second one is left alone. Such a write may exist only in
-/// memory, and a rewrite would hide that from the final restart.
+/// We skip every second key that was last written during a fault. That write may exist only in
+/// memory, and a rewrite would hide this from the final restart.
 pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<LastWrite> {
     let mut chosen = Vec::new();
     let mut during_faults = 0;
@@ -66,8 +72,9 @@ pub fn choose(history: &History, faults: &[Range<Micros>], count: usize) -> Vec<
     chosen
 }
 
-/// Lets every second rewrite of a register be a compare-and-set, if the load had any. Few retired keys end with
-/// one, and a blind write can repair a key that refuses it.
+/// Turns every second register rewrite into a compare-and-set, if the load had any. Few retired
+/// keys end with a compare-and-set, and a blind write could repair a key that would have rejected
+/// one.
 fn use_compare_and_set(history: &History, chosen: &mut [LastWrite]) {
     let is_swap = |operation: &&Operation| {
         matches!(operation.reply(), Some(Reply::Compared { swapped: true, .. }))
@@ -82,8 +89,9 @@ fn use_compare_and_set(history: &History, chosen: &mut [LastWrite]) {
     }
 }
 
-/// Returns the keys with their last writes. It takes turns among several lists: the keys whose last write
-/// failed, and for each fault the keys written around its start and around its end.
+/// Returns the keys with their last writes, most suspicious first. We interleave several lists: the
+/// keys whose last write failed and, for each fault, the keys written around its start and around
+/// its end.
 fn by_suspicion<'h>(
     history: &'h History,
     faults: &[Range<Micros>],
@@ -101,7 +109,7 @@ fn by_suspicion<'h>(
     let failed = writes.iter().filter(|(_, write)| !is_done(&write.outcome));
     add_list(2, failed.map(|(key, _)| *key).collect());
     for fault in faults {
-        // Most faults do their damage when they begin, so that list gets twice as many turns.
+        // Most faults do their damage when they start, so that list gets twice as many turns.
         add_list(1, keys_around(history, fault.start));
         add_list(2, keys_around(history, fault.end));
     }
@@ -110,8 +118,8 @@ fn by_suspicion<'h>(
     writes
 }
 
-/// Returns the keys written around the last acknowledged write before `time`, the nearest first. If a fault
-/// stopped the store, that write shows when.
+/// Returns the keys written around the last acknowledged write before `time`, nearest first. If a
+/// fault stopped the store, that write marks the moment when it stopped.
 fn keys_around(history: &History, time: Micros) -> Vec<&Key> {
     const DISTANCE_MAX: usize = 1_000;
 
@@ -129,9 +137,11 @@ fn keys_around(history: &History, time: Micros) -> Vec<&Key> {
     writes.flat_map(keys_under_test).collect()
 }
 
-/// Returns each key's last write. If the last one at some node failed, that takes precedence.
+/// Returns each key's last write. If some node rejected the last write that it received for a key,
+/// we prefer that write.
 fn last_writes(history: &History) -> BTreeMap<&Key, &Operation> {
-    // A node need not support a kind of write that it has never acknowledged.
+    // Ignore a kind of write on any node that never acknowledged one, since the node may not
+    // support it.
     let writes = || history.operations.iter().filter(|write| !write.op.is_read());
     let acknowledged = writes().filter(|write| is_done(&write.outcome));
     let supported: BTreeSet<_> = acknowledged.map(|write| (write.node, write.op.kind())).collect();
@@ -144,7 +154,7 @@ fn last_writes(history: &History) -> BTreeMap<&Key, &Operation> {
             let is_last_at_node = seen.insert((key, write.node));
             let is_refused =
                 is_last_at_node && write.outcome.is_refusal() && is_done(&chosen.outcome);
-            // Only the greatest fencing token can still write.
+            // Only the highest fencing token can still write.
             if token(write) > token(chosen) || (is_refused && token(write) == token(chosen)) {
                 *chosen = write;
             }
@@ -157,7 +167,7 @@ fn token(write: &Operation) -> Option<Token> {
     if let Op::WriteGuarded { token, .. } = write.op { Some(token) } else { None }
 }
 
-/// Returns the keys that a write has changed or may have left locked.
+/// Returns the keys that a write changed or may have left locked.
 fn keys_under_test(write: &Operation) -> Vec<&Key> {
     let outcome = &write.outcome;
     let is_unsent = matches!(outcome, Outcome::Fail(_)) && !outcome.is_refusal();
@@ -166,7 +176,7 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
     }
 
     match &write.op {
-        // The acquire stands for the lock.
+        // The acquire already covers this lock.
         Op::Renew { .. } | Op::Release { .. } => Vec::new(),
         Op::Transaction(appends) if appends.conditions.is_empty() => appends
             .then
@@ -181,13 +191,14 @@ fn keys_under_test(write: &Operation) -> Vec<&Key> {
 }
 
 impl LastWrite {
-    /// Stands in for the last write of a history that has none. `op` is a write of the workload.
+    /// Creates a placeholder for a history without any writes. `op` is an example write from the
+    /// workload.
     pub fn unsent(kind: &Kind, op: Op, node: NodeId) -> LastWrite {
         let outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
         LastWrite { key: op.key().clone(), op, outcome, node, kind: kind.clone() }
     }
 
-    /// Returns `None` if the workload must not write the key again, because it does a job only once.
+    /// Returns `None` if we must not write the key again, because its job may only be done once.
     fn new(history: &History, key: &Key, write: &Operation) -> Option<LastWrite> {
         let kind = &history.header.kind;
         let Operation { mut op, outcome, node, .. } = write.clone();
@@ -196,7 +207,7 @@ impl LastWrite {
             return None;
         }
 
-        // A store may refuse a write that has not seen the current version of its key.
+        // A store may reject a write that hasn't seen its key's current version.
         if let Op::WriteSiblings { seen, .. } = &mut op
             && let Some(Reply::Siblings(current)) = last_final_reply(history, key)
         {
@@ -205,10 +216,10 @@ impl LastWrite {
         Some(LastWrite { op, outcome, node: node?, key: key.clone(), kind: kind.clone() })
     }
 
-    /// Returns a write of the same key that should take effect, if possible of the same kind. `value` must
-    /// be new.
+    /// Returns a write to the same key that should succeed, and is of the same kind if possible.
+    /// `value` must be new.
     pub fn successor(&self, client: ClientId, value: Value) -> Option<Op> {
-        // Each element of a set is added only once, so every attempt adds a new one.
+        // Each set element is added only once, so every attempt adds a new one.
         if self.kind == Kind::Set {
             let key = Key::new(format!("{}{:010}", subject(&self.kind, &self.key), value.0));
             return Some(Op::Write { key, value });
@@ -229,7 +240,7 @@ impl LastWrite {
             (&Op::CompareAndSet { expect, .. }, _) if was_refused => {
                 Op::CompareAndSet { key, expect, value }
             }
-            // A watcher could not tell two deletes of one key apart.
+            // Not for `watch`, where a watcher couldn't tell two deletes of one key apart.
             (Op::Delete { .. }, _) if was_refused && self.kind != Kind::Watch => Op::Delete { key },
             (Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. }, _) => {
                 Op::Write { key, value }
@@ -274,7 +285,8 @@ fn last_final_reply<'h>(history: &'h History, key: &Key) -> Option<&'h Reply> {
     reads.filter(|read| read.op.key() == key).find_map(Operation::reply)
 }
 
-/// Returns a transfer of nothing between the accounts of `last`. A mismatch reports their current balances.
+/// Returns a zero-amount transfer between the accounts in `last`. If the expected balances don't
+/// match, it reads the current ones.
 fn empty_transfer(last: &Transaction, reply: Option<&Reply>, number: Value) -> Option<Op> {
     let mut conditions = last.conditions.clone();
     if let Some(Reply::Transacted { succeeded: false, results }) = reply {
@@ -304,7 +316,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns an acknowledged write of the key `rT` at each time T.
+    /// Returns a history with an acknowledged write to the key `rT` at each time T.
     fn writes_at(times: &[u64]) -> History {
         let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 1)).unwrap();
         for (index, &time) in (0_u64..).zip(times) {

@@ -1,6 +1,9 @@
 //! The `sessions` workload: each client is a session that alternately writes its own two keys, and
-//! reads its own and other sessions' keys. Each key has one writer, so its version order is known
-//! and the session guarantees can be checked exactly. A client with a new ID is a new session.
+//! reads its own and other sessions' keys. A client with a new ID is a new session.
+//!
+//! Each key has one writer, so we know its version order and can check the session guarantees
+//! exactly. For example, session 0 writes `p0.a` = 1 and then `p0.b` = 2. If it then reads `p0.a`
+//! and doesn't see 1, that violates read-your-writes.
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
@@ -15,7 +18,7 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Preserve, Workload};
 
-/// Parameters of the `sessions` workload.
+/// The `sessions` workload's parameters.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
@@ -30,7 +33,7 @@ pub struct SessionsSpec {
     pub consistency: Reads,
 }
 
-/// The consistency of a session's reads. Bounded staleness has its own workload.
+/// The consistency level for a session's reads. Bounded staleness has its own workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reads {
@@ -48,7 +51,8 @@ impl Default for SessionsSpec {
     }
 }
 
-/// The keys of every session are read at the end, at every node.
+/// The maximum number of sessions. We read each session's keys on every node at the end, which
+/// takes time.
 const SESSIONS_MAX: u32 = 5_000;
 
 impl Workload for SessionsSpec {
@@ -98,7 +102,7 @@ impl Workload for SessionsSpec {
     }
 }
 
-/// Reads of other sessions' keys go to this many of the newest sessions.
+/// When a session reads another session's keys, it picks among this many newest sessions.
 const NEWEST: usize = 20;
 
 /// A client that may write.
@@ -131,15 +135,16 @@ impl SessionsGenerator {
 }
 
 impl Generator for SessionsGenerator {
-    /// Returns a write of one of the client's own two keys, or a read. A client beyond the limit on
-    /// sessions has no session and no keys, so it only reads.
+    /// Returns either a write to one of the client's own two keys, or a read. A client beyond the
+    /// session limit has no keys, so it only reads.
     fn next(&mut self, client: ClientId) -> Option<Op> {
         self.begin_session(client);
 
         let is_write = self.random.random_range(0..100) >= self.spec.reads;
         if is_write && let Some(session) = self.sessions.get_mut(&client) {
-            // Session `n` owns the key slots `2n` and `2n + 1`, and writes them in turn. `self.keys` maps a
-            // slot to a key, and changes that at times, so that later writes do not hide a fault's damage.
+            // Session `n` owns the key slots `2n` and `2n + 1`, and writes them in turn.
+            // `self.keys` occasionally gives a slot a new key, so that later writes don't hide a
+            // fault's damage.
             let key = self.keys.for_write(2 * session.number + session.writes % 2);
             let value = Value(self.next_value);
             session.writes += 1;
@@ -147,7 +152,8 @@ impl Generator for SessionsGenerator {
             return Some(Op::Write { key, value });
         }
 
-        // Half of the reads go to the session's own keys, the rest to those of the newest sessions.
+        // Half of the reads go to the session's own keys, and the rest to the newest sessions'
+        // keys.
         let count = self.sessions.len();
         let owner = match self.sessions.get(&client) {
             Some(own) if self.random.random_ratio(1, 2) => own.number,

@@ -1,6 +1,8 @@
-//! The `set` workload: adds of unique elements, and occasional reads of the whole set. The element
-//! `e` is the key `s/<e>` with the value `e`. A set with removes, or on a store without an atomic
-//! list, is read key by key instead; see [`super::set_by_key`].
+//! The `set` workload: clients add unique elements, and occasionally read the whole set.
+//!
+//! Each element is a key. For example, adding 7 writes the value 7 to `s/0000000007`, and reading
+//! the set lists the prefix `s/`. If the set has removes, or the store has no atomic list, we read
+//! it key by key instead; see [`super::set_by_key`].
 
 use std::collections::BTreeSet;
 
@@ -17,17 +19,18 @@ use splitbrain_history::seed::Seed;
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
 
-/// The size at which a set without a limit is followed by another one, with the prefix `s1/` and so on.
-/// Stores limit the length of an answer.
+/// Without an element limit, we start a new set after this many elements, with the prefix `s1/` and
+/// so on, because stores limit the response size.
 const SET_SIZE: u32 = 50_000;
 
-/// Parameters of the `set` workload.
+/// The `set` workload's parameters.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SetSpec {
     /// The maximum number of whole-set reads during the load, up to 1000. A fixed number keeps the
-    /// history's size linear. With 0, a set without removes is read only at the end, also `by-key`.
+    /// history's size linear. With 0, a set without removes is read only at the end, even with
+    /// `by-key`.
     pub lists: u32,
     /// The maximum number of elements, from 1 to 1000000. Once all are added, clients only perform the
     /// remaining whole-set reads. By default there is no limit, and a new set begins after every 50000.
@@ -36,8 +39,8 @@ pub struct SetSpec {
     /// again. It needs the operation `delete`, and implies `by-key`.
     #[serde(skip_serializing_if = "is_zero")]
     pub removes: u8,
-    /// Whether each element is read by itself; `false` by default. That is automatic if the target has
-    /// no `list`, and with `disk-flip`, because a list does not show a damaged key.
+    /// Whether each element is read individually; `false` by default. This is automatic if the
+    /// target has no `list`, and with `disk-flip`, because a list does not show a damaged key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub by_key: bool,
 }
@@ -62,7 +65,7 @@ impl SetSpec {
         self.elements.unwrap_or(SET_SIZE)
     }
 
-    /// Returns the prefix of the set to which an element belongs. Elements are numbered from 1.
+    /// Returns the key prefix for an element's set. Elements are numbered from 1.
     fn prefix(&self, element: u32) -> Key {
         match element.saturating_sub(1) / SET_SIZE {
             set if set == 0 || self.elements.is_some() => Key::new("s/"),
@@ -70,7 +73,7 @@ impl SetSpec {
         }
     }
 
-    /// Returns the key of an element. It is zero-padded, so that keys sort numerically.
+    /// Returns an element's key. It's zero-padded, so that keys sort numerically.
     pub(super) fn key(&self, element: u32) -> Key {
         Key::new(format!("{}{element:010}", self.prefix(element)))
     }
@@ -86,17 +89,18 @@ impl Default for SetSpec {
     }
 }
 
-/// A list of a million elements takes about 8 MB, half of the maximum line length of a history.
+/// The maximum set size. Listing a million elements takes about 8 MB, half of a history's maximum
+/// line length.
 const ELEMENTS_MAX: u32 = 1_000_000;
 
-/// With more lists than this, they would dominate the size of the history.
+/// The maximum number of whole-set reads. Any more would dominate the history's size.
 const LISTS_MAX: u32 = 1_000;
 
 /// The number of adds before the first list.
 const FIRST_LIST: f64 = 25.0;
 
-/// The minimum number of adds between two lists. If adds and lists alternated, then with two
-/// reachable nodes one could get all adds and the other all lists.
+/// The minimum number of adds between two lists. If adds and lists alternated and only two nodes
+/// were reachable, one node could get all the adds and the other all the lists.
 const BETWEEN_LISTS: f64 = 4.0;
 
 impl Workload for SetSpec {
@@ -133,9 +137,9 @@ impl Workload for SetSpec {
             return Box::new(ByKeyGenerator::new(self, seed.stream("workload")));
         }
 
-        // The run's duration is unknown here, so the lists are spaced geometrically, up to the full
-        // set. Their total size is then a small multiple of the largest, and a run of any length
-        // gets some.
+        // We don't know the run's duration here, so we space the lists geometrically, up to the
+        // full set. Their total size is then a small multiple of the largest list, and even a short
+        // run gets some.
         let span = (f64::from(self.size()) / FIRST_LIST).max(1.0);
         let ratio = span.powf(1.0 / f64::from(self.lists.saturating_sub(1).max(1)));
         Box::new(SetGenerator {
@@ -185,7 +189,7 @@ struct SetGenerator {
     spec: SetSpec,
     lists_left: u32,
     next_element: u32,
-    /// The number of adds that certainly had no effect. They do not fill the set.
+    /// How many adds definitely failed. These don't count towards the set's size.
     failed: u32,
     /// The number of adds at which the next list is due.
     list_at: f64,
@@ -202,7 +206,8 @@ impl Generator for SetGenerator {
         let added = self.next_element - 1;
         let full = Some(added - self.failed) == self.spec.elements;
 
-        // Failed adds are replaced only after the last list, so that a suite can plan when the writes pause.
+        // We only replace failed adds after the last list, so that a suite can predict when the
+        // writes pause.
         let has_tried_all = self.spec.elements.is_some_and(|elements| added >= elements);
         if self.lists_left > 0 && (has_tried_all || f64::from(added) >= self.list_at) {
             self.lists_left -= 1;
@@ -224,7 +229,7 @@ impl Generator for SetGenerator {
 mod tests {
     use super::*;
 
-    /// Returns the size of the set at each list, and the total number of adds.
+    /// Returns the set's size at each list, and the total number of adds.
     fn lists_of(spec: &SetSpec) -> (Vec<u32>, u32) {
         let mut generator = spec.generator(Seed(1));
         let (mut lists, mut added) = (Vec::new(), 0);

@@ -1,9 +1,11 @@
-//! The generator of a `set` that is read key by key, with or without removes.
+//! Generates operations for a `set` that is read key by key, with or without removes.
 //!
-//! An element is added once. A client removes it only after it has read it at its node, because a
-//! remove at a node that has not seen the add may do nothing. After an acknowledged remove, the
-//! next client sometimes adds the element again with a new value. During a partition its node has
-//! not seen the remove, so the two conflict, and in an add-wins set the element must remain.
+//! Each element is first added once. A client only removes an element after reading it on its own
+//! node, because a node that hasn't seen the add may ignore the remove. After an acknowledged
+//! remove, the next client sometimes adds the element again with a new value.
+//!
+//! For example, during a partition, c1 removes element 7 on n1, and c2 adds it again on n3, which
+//! hasn't seen the remove. The two conflict, and an add-wins set must keep the element.
 
 use rand::RngExt;
 use rustc_hash::FxHashMap;
@@ -16,14 +18,14 @@ use super::set::SetSpec;
 /// An element that is added again gets a value above this, so that all values are unique.
 const SECOND_VALUES: u32 = 100_000_000;
 
-/// The number of reads for every 100 adds, not counting those before a remove.
+/// The number of reads for every 100 adds, not counting the read before each remove.
 const READS: u32 = 25;
 
-/// Reads go to this many of the newest elements, which are the most likely to be missing.
+/// Reads pick among this many newest elements, which are the most likely to be missing.
 const NEWEST: u32 = 16;
 
-/// The mean number of operations between the add of an element and its remove. This is long enough
-/// for many elements to be added before a fault and removed during it.
+/// The mean number of operations between adding an element and removing it. This is long enough for
+/// many elements to be added before a fault and removed during it.
 const REMOVE_DELAY: usize = 200;
 
 /// The percentage of removed elements that are added again.
@@ -33,9 +35,9 @@ pub(super) struct ByKeyGenerator {
     spec: SetSpec,
     random: Stream,
     added: u32,
-    /// Acknowledged elements that are to be removed.
+    /// Acknowledged elements that we plan to remove.
     to_remove: Vec<Key>,
-    /// The element that each client is reading or has read in order to remove it.
+    /// The element that each client is about to remove, once it has read it.
     removing: FxHashMap<ClientId, Key>,
     to_add_again: Vec<Key>,
     added_again: u32,
@@ -56,13 +58,14 @@ impl ByKeyGenerator {
 }
 
 impl Generator for ByKeyGenerator {
-    /// Returns the next operation on a set in which each element is a key: a write adds it, and a delete
-    /// removes it. Returns `None` when all elements are added and the load has no reads.
+    /// Returns the next operation. Each element is a key, so a write adds it and a delete removes
+    /// it. Returns `None` once all elements are added, if the load has no reads.
     fn next(&mut self, client: ClientId) -> Option<Op> {
         let read = |key| Some(Op::Read { key, consistency: Consistency::Linearizable });
 
-        // Follow up on earlier operations first: delete the element that this client has just read, or
-        // add a removed one again. Its value is then above `SECOND_VALUES`, so that all values are unique.
+        // First follow up on earlier operations: delete the element that this client just read, or
+        // re-add a removed element. A re-added element's value is above `SECOND_VALUES`, so that
+        // all values are unique.
         if let Some(key) = self.removing.remove(&client) {
             return Some(Op::Delete { key });
         }
@@ -72,8 +75,8 @@ impl Generator for ByKeyGenerator {
             return Some(Op::Write { key, value });
         }
 
-        // Begin a remove with a read, because a client removes only what it has seen. Each waiting
-        // element is chosen with a chance of 1 in `REMOVE_DELAY`.
+        // Start a remove with a read, because a client only removes what it has seen. Each waiting
+        // element has a 1 in `REMOVE_DELAY` chance of being picked.
         let index = self.random.random_range(0..REMOVE_DELAY);
         if index < self.to_remove.len() {
             let key = self.to_remove.swap_remove(index);
@@ -148,7 +151,7 @@ mod tests {
                     removed += 1;
                     Reply::Deleted
                 }
-                // The node of this client is cut off.
+                // This client's node is cut off.
                 _ if client == ClientId(2) => Reply::Read(None),
                 read => {
                     last_seen.insert(client, read.key().clone());

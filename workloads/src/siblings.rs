@@ -1,6 +1,9 @@
-//! The `siblings` workload, for stores that keep all concurrent writes of a key. A client reads a
-//! key and then writes it with the context of that read, which replaces the values that it saw.
-//! Some writes are blind: they replace nothing.
+//! The `siblings` workload, for stores that keep all concurrent writes to a key. A client reads a
+//! key and then writes it with that read's context, which replaces the values that it saw. Some
+//! writes are blind, and replace nothing.
+//!
+//! For example, c1 and c2 both read `{1}`, and then write 2 and 3 respectively. Neither saw the
+//! other's write, so the key must end up as `{2 3}`.
 
 use std::collections::BTreeSet;
 
@@ -18,11 +21,11 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Workload};
 
-/// Parameters of the `siblings` workload.
+/// The `siblings` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct SiblingsSpec {
-    /// The number of keys in use at a time, from 1 to 10000. The first are named from `k0`.
+    /// The number of keys in use at a time, from 1 to 10000, initially named `k0`, `k1` and so on.
     pub keys: u32,
     /// The percentage of writes that have no read before them, up to 80.
     pub blind: u8,
@@ -34,14 +37,15 @@ impl Default for SiblingsSpec {
     }
 }
 
-/// The maximum number of keys. Limited because each is read at the end, at every node.
+/// The maximum number of keys. We read each one on every node at the end, which takes time.
 const KEYS_MAX: u32 = 10_000;
 
-/// A key is retired once a read returns more values than this. A store that never removes
-/// any would otherwise make the history grow quadratically.
+/// We retire a key once a read returns more values than this. Otherwise, a store that never removes
+/// siblings would make the history grow quadratically.
 const SIBLINGS_MAX: usize = 100;
 
-/// The percentage of reads whose context another client writes with, usually at another node.
+/// The percentage of reads whose context we hand to another client, which usually writes to a
+/// different node.
 const HANDED_OVER: u8 = 20;
 
 impl Workload for SiblingsSpec {
@@ -94,7 +98,7 @@ struct SiblingsGenerator {
     random: Stream,
     /// Unique across keys, so that a value identifies one write.
     next_value: i64,
-    /// The read that each client follows with a write.
+    /// Each client's last read, which it will follow with a write.
     own_reads: FxHashMap<ClientId, (Key, Box<Siblings>)>,
     /// The reads that any client may follow with a write.
     shared_reads: Vec<(Key, Box<Siblings>)>,

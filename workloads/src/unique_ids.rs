@@ -8,7 +8,7 @@ use splitbrain_history::seed::Seed;
 
 use super::{Generator, Workload};
 
-/// The key of the counter.
+/// The counter's key.
 const KEY: &str = "ids";
 
 /// The `unique-ids` workload has no parameters.

@@ -1,10 +1,13 @@
-//! The `watch` workload: writes and deletes of the keys `w/N`, and watches of all of them.
+//! The `watch` workload: clients write and delete the keys `w/N`, and watch all of them.
 //!
-//! A watcher is a position in the revisions. Any free client continues it, so it reconnects to different
-//! nodes. Half of the watchers always resume after their last event. The others begin each watch at a
-//! random revision, which may be compacted or in the future.
+//! A watcher is just a position in the revision history. Any free client can continue it, so it
+//! reconnects to different nodes. For example, if a watch on n1 ends after revision 41, a client on
+//! n3 may resume it from 42, and no event may be skipped or repeated. Half of the watchers always
+//! resume like this. The others start each watch at a random revision, which may be compacted or in
+//! the future.
 //!
-//! Every value is written once and every key is deleted at most once, so an event identifies its write.
+//! Every value is written once and every key is deleted at most once, so an event identifies its
+//! write.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +23,7 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::{Generator, Workload};
 
-/// Parameters of the `watch` workload.
+/// The `watch` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct WatchSpec {
@@ -38,18 +41,18 @@ impl Default for WatchSpec {
     }
 }
 
-/// The number of keys that are written at a time. Few keys make a store overwrite changes that it has not
-/// delivered yet.
+/// How many keys we write at a time. With few keys, the store often overwrites changes that it
+/// hasn't delivered yet.
 const KEYS: usize = 4;
 
 /// The percentage of operations that continue a watcher, if one is idle.
 const WATCHES: u8 = 20;
 
-/// The greatest distance of a random first revision from the newest one.
+/// How far a random starting revision may be from the newest revision.
 const JUMP_MAX: u64 = 1_000;
 
-/// The wait of a final watch. One without events ends the final reads of a node, so it must be long enough
-/// for a busy machine.
+/// How long a final watch waits for events. A watch without events ends a node's final reads, so
+/// this must be long enough for a busy machine.
 const FINAL_WAIT_MS: u32 = 1_500;
 
 impl Workload for WatchSpec {
@@ -94,7 +97,7 @@ impl Workload for WatchSpec {
         })
     }
 
-    /// The keys are read too, so that the events can be compared with the data.
+    /// We also read the keys, so that the checker can compare the events with the data.
     fn final_reads(&self, written: &BTreeSet<Key>, consistency: Consistency) -> Vec<Op> {
         let mut reads: Vec<Op> =
             written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
@@ -114,26 +117,26 @@ fn watch(from: u64, wait_ms: u32) -> Op {
 }
 
 struct Watcher {
-    /// The first revision of its next watch; `None` for a random one.
+    /// The revision that its next watch starts at, or `None` for a random one.
     next: Option<u64>,
-    /// The client that has its watch open.
+    /// The client that is currently running this watcher, if any.
     client: Option<ClientId>,
 }
 
 struct WatchGenerator {
     spec: WatchSpec,
     random: Stream,
-    /// Those with an even index always resume.
+    /// Watchers with an even index always resume after their last event.
     watchers: Vec<Watcher>,
     keys: Keys,
     next_value: i64,
-    /// The greatest revision of an event.
+    /// The highest revision that we've seen in an event.
     newest: u64,
 }
 
 impl WatchGenerator {
-    /// Gives the client the first idle watcher from the index `first` on, wrapping around, and returns
-    /// its watch; `None` if all are busy.
+    /// Gives the client the first idle watcher, searching from index `first` and wrapping around.
+    /// Returns that watcher's next watch, or `None` if all watchers are busy.
     fn continue_watcher(&mut self, client: ClientId, first: usize) -> Option<Op> {
         let (before, after) = self.watchers.split_at_mut(first);
         let watcher = after.iter_mut().chain(before).find(|watcher| watcher.client.is_none())?;
@@ -155,7 +158,7 @@ impl Generator for WatchGenerator {
             return Some(op);
         }
 
-        // Only the deletion of an existing key is a change.
+        // Only delete a key that exists, since deleting an absent key isn't a change.
         let slot = self.random.random_range(0..KEYS);
         if self.keys.is_written(slot) && self.random.random_range(0..100) < self.spec.deletes {
             return Some(Op::Delete { key: self.keys.retire(slot) });
@@ -183,7 +186,8 @@ impl Generator for WatchGenerator {
         let Outcome::Ok(reply @ Reply::Watched(watched)) = outcome else { return };
         self.newest = watched.events.iter().map(|event| event.revision).fold(self.newest, u64::max);
 
-        // A watcher with an odd index goes on at a random revision, unless it met a compaction.
+        // A watcher with an odd index continues at a random revision, unless it ran into a
+        // compaction.
         if index % 2 == 1 && watched.compacted.is_none() {
             watcher.next = None;
         } else if let Some(Op::Watch { from, .. }) = op.continuation(reply) {

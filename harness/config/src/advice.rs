@@ -1,5 +1,9 @@
-//! Turns an error of the deserializer into a message with a remedy. The advice depends on the kind
-//! of the error and on the schema of the bad value; a file format can refine it.
+//! Turns a deserialization error into a message that tells the user how to fix it. The advice
+//! depends on the error kind and on the bad value's schema, and each file format can refine it.
+//!
+//! For example, `duration: 2min` isn't a valid time. The schema says that a time belongs there, so
+//! we suggest `2m`. We also return that suggestion as a repair, so that we can keep reading the
+//! file.
 
 use super::de::{ErrorKind, Expected};
 use super::schema::Schema;
@@ -7,7 +11,7 @@ use super::tree::{Node, Repair, Scalar, Value};
 use super::units::Time;
 use super::{Path, Problem, Step, nearest, one_of};
 
-/// Terms of other tools and manuals, and our term for the same thing.
+/// Terms from other tools and manuals, each mapped to our own term.
 #[rustfmt::skip]
 const SYNONYMS: [(&[&str], &str); 30] = [
     (&["master", "primary"], "leader"),
@@ -42,19 +46,19 @@ const SYNONYMS: [(&[&str], &str); 30] = [
     (&["except-parts"], "skip"),
 ];
 
-/// The knowledge about a kind of file that its error messages need.
+/// What we need to know about a file format to write good error messages for it.
 pub struct Format<'a> {
-    /// Generates its schema. Only called after an error.
+    /// Generates the format's schema. Only called after an error.
     pub schema: &'a dyn Fn() -> Schema,
-    /// Improves the general advice on an error.
+    /// Adds format-specific detail to the generic advice for an error.
     pub refine: fn(&Failure<'_>, &mut Advice),
 }
 
-/// An error of the deserializer, with its context.
+/// A deserialization error and its context.
 pub struct Failure<'a> {
     /// What is wrong.
     pub kind: &'a ErrorKind,
-    /// Where it is in the document.
+    /// Where the error is in the document.
     pub path: &'a Path,
     /// The whole document.
     pub root: &'a Node,
@@ -62,16 +66,16 @@ pub struct Failure<'a> {
     pub schema: &'a Schema,
 }
 
-/// The problem to report for a [`Failure`], and the repair with which reading can continue.
+/// The problem to report for a [`Failure`], and a repair that lets us keep reading.
 pub struct Advice {
     /// The message for the user.
     pub problem: Problem,
-    /// The change that lets reading continue, if there is one.
+    /// An edit that lets us keep reading, if we know one.
     pub repair: Option<Repair>,
 }
 
 impl Failure<'_> {
-    /// Returns the last key of the path, which is empty at the root.
+    /// Returns the last key in the path, or an empty string at the root.
     pub fn key(&self) -> &str {
         self.path.keys().next_back().unwrap_or_default()
     }
@@ -104,7 +108,7 @@ impl Failure<'_> {
         }
     }
 
-    /// Formats a value as the user would write it at the place of the error.
+    /// Formats a value the way the user would write it at the error's location.
     fn written(&self, value: &str) -> String {
         let is_plain = value.starts_with(char::is_alphanumeric);
         let value = if is_plain { value.to_string() } else { format!("\"{value}\"") };
@@ -123,7 +127,7 @@ impl Failure<'_> {
         }
     }
 
-    /// Returns a help text that refers to the innermost `x-docs` page of the schema.
+    /// Returns help text that points to the schema's innermost `x-docs` page.
     fn see_docs(&self, key: &str) -> String {
         let page = |length| self.schema.at(&self.path[..length]).strings("x-docs").pop();
         let inner = (0..self.path.len().max(1)).rev().find_map(page);
@@ -158,7 +162,7 @@ impl Advice {
         advice
     }
 
-    /// Sets the help, and drops the repair that the previous help has suggested.
+    /// Replaces the help text, and drops the repair that went with the old text.
     pub fn help(&mut self, help: impl Into<String>) {
         self.problem.help(help);
         self.repair = None;
@@ -169,7 +173,7 @@ impl Advice {
         self.repair = Some(repair);
     }
 
-    /// Explains an unknown key or value, and suggests the known one that was probably meant.
+    /// Explains an unknown key or value, and suggests what the user probably meant.
     fn explain_unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
         self.problem.message = format!("unknown {noun} `{name}`");
         self.problem.label(one_of(known));
@@ -189,7 +193,7 @@ impl Advice {
     fn explain_wrong_type(&mut self, failure: &Failure<'_>, expected: &Expected) {
         self.problem.message = failure.wrong_value();
         let node = failure.node();
-        // A whole number that is refused where one is expected must be out of range.
+        // If we expected an integer and rejected one, it must be out of range.
         self.problem.label(match (expected, &node.value) {
             (Expected::Integer, Value::Scalar(Scalar::Signed(..0), _)) => {
                 "expected a whole number, zero or greater".to_string()
@@ -204,13 +208,14 @@ impl Advice {
             (Expected::List, Some("none" | "no" | "null" | "false")) => {
                 self.help(format!("omit `{}`", failure.key()));
             }
-            // The value is itself an item of a list, so a list within a list is expected.
+            // The value is already a list item, so we must be expecting a nested list.
             (Expected::List, Some(item)) if failure.is_item() => {
                 self.help(format!("put it in brackets: `[{item}]`"));
             }
             (Expected::List, text) => {
                 self.help("start each item with `- `");
-                // Only a scalar has a text. To find further errors, a map is read as the only item.
+                // Only scalars have text. We treat a map as a one-item list, so that we can find
+                // more errors.
                 if text.is_none() {
                     self.repair = Some(Repair::WrapInList);
                 }
@@ -221,7 +226,8 @@ impl Advice {
         }
     }
 
-    /// Lays out the message of a type's own parser: `[HEADLINE, ]expected X[, got Y][; help: Z]`.
+    /// Splits a message from a type's own parser into headline, label and help. The format is
+    /// `[HEADLINE, ]expected X[, got Y][; help: Z]`.
     fn explain_invalid(&mut self, failure: &Failure<'_>, message: &str) {
         let (message, help) = message.split_once("; help: ").unwrap_or((message, ""));
         let (headline, label) =
@@ -238,7 +244,7 @@ impl Advice {
         if help.is_empty() { self.suggest_value(failure) } else { self.help(help) }
     }
 
-    /// Suggests a valid value, preferably the one that was meant.
+    /// Suggests a valid value, ideally what the user meant to write.
     fn suggest_value(&mut self, failure: &Failure<'_>) {
         let valid = ValidValues::from_schema(failure.schema, failure.path);
         let got = failure.node().text().unwrap_or_default();
@@ -258,10 +264,10 @@ impl Advice {
     }
 }
 
-/// What a schema tells about the valid values at one path.
+/// What the schema says about the valid values at one path.
 struct ValidValues<'s> {
     examples: Vec<&'s str>,
-    /// The names that are valid values.
+    /// The keywords that are valid here.
     words: Vec<&'s str>,
     is_time: bool,
     is_number: bool,
@@ -272,7 +278,8 @@ impl<'s> ValidValues<'s> {
         let forms = schema.at(path);
         let examples = forms.strings("examples");
         let mut words = [forms.strings("enum"), forms.strings("const")].concat();
-        // Several examples are the valid names of a type that also has other forms.
+        // If a type accepts both keywords and other forms, its schema lists the keywords as
+        // examples.
         if examples.len() > 1 {
             words.extend_from_slice(&examples);
         }
@@ -321,7 +328,8 @@ impl<'s> ValidValues<'s> {
     }
 }
 
-/// Returns the name of which `word` is another spelling, a synonym or a misspelling.
+/// Returns the name that the user probably meant by `word`, which may be an alternative spelling, a
+/// synonym or a typo.
 fn meant<'n>(word: &str, names: &[&'n str]) -> Option<&'n str> {
     let normal = word.to_lowercase().replace(['_', ' '], "-");
     let is_synonym = |name: &&str| {

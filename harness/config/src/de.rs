@@ -1,12 +1,14 @@
-//! The serde deserializer of a tree. Its errors are typed and carry the path of the bad value.
+//! A serde deserializer for our YAML tree. Its errors are typed, and carry the path to the bad
+//! value.
 //!
-//! Besides the usual forms it reads two that suites need:
+//! Besides the usual forms, it supports two that suites need:
 //!
-//! - An enum is a word, or a map with one key: `set`, or `register: { keys: 8 }`. A word alone gives
-//!   every parameter its default.
-//! - A tuple of structs `(A, B, ...)` is one map with the keys of all. Unlike `#[serde(flatten)]`, this
-//!   keeps the paths of errors, and the last struct can refuse unknown keys. An element that is not a
-//!   struct sees the whole value and takes no keys, unless it is the last.
+//! - An enum is a bare word or a single-key map: `set`, or `register: { keys: 8 }`. With a bare
+//!   word, every parameter gets its default.
+//! - A tuple of structs `(A, B, ...)` is read from one map that holds all their keys. For example,
+//!   given `{ x: 1, y: 2 }`, `A` takes its field `x` and `B` gets the remaining `y`. Unlike
+//!   `#[serde(flatten)]`, this preserves error paths and lets the last struct reject unknown keys.
+//!   A non-struct element sees the whole value and takes no keys, unless it comes last.
 
 use std::cell::RefCell;
 use std::fmt::{self, Display};
@@ -22,8 +24,8 @@ use serde_json::Value as Json;
 use super::tree::{Entry, Node, Scalar, Value};
 use super::{Path, Step, one_of};
 
-/// Reads a value from JSON by the rules for YAML files, which spares each type a second compiled
-/// deserializer.
+/// Reads a value from JSON using the same rules as for YAML. This saves us from compiling a second
+/// deserializer for every type.
 pub fn from_json<T: DeserializeOwned>(json: &Json) -> Result<T, String> {
     from_tree(&Node::from(json)).map_err(|error| error.to_string())
 }
@@ -32,7 +34,7 @@ pub(super) fn from_tree<T: DeserializeOwned>(node: &Node) -> Result<T, Error> {
     T::deserialize(Reader::new(node))
 }
 
-/// The reason why a value cannot be read, and its path.
+/// Why a value couldn't be read, and where it is.
 #[derive(Debug, thiserror::Error)]
 #[error("{kind}")]
 pub(super) struct Error {
@@ -40,28 +42,28 @@ pub(super) struct Error {
     pub path: Path,
 }
 
-/// The reason of an [`Error`].
+/// The kind of [`Error`].
 #[derive(Debug, thiserror::Error)]
 pub enum ErrorKind {
-    /// A key that the map cannot have, and the keys that it can have.
+    /// An unknown key, and the keys that the map accepts.
     #[error("unknown key `{0}`, {expected}", expected = one_of(.1))]
     UnknownKey(String, Vec<&'static str>),
-    /// A name that the enum does not have, and the names that it has.
+    /// An unknown variant name, and the names that the enum accepts.
     #[error("unknown value `{0}`, {expected}", expected = one_of(.1))]
     UnknownVariant(String, Vec<&'static str>),
-    /// A required key is absent.
+    /// A required key is missing.
     #[error("missing key `{0}`")]
     MissingKey(&'static str),
-    /// A further key in a map that must have only one.
+    /// An extra key in a map that must have exactly one.
     #[error("this map has a second key, `{0}`")]
     SecondKey(String),
-    /// A variant that needs a value, written as a word alone.
+    /// A variant that needs a value was written as a bare word.
     #[error("`{0}` needs a value")]
     MissingValue(String),
-    /// The value has another type than this one.
+    /// The value has the wrong type. Holds the type that we expected.
     #[error("expected {0}")]
     WrongType(Expected),
-    /// The error of a type's own parser, such as that of a time.
+    /// An error from a type's own parser, such as a malformed time.
     #[error("{0}")]
     Invalid(String),
 }
@@ -79,7 +81,7 @@ pub enum Expected {
     List,
     /// A mapping.
     Map,
-    /// A type that describes itself, in `Visitor::expecting`.
+    /// Any other type, as described by its `Visitor::expecting`.
     Other(String),
 }
 
@@ -147,22 +149,23 @@ fn without_old_spellings(keys: &[&'static str]) -> Vec<&'static str> {
     keys.iter().copied().filter(|key| !key.contains('_')).collect()
 }
 
-/// The deserializer of one node.
+/// Deserializes one tree node.
 #[derive(Clone, Copy)]
 struct Reader<'t> {
     node: &'t Node,
     keys: KeySubset<'t>,
 }
 
-/// The keys of a map that a struct gets.
+/// Which of a map's keys a struct gets to see.
 #[derive(Clone, Copy)]
 enum KeySubset<'t> {
     All,
-    /// An element of a tuple but the last. If it is a struct, it adds the names of its fields here.
+    /// For any tuple element except the last. If the element is a struct, it records its field
+    /// names here.
     OwnFields(&'t RefCell<Vec<&'static str>>),
     /// Only these keys.
     Only(&'static [&'static str]),
-    /// The last element of a tuple gets all keys but these.
+    /// All keys except the listed ones. Used for the last tuple element.
     Except(&'t [&'static str]),
 }
 
@@ -193,7 +196,7 @@ impl<'t> Reader<'t> {
     }
 }
 
-/// Implements methods that read a scalar, and name the expected type if that fails.
+/// Implements the methods that read a scalar. On failure, they report the expected type.
 macro_rules! deserialize_scalars {
     ($expected:expr => $($method:ident)+) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -314,7 +317,7 @@ fn second_key(entry: &Entry) -> Error {
     Error { kind: ErrorKind::SecondKey(entry.key.clone()), path: Path::root().name(&entry.key) }
 }
 
-/// Access to the items of a list.
+/// Gives serde access to a list's items.
 struct Items<'t>(std::iter::Enumerate<std::slice::Iter<'t, Node>>);
 
 impl<'de> SeqAccess<'de> for Items<'_> {
@@ -330,12 +333,12 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     }
 }
 
-/// Access to the elements of a tuple, which share one map.
+/// Gives serde access to a tuple's elements, which all share one map.
 struct TupleElements<'t> {
     node: &'t Node,
-    /// The fields of the structs that were read.
+    /// The field names claimed by the structs that we've read so far.
     taken: RefCell<Vec<&'static str>>,
-    /// The number of elements that are still to be read.
+    /// The number of elements left to read.
     remaining: usize,
 }
 
@@ -355,7 +358,8 @@ impl<'de> SeqAccess<'de> for TupleElements<'_> {
         let taken = self.taken.borrow();
         let reader = Reader { node: self.node, keys: KeySubset::Except(&taken) };
         seed.deserialize(reader).map(Some).map_err(|mut error| {
-            // The last struct knows only its own keys, but the message must offer all.
+            // The last struct only knows its own keys, but the message should list every struct's
+            // keys.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
                 known.extend(without_old_spellings(&taken));
             }
@@ -364,17 +368,19 @@ impl<'de> SeqAccess<'de> for TupleElements<'_> {
     }
 }
 
-/// Access to the entries of a map.
+/// Gives serde access to a map's entries.
 struct Entries<'t> {
     rest: std::vec::IntoIter<&'t Entry>,
     current: Option<&'t Entry>,
-    /// The key or value that was read last. Any error of the visitor belongs there, also one that
-    /// it finds after reading. `None` after the last entry, when errors concern the whole map.
+    /// The most recently read key or value. We attribute any visitor error to it, even an error
+    /// that's raised after the read. `None` after the last entry, when errors apply to the whole
+    /// map.
     step: Option<Step>,
 }
 
 impl Entries<'_> {
-    /// Fails if the visitor has left an entry unread, as one for a map with a single key does.
+    /// Fails if the visitor left an entry unread. That happens when it expects a single-key map and
+    /// there are more keys.
     fn finish(mut self) -> Result<(), Error> {
         self.rest.next().map_or(Ok(()), |entry| Err(second_key(entry)))
     }
@@ -399,10 +405,10 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     }
 }
 
-/// Access to the variant of an enum.
+/// Gives serde access to an enum variant.
 struct Variant<'t> {
     name: &'t str,
-    /// `None` if the variant is written as a word alone.
+    /// `None` if the variant is written as a bare word.
     value: Option<&'t Node>,
 }
 

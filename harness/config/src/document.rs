@@ -1,4 +1,9 @@
-//! Reads a typed value from a YAML file, and finds all errors in it instead of only the first.
+//! Reads a typed value from a YAML file, reporting every error rather than just the first.
+//!
+//! For example, say a file misspells `duration` as `duraton` and also has a bad value further down.
+//! serde stops at the unknown key. We record that error, rename the key in the tree, and
+//! deserialize again. The second attempt reaches the bad value, so the user sees both errors at
+//! once.
 
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
@@ -10,10 +15,10 @@ use super::schema::Schema;
 use super::tree::{Entry, Node};
 use super::{Problem, Step, yaml};
 
-/// The number of problems after which reading stops.
+/// We stop reading after this many problems.
 const PROBLEMS_MAX: usize = 50;
 
-/// Reads a value from a YAML text. The error lists every problem; `file` names the text in it.
+/// Reads a value from YAML text. The error lists every problem, using `file` as the file name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(
     file: &str,
     text: &str,
@@ -26,7 +31,7 @@ pub fn parse<T: DeserializeOwned + JsonSchema>(
 /// A YAML file, its tree, and the problems found in it so far.
 #[derive(Debug)]
 pub struct Document {
-    /// The name of the file, as errors show it.
+    /// The file name to show in errors.
     pub file: String,
     /// The top-level value.
     pub root: Node,
@@ -35,7 +40,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Parses a text. Fails on a syntax error.
+    /// Parses YAML text. Fails on a syntax error.
     pub fn parse(file: &str, text: &str) -> Result<Document, DocumentError> {
         // Some editors write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text).to_string();
@@ -51,10 +56,10 @@ impl Document {
         }
     }
 
-    /// Reads as much of a value as possible; returns `None` if too little is valid.
+    /// Reads as much of the value as possible. Returns `None` if too little of it is valid.
     ///
-    /// serde stops at the first error. So each error is recorded and fixed in the tree, by a repair
-    /// if the intent is clear and otherwise by removing the bad value, and the tree is read again.
+    /// serde stops at the first error, so we record each error, patch the tree, and try again. We
+    /// repair the bad value if the user's intent is clear, and remove it otherwise.
     pub fn read<T: DeserializeOwned>(&mut self, format: &Format<'_>) -> Option<T> {
         let mut schema = None;
         loop {
@@ -93,7 +98,7 @@ impl Document {
         true
     }
 
-    /// Returns false for an error that our own removal or repair of a bad value has caused.
+    /// Returns false for follow-on errors that we caused by removing or repairing a bad value.
     fn is_worth_reporting(&self, error: &Error) -> bool {
         let node = self.root.follow(&error.path);
         let follows_removal = match error.kind {
@@ -107,8 +112,8 @@ impl Document {
         !follows_removal && self.problems.iter().all(|reported| reported.span != span)
     }
 
-    /// Fixes an error that comes from a key which is not indented below its parent. `path` leads to
-    /// the parent's empty value, or to the key. Returns whether the tree was changed.
+    /// Fixes an error caused by a key that should have been indented under its parent. `path`
+    /// points either to the parent's empty value or to the key. Returns whether the tree changed.
     fn fix_indentation(&mut self, path: &[Step], schema: &Schema) -> bool {
         let Some((_, map)) = path.split_last() else { return false };
         let Some(index) = self.find_intended_parent(path, schema) else { return false };
@@ -124,15 +129,15 @@ impl Document {
         );
 
         let is_moved = self.root.indent(map, index);
-        // One report covers all keys of the parent.
+        // Only report the parent's first misplaced key.
         if is_moved && is_first_child {
             self.problems.push(located);
         }
         is_moved
     }
 
-    /// Looks in the map that has the error at `path` for an entry that may be meant to contain the next
-    /// one, and returns its index.
+    /// Searches the map containing the error at `path` for an entry that may have been meant as the
+    /// next entry's parent. Returns that parent's index.
     fn find_intended_parent(&self, path: &[Step], schema: &Schema) -> Option<usize> {
         let (last, map) = path.split_last()?;
         let entries = self.root.follow(map).entries();
@@ -142,7 +147,7 @@ impl Document {
             Step::Key(parent) => {
                 let index = position(parent)?;
                 let next = entries.get(index + 1)?;
-                // The key after an empty value may well be in its right place.
+                // A key that follows an empty value may be exactly where it belongs.
                 let fits_inside = schema.at(path).keys().contains(&next.key.as_str());
                 if fits_inside { Some(index) } else { None }
             }

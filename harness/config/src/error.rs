@@ -1,4 +1,5 @@
-//! [`DocumentError`]: all problems of a file, each shown with its line as a compiler does.
+//! [`DocumentError`] lists all the problems in a file, and shows each with its source line, like a
+//! compiler.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,14 +10,14 @@ use splitbrain_record::{page, units};
 
 use super::{Path, Problem};
 
-/// A longer label does not fit beside the underlined text, and becomes a note below it.
+/// The longest label that fits next to the underlined text. Longer labels become a note below it.
 const LABEL_MAX: usize = 64;
 
-/// The width of the margin and of the label in front of a help text.
+/// Indents wrapped help text past the margin and its label.
 const NOTE_INDENT: &str = "             ";
 
-/// A problem and its position. The position is resolved at once, because removing an item from a
-/// list changes the paths of those after it.
+/// A problem and its position in the text. We resolve the position right away, because removing a
+/// list item changes the paths of all later items.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LocatedProblem {
     pub problem: Problem,
@@ -36,7 +37,7 @@ impl LocatedProblem {
         LocatedProblem { problem, span, first: None }
     }
 
-    /// Renders the problem with its line of `text`, which is the contents of `file`.
+    /// Renders the problem with its source line. `text` is the contents of `file`.
     fn render(&self, renderer: &Renderer, file: &str, text: &str) -> String {
         let LocatedProblem { problem, span, first } = self;
         let is_long = problem.label.chars().count() > LABEL_MAX;
@@ -58,19 +59,19 @@ impl LocatedProblem {
     }
 }
 
-/// All problems that were found in a file.
+/// All the problems found in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DocumentError {
     pub(super) file: String,
     pub(super) text: String,
-    /// In the order of the text; never empty.
+    /// The problems in source order. Never empty.
     pub(super) problems: Vec<LocatedProblem>,
-    /// Whether a part of the file was unreadable, and so may hide further problems.
+    /// Whether part of the file was unreadable, and so may hide more problems.
     pub(super) is_incomplete: bool,
 }
 
 impl DocumentError {
-    /// Returns the problems in the order of the text.
+    /// Returns the problems in source order.
     pub fn problems(&self) -> impl Iterator<Item = &Problem> {
         self.problems.iter().map(|located| &located.problem)
     }
@@ -104,8 +105,8 @@ fn wrapped(note: &str) -> String {
     lines.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the bytes to underline: the part of `span` in its first line. A span past the end of the
-/// text refers to the end of the last line.
+/// Returns the bytes to underline, which is the first line of `span`. If the span lies beyond the
+/// text, we point to where the last line ends.
 fn byte_range(text: &str, span: Span) -> Range<usize> {
     let mut lines = text.split_inclusive('\n');
     let lines_above = lines.by_ref().take(span.start.line().saturating_sub(1));
@@ -114,7 +115,7 @@ fn byte_range(text: &str, span: Span) -> Range<usize> {
         return text.trim_end().len()..text.trim_end().len();
     };
 
-    // The parser counts characters.
+    // The parser counts characters, not bytes.
     let offset = |column| line.char_indices().nth(column).map_or(line.len(), |(offset, _)| offset);
     let start = offset(span.start.col());
     let end =

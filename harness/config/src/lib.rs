@@ -1,4 +1,5 @@
-//! Reads YAML files into typed values, and reports all their errors with position and remedy.
+//! Reads YAML files into typed values, and reports every error with its position and a suggested
+//! fix.
 //!
 //! ```text
 //! text --yaml--> tree --de--> value
@@ -6,6 +7,11 @@
 //!      syntax     |   error --advice, schema--> Problem --> DocumentError
 //!                 +--- repair or removal (document) ---+
 //! ```
+//!
+//! For example, a suite with `duraton: 10s` parses into a tree, but `de` rejects the unknown key.
+//! `advice` suggests `duration`, and `document` records the problem, renames the key and tries
+//! again to look for more errors. The user then gets one error that underlines each mistake in its
+//! source line.
 
 mod advice;
 mod de;

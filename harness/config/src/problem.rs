@@ -1,4 +1,4 @@
-//! [`Problem`], the one type for an error in a suite or a description, and the path that locates it.
+//! [`Problem`] represents any error in a suite or target description, and `Path` says where it is.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -8,21 +8,21 @@ use std::ops::RangeInclusive;
 pub struct Problem {
     /// The value or key that is wrong.
     pub path: Path,
-    /// The headline of the error.
+    /// The error's headline.
     pub message: String,
-    /// The text beside the underlined place, usually "expected ...". May be empty.
+    /// The text next to the underline, usually "expected ...". May be empty.
     pub label: String,
     /// Advice on how to fix the error.
     pub help: Option<String>,
 }
 
 impl Problem {
-    /// Creates a problem without label and help.
+    /// Creates a problem with no label or help.
     pub fn new(path: Path, message: impl Into<String>) -> Problem {
         Problem { path, message: message.into(), ..Problem::default() }
     }
 
-    /// Creates a problem without label and help, at the value that these nested keys lead to.
+    /// Creates a problem with no label or help, located by a sequence of nested keys.
     pub fn at(keys: &[&'static str], message: impl Into<String>) -> Problem {
         Problem::new(Path::from_keys(keys), message)
     }
@@ -45,29 +45,29 @@ impl Problem {
     }
 }
 
-/// One step of a [`Path`].
+/// One step in a [`Path`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The value of a key.
+    /// The value under a key.
     Key(String),
-    /// An item of a list.
+    /// A list item.
     Index(usize),
     /// The key itself, not its value. Only valid as the last step.
     Name(String),
 }
 
-/// The way from the root of a document to a value. A path may name a key that the document does not
-/// have; it then refers to the last value that exists.
+/// The route from the document root to a value, such as `tests[0].faults`. If the path names a key
+/// that doesn't exist, it refers to the deepest value that does.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Path(pub Vec<Step>);
 
 impl Path {
-    /// Returns the path of the whole document.
+    /// Returns the empty path, which refers to the whole document.
     pub fn root() -> Path {
         Path::default()
     }
 
-    /// Returns the path through these nested keys.
+    /// Builds a path from a sequence of nested keys.
     pub fn from_keys(keys: &[impl AsRef<str>]) -> Path {
         Path(keys.iter().map(|key| Step::Key(key.as_ref().to_string())).collect())
     }
@@ -87,7 +87,7 @@ impl Path {
         self.join(&[Step::Name(key.to_string())])
     }
 
-    /// Returns the keys on the way, without the indexes.
+    /// Returns the keys in the path, skipping list indexes.
     pub fn keys(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.iter().filter_map(|step| match step {
             Step::Key(key) | Step::Name(key) => Some(key.as_str()),
@@ -109,7 +109,7 @@ impl std::ops::Deref for Path {
     }
 }
 
-/// A collector of the problems that validation finds.
+/// Collects the problems found during validation.
 #[derive(Debug, Default)]
 pub struct Problems(pub Vec<Problem>);
 
@@ -126,7 +126,7 @@ impl Problems {
         self.0.extend(problems.into_iter().map(absolute));
     }
 
-    /// Adds a problem if `value` is outside of `range`.
+    /// Adds a problem if `value` is outside `range`.
     pub fn range<T: PartialOrd + Display>(
         &mut self,
         path: Path,

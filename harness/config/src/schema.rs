@@ -1,5 +1,5 @@
-//! JSON Schemas. schemars derives them from the types; editors use them for completion, and our
-//! error messages for the names and examples that they suggest.
+//! JSON Schemas, which schemars derives from our types. Editors use them for completion, and our
+//! error messages use them to suggest names and examples.
 
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
@@ -8,11 +8,11 @@ use serde_json::{Value as Json, json};
 
 use super::Step;
 
-/// The JSON Schema of a document, in draft 7, which editors support best.
+/// A document's JSON Schema. We use draft 7, which has the best editor support.
 pub struct Schema(pub Json);
 
 impl Schema {
-    /// Generates the schema of a type.
+    /// Generates the schema for a type.
     pub fn generate<T: JsonSchema>() -> Schema {
         let settings =
             SchemaSettings::draft07().with_transform(RecursiveTransform(accept_any_scalar));
@@ -39,7 +39,7 @@ impl Schema {
         Forms(forms)
     }
 
-    /// Collects `schema` and all that it refers to or offers as alternatives.
+    /// Collects `schema`, plus every schema that it references or offers as an alternative.
     fn flatten<'s>(&'s self, schema: &'s Json, forms: &mut Vec<&'s Json>) {
         if schema.is_object() {
             forms.push(schema);
@@ -60,7 +60,7 @@ impl Schema {
     }
 }
 
-/// The alternative schemas of one value.
+/// The alternative schemas that one value may match.
 pub struct Forms<'s>(Vec<&'s Json>);
 
 impl<'s> Forms<'s> {
@@ -69,7 +69,7 @@ impl<'s> Forms<'s> {
         self.0.is_empty()
     }
 
-    /// Returns the keys that the value may have as a map.
+    /// Returns the keys that are allowed if the value is a map.
     pub fn keys(&self) -> Vec<&'s str> {
         let properties = self.0.iter().filter_map(|form| form["properties"].as_object());
         properties.flat_map(|keys| keys.keys().map(String::as_str)).collect()
@@ -115,7 +115,8 @@ macro_rules! as_text {
     };
 }
 
-/// The schema of a field that accepts either of two types, for `#[schemars(with = "...")]`.
+/// The schema for a field that accepts either of two types. Use it with `#[schemars(with =
+/// "...")]`.
 #[derive(JsonSchema)]
 #[schemars(untagged, inline, description = "")]
 #[expect(missing_docs, reason = "only its schema is used")]

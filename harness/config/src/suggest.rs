@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-/// The Jaro-Winkler similarity, from 0 to 1, from which a name is suggested: one or two wrong
+/// The minimum Jaro-Winkler similarity (0 to 1) for suggesting a name. This allows one or two wrong
 /// letters, or a longer form of the same word.
 const SIMILARITY_MIN: f64 = 0.8;
 
-/// Returns the name that is most similar to `got`, if one is similar enough. If `got` is the beginning of several
-/// names, we would only be guessing, so we return none of them.
+/// Returns the name that's most similar to `got`, if any is similar enough. If `got` is a prefix of
+/// several names, we'd only be guessing, so we don't suggest any of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let mut close = BTreeSet::from_iter(names);
     close.retain(|name| *name != got && !got.is_empty() && is_close(got, name));
@@ -25,7 +25,7 @@ pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Optio
         .map(|(_, name)| name)
 }
 
-/// Returns whether one word begins with the other, or fewer than half of their letters differ.
+/// Returns whether one word starts with the other, or fewer than half of their letters differ.
 /// Jaro-Winkler alone would suggest names that merely have letters in common.
 fn is_close(got: &str, name: &str) -> bool {
     let length = got.chars().count().max(name.chars().count());

@@ -1,18 +1,20 @@
-//! Explains YAML syntax errors. The parser reports where it gave up, which is often a line after the
-//! mistake, and in the terms of its grammar. So the text around that place is searched for the
-//! mistakes that people commonly make.
+//! Explains YAML syntax errors. The parser reports where it gave up, which is often a line past the
+//! mistake, and it uses grammar jargon. So we search the nearby text for common mistakes instead.
+//!
+//! For example, if `kill: { node: leader` lacks its closing brace, the parser only fails further
+//! down. We find the brace that's still open, point at it, and say "this `{` is not closed".
 
 use saphyr_parser::{Marker, ScanError, Span};
 use splitbrain_record::units;
 
 use super::error::LocatedProblem;
 
-/// A place in the text.
+/// A position in the text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
-    /// Counted from one.
+    /// The line number, starting at 1.
     line: usize,
-    /// Counted in characters, from zero.
+    /// The column in characters, starting at 0.
     column: usize,
 }
 
@@ -20,7 +22,7 @@ impl Position {
     /// A position after the end of any text.
     const END: Position = Position { line: usize::MAX, column: 0 };
 
-    /// Returns another position in the same line.
+    /// Returns another position on the same line.
     fn with_column(self, column: usize) -> Position {
         Position { column, ..self }
     }
@@ -32,7 +34,7 @@ struct Context<'t> {
     at: Position,
 }
 
-/// Returns the likely cause of a parser error, or else the parser's own message.
+/// Returns the likely cause of a parser error, falling back to the parser's own message.
 pub(super) fn explain(text: &str, error: &ScanError) -> Box<LocatedProblem> {
     let at = Position { line: error.marker().line(), column: error.marker().col() };
     let context = Context { lines: text.lines().collect(), at };
@@ -57,7 +59,8 @@ pub(super) fn explain(text: &str, error: &ScanError) -> Box<LocatedProblem> {
     Box::new(context.error(at, format!("this is not valid YAML: {}", error.info()), help))
 }
 
-/// Returns the error for a second document, which begins with `---` if it is explicit.
+/// Returns the error for a second document in the file. `is_explicit` means that it starts with
+/// `---`.
 pub(super) fn second_document(span: Span, is_explicit: bool) -> Box<LocatedProblem> {
     if is_explicit {
         let help = "give each suite a file of its own, without `---`";
@@ -90,19 +93,19 @@ impl<'t> Context<'t> {
         self.lines.get(number.wrapping_sub(1)).copied().unwrap_or("")
     }
 
-    /// Returns the rest of the line from a position on.
+    /// Returns the text from `position` to the end of its line.
     fn after(&self, position: Position) -> &'t str {
         let line = self.line(position.line);
         line.char_indices().nth(position.column).map_or("", |(offset, _)| &line[offset..])
     }
 
-    /// Returns the line of the error up to the error.
+    /// Returns the text that precedes the error on its line.
     fn before(&self) -> &'t str {
         let line = self.line(self.at.line);
         &line[..line.len() - self.after(self.at).len()]
     }
 
-    /// Returns the number of the last line above the error that is neither blank nor a comment.
+    /// Returns the nearest line number above the error, skipping blank lines and comments.
     fn line_above(&self) -> Option<usize> {
         let is_content = |line: &str| !line.is_empty() && !line.starts_with('#');
         (1..self.at.line).rev().find(|number| is_content(self.line(*number).trim()))
@@ -126,7 +129,7 @@ impl<'t> Context<'t> {
         open.pop()
     }
 
-    /// Finds a comment in the syntax of another language.
+    /// Finds a comment in another language's syntax, such as `//`.
     fn foreign_comment(&self) -> Option<LocatedProblem> {
         let rest = self.after(self.at);
         if !["//", "/*", "--", ";"].into_iter().any(|sign| rest.starts_with(sign)) {
@@ -145,7 +148,7 @@ impl<'t> Context<'t> {
         Some(self.error(at, "this line is indented with a tab", help))
     }
 
-    /// Finds a value that begins with one of YAML's indicators.
+    /// Finds an unquoted value that starts with a special YAML character, such as `>` or `*`.
     fn missing_quotes(&self) -> Option<LocatedProblem> {
         let value = self.after(self.at).split([',', '}', ']']).next()?.trim_end();
         let sign = value.chars().next()?;
@@ -159,7 +162,7 @@ impl<'t> Context<'t> {
         Some(self.error(self.at, message, format!("put the value in quotes: `\"{value}\"`")))
     }
 
-    /// Finds a quoted string that does not end, or that has an invalid escape sequence.
+    /// Finds a quoted string that's never closed, or that has an invalid escape sequence.
     fn unclosed_quote(&self) -> Option<LocatedProblem> {
         let rest = self.after(self.at);
         let quote = rest.chars().next().filter(|c| ['"', '\''].contains(c))?;
@@ -199,13 +202,13 @@ impl<'t> Context<'t> {
         }
     }
 
-    /// Finds a closing bracket at an error that is outside of all brackets.
+    /// Finds a closing bracket that has no matching opening bracket.
     fn extra_bracket(&self) -> Option<LocatedProblem> {
         let extra = self.after(self.at).chars().next().filter(|c| ['}', ']'].contains(c))?;
         Some(self.error(self.at, format!("this `{extra}` is unmatched"), "remove it"))
     }
 
-    /// Finds a bracket, not after the error, that is still open at the end of the text.
+    /// Finds a bracket that opens at or before the error and is never closed.
     fn unclosed_bracket(&self) -> Option<LocatedProblem> {
         let open = self.open_bracket(Position::END).filter(|open| *open <= self.at)?;
         let [opening, closing] =
@@ -257,7 +260,8 @@ impl<'t> Context<'t> {
         Some(self.error(at, "this value has a colon in it", help))
     }
 
-    /// Finds a missing colon, or a missing space after one, in the line above the error or in its own.
+    /// Finds a missing colon, or a missing space after a colon, on the error's line or the line
+    /// above.
     fn missing_colon(&self) -> Option<LocatedProblem> {
         let above = self.line_above().and_then(|number| self.missing_colon_in(number));
         above.or_else(|| self.missing_colon_in(self.at.line))
@@ -281,7 +285,7 @@ impl<'t> Context<'t> {
         Some(self.error(at, format!("there is no {missing} in this line"), help))
     }
 
-    /// Finds a line that is not aligned with the line above, or an item not with the item above.
+    /// Finds a line or list item that isn't aligned with the previous one.
     fn indentation(&self) -> Option<LocatedProblem> {
         let line = self.line(self.at.line);
         let is_item = |line: &&str| line.trim_start().starts_with("- ");

@@ -1,14 +1,15 @@
-//! A YAML document as a tree in which every key and value has its position.
+//! Represents a YAML document as a tree that remembers the position of every key and value.
 //!
-//! The tree can be edited. After an error the reader repairs or removes the bad value and reads the
-//! tree again, and so finds all errors of a file in one pass.
+//! The tree is editable. After an error, we repair or remove the bad value and deserialize again,
+//! so the user sees all errors at once. For example, `{ at:2s }` parses as the single key `at:2s`.
+//! We report it, split it into the key `at` and the value `2s`, and carry on.
 
 use saphyr_parser::Span;
 use serde_json::Value as Json;
 
 use super::{Step, yaml};
 
-/// A value of a document.
+/// A value in a document.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
     /// The node's contents.
@@ -19,20 +20,21 @@ pub struct Node {
     pub removed_keys: Vec<String>,
     /// Whether anything was removed from this value, at any depth.
     pub is_partial: bool,
-    /// Whether [`Node::indent`] has built this map.
+    /// Whether [`Node::indent`] built this map.
     is_indented: bool,
 }
 
-/// The content of a [`Node`].
+/// The contents of a [`Node`].
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// A scalar and its source text, which a string field takes verbatim: `1.10` is not `1.1`.
+    /// A scalar and its source text. String fields use the text verbatim, so `1.10` doesn't become
+    /// `1.1`.
     Scalar(Scalar, String),
     List(Vec<Node>),
     Map(Vec<Entry>),
 }
 
-/// The YAML type of a scalar.
+/// A scalar's YAML type.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Scalar {
     Null,
@@ -43,7 +45,7 @@ pub enum Scalar {
     String,
 }
 
-/// A key of a map and its value.
+/// A key/value pair in a map.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub key: String,
@@ -51,14 +53,14 @@ pub struct Entry {
     pub value: Node,
 }
 
-/// A correction of an error whose intent is clear.
+/// A fix for an error, used when it's clear what the user meant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Repair {
     /// Replaces the key or the scalar.
     Replace(String),
-    /// Replaces the key and its value, such as `at:2s` with `at: 2s`.
+    /// Replaces both the key and its value, for example `at:2s` with `at: 2s`.
     Split(String, String),
-    /// Makes the value the only item of a list.
+    /// Wraps the value in a one-item list.
     WrapInList,
 }
 
@@ -91,7 +93,7 @@ impl Node {
         Node { value, span, ..Node::default() }
     }
 
-    /// Returns the source text of a scalar; it is empty if the key has no value.
+    /// Returns a scalar's source text, which is empty if the key has no value.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             Value::Scalar(_, text) => Some(text),
@@ -99,7 +101,7 @@ impl Node {
         }
     }
 
-    /// Returns the entries of a map, and none for other values.
+    /// Returns a map's entries, or an empty slice for other values.
     pub fn entries(&self) -> &[Entry] {
         match &self.value {
             Value::Map(entries) => entries,
@@ -113,12 +115,12 @@ impl Node {
         find(key).or_else(|| find(&key.replace('-', "_")))
     }
 
-    /// Returns the value of a key.
+    /// Returns the value under `key`.
     pub fn get(&self, key: &str) -> Option<&Node> {
         self.entry(key).map(|entry| &entry.value)
     }
 
-    /// Returns the value at `path`, or the last one on the way that exists.
+    /// Returns the value at `path`, or its nearest existing ancestor.
     pub fn follow(&self, path: &[Step]) -> &Node {
         let child = match (&self.value, path.first()) {
             (Value::List(items), Some(Step::Index(index))) => items.get(*index),
@@ -137,12 +139,12 @@ impl Node {
         key.map_or(self.follow(path).span, |entry| entry.key_span)
     }
 
-    /// Returns the parts of `value` that this tree mentions, and so drops the fields that only have
-    /// their default. `value` must have been read from this tree.
+    /// Returns only the parts of `value` that appear in this tree, dropping fields that were filled
+    /// in from defaults. `value` must have been read from this tree.
     pub fn written_in(&self, value: &Json) -> Json {
         match &self.value {
             Value::Scalar(Scalar::Null, _) => Json::Null,
-            // The short form of a map.
+            // A map written in its short form.
             Value::Scalar(_, text) if value.is_object() => Json::from(text.as_str()),
             Value::Map(entries) => {
                 let part =
@@ -211,9 +213,9 @@ impl Node {
         }
     }
 
-    /// Moves the entry that follows `parent` in the map at `path` into the value of `parent`, as if
-    /// it were indented further. Does so only if `parent` was written without a value and the entry
-    /// is directly below it. Returns whether the entry was moved.
+    /// Moves the entry after `parent` in the map at `path` into `parent`'s value, as if the user
+    /// had indented it. This only happens if `parent` was written without a value and the entry is
+    /// directly below it. Returns whether the entry moved.
     pub(super) fn indent(&mut self, path: &[Step], parent: usize) -> bool {
         let Some(Node { value: Value::Map(entries), .. }) = self.follow_mut(path) else {
             return false;

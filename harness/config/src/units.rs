@@ -1,4 +1,4 @@
-//! Times, percentages and rates as suites write them.
+//! Times, percentages and rates, as they're written in suites.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,12 +15,12 @@ use super::as_text;
 pub struct Time(u32);
 
 impl Time {
-    /// The `format` of a time in a JSON Schema.
+    /// The JSON Schema `format` for times.
     pub(super) const FORMAT: &str = "time-span";
     /// The zero duration.
     pub const ZERO: Time = Time(0);
-    /// The longest time that can be written. It is far above every limit of a suite, and small
-    /// enough that a sum of several times cannot overflow.
+    /// The longest time that we accept. It's far above any suite limit, but small enough that
+    /// adding several times can't overflow.
     pub const MAX: Time = Time(24 * 60 * 60 * 1000);
 
     /// Creates a time; saturates at [`Time::MAX`].
@@ -33,7 +33,7 @@ impl Time {
         Time::from_millis(secs.saturating_mul(1000))
     }
 
-    /// Rewrites a time with another spelling of its unit, such as `2min`, as a valid one.
+    /// Normalizes a nonstandard unit, for example `2min` to `2m`.
     pub(super) fn with_standard_unit(text: &str) -> Option<String> {
         let (number, unit) = split_unit(text)?;
         let unit = match unit.to_lowercase().trim_end_matches('s') {
@@ -184,7 +184,7 @@ as_text!(Percent, { "type": "string", "pattern": "%$", "examples": ["10%"] });
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, JsonSchema)]
 #[schemars(rename_all = "lowercase")]
 pub enum Rate {
-    /// As many as the clients can: each waits for its answer (a closed loop).
+    /// As fast as the clients can go: each waits for its response (a closed loop).
     Max,
     /// This many per second, whether or not the target keeps up (an open loop).
     #[schemars(untagged)]

@@ -1,8 +1,10 @@
-//! Errors for the user, as they travel inside [`anyhow::Error`].
+//! User errors, which are passed around inside [`anyhow::Error`].
 
-/// An error in the arguments or in a file that they name. The command exits with code 2.
+/// An error in the command-line arguments, or in a file that they name. The command exits with code
+/// 2.
 ///
-/// It travels inside [`anyhow::Error`]; every other error there is one of the environment.
+/// This is carried inside an [`anyhow::Error`]. We treat any other error as a problem with the
+/// environment.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct UsageError(pub String);

@@ -1,5 +1,9 @@
-//! Parses YAML into a tree with saphyr-parser, and writes it with serde_yaml
-//! (docs/internals/decisions/0001-serde-yaml.md).
+//! Parses YAML into a tree using saphyr-parser, and writes YAML using serde_yaml (see
+//! docs/internals/decisions/0001-serde-yaml.md).
+//!
+//! For example, the parser turns `a: [1]` into the events map start, `a`, list start, `1`, list end
+//! and map end. We store the events and then build the tree from them, keeping each value's
+//! position for error messages.
 
 use std::collections::HashMap;
 
@@ -10,13 +14,14 @@ use super::error::LocatedProblem;
 use super::syntax;
 use super::tree::{Entry, Node, Scalar, Value};
 
-/// The size limit of a file, in bytes. People write these files by hand.
+/// The maximum file size in bytes. These files are written by hand, so they're small.
 pub const FILE_MAX: usize = 1 << 20;
 
-/// The nesting limit, which keeps the recursion over a tree within the stack.
+/// The maximum nesting depth, so that recursing over a tree can't overflow the stack.
 const DEPTH_MAX: usize = 128;
 
-/// The limit on the values and bytes of a tree. Aliases can expand a short file exponentially.
+/// The maximum tree size, counting values plus bytes. Aliases can expand a short file
+/// exponentially.
 const EXPANSION_MAX: usize = 2 * FILE_MAX;
 
 type YamlResult<T> = Result<T, Box<LocatedProblem>>;
@@ -55,7 +60,7 @@ pub(super) fn parse(text: &str) -> YamlResult<(Node, Vec<LocatedProblem>)> {
     Ok((root, builder.duplicates))
 }
 
-/// Writes a value as YAML, below `header` as comment lines.
+/// Writes a value as YAML, preceded by the `header` lines as comments.
 pub fn write(value: &impl Serialize, header: &[String]) -> String {
     let mut out = Vec::new();
     for line in header.iter().flat_map(|text| text.lines()) {
@@ -75,11 +80,11 @@ fn fail<T>(span: Span, message: impl Into<String>, help: &str) -> YamlResult<T> 
     Err(Box::new(LocatedProblem::new(span, message, help)))
 }
 
-/// Builds a tree from the parser's events. An alias replays the events of its anchor.
+/// Builds a tree from the parser's events. We expand an alias by replaying its anchor's events.
 #[derive(Default)]
 struct Builder<'t> {
     events: Vec<(Event<'t>, Span)>,
-    /// The index of the first event of each anchored value, by the parser's anchor id.
+    /// Maps the parser's anchor ID to the index of that value's first event.
     anchors: HashMap<usize, usize>,
     /// The values and bytes built so far.
     size: usize,
@@ -100,7 +105,8 @@ impl<'t> Builder<'t> {
             }
         }
 
-        // The parser accepts these between braces, but the standard and other tools do not.
+        // The parser accepts these characters inside braces, but the YAML spec and other tools
+        // don't.
         if let Event::Scalar(value, ScalarStyle::Plain, ..) = &event
             && value.starts_with(['>', '|'])
         {
@@ -112,18 +118,18 @@ impl<'t> Builder<'t> {
         Ok(())
     }
 
-    /// Builds one value from the events of the YAML parser. `next` is the index of its first event, and is
-    /// moved past its last. `depth` counts the lists, maps and aliases that lead to the value.
+    /// Builds one value from the parser's events. `next` is the index of its first event, and we
+    /// advance it past its last event. `depth` counts the enclosing lists, maps and aliases.
     fn build_node(&mut self, next: &mut usize, depth: usize) -> YamlResult<Node> {
         let (event, span) = self.events[*next].clone();
         *next += 1;
-        // Aliases can expand a small file enormously, so count the values and bytes that are built.
+        // Aliases can expand a small file enormously, so keep track of how much we've built.
         self.size += if let Event::Scalar(text, ..) = &event { 1 + text.len() } else { 1 };
         self.check_limits(span, depth)?;
 
         let collection = match event {
             Event::Alias(anchor) => {
-                // Build the anchored value again, with an index of its own so that `next` stays here.
+                // Rebuild the anchored value using a separate index, so that `next` doesn't move.
                 let mut anchored = self.anchors[&anchor];
                 return self.build_node(&mut anchored, depth + 1);
             }
@@ -147,7 +153,7 @@ impl<'t> Builder<'t> {
         Ok(Node::new(collection, span))
     }
 
-    /// Fails at `span` if the tree has become too large or too deep.
+    /// Fails at `span` if the tree is too large or too deep.
     fn check_limits(&self, span: Span, depth: usize) -> YamlResult<()> {
         if self.size > EXPANSION_MAX {
             return fail(span, "the aliases in this file repeat too many values", "use fewer");
@@ -159,7 +165,7 @@ impl<'t> Builder<'t> {
         Ok(())
     }
 
-    /// Builds the items of a list, and leaves `next` at the event that ends it.
+    /// Builds a list's items, leaving `next` at the list's end event.
     fn build_items(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Node>> {
         let mut items = Vec::new();
         while self.events[*next].0 != Event::SequenceEnd {
@@ -168,7 +174,7 @@ impl<'t> Builder<'t> {
         Ok(items)
     }
 
-    /// Builds the entries of a map, and leaves `next` at the event that ends it.
+    /// Builds a map's entries, leaving `next` at the map's end event.
     fn build_entries(&mut self, next: &mut usize, depth: usize) -> YamlResult<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut first_spans = HashMap::new();
@@ -193,7 +199,7 @@ impl<'t> Builder<'t> {
         };
 
         let mut value = self.build_node(next, depth)?;
-        // A value without text has nothing to underline, so its errors point to the end of the key.
+        // An empty value has nothing to underline, so its errors point just past the key.
         if value.span.is_empty() || value.text() == Some("") {
             value.span = Span::empty(key_span.end);
         }
@@ -201,7 +207,7 @@ impl<'t> Builder<'t> {
     }
 }
 
-/// Returns the problem of an entry whose key the same map already has at `first`.
+/// Returns the error for a duplicate key that first appeared at `first`.
 fn duplicate_key(entry: &Entry, first: Span) -> LocatedProblem {
     let Entry { key, key_span, .. } = entry;
     let message = format!("the key `{key}` is given twice in one map");
@@ -210,7 +216,8 @@ fn duplicate_key(entry: &Entry, first: Span) -> LocatedProblem {
     LocatedProblem { first: Some(first), ..duplicate }
 }
 
-/// Types a scalar. Quotes and the tag `!!str` make it a string, and `!!int` and the like undo quotes.
+/// Determines a scalar's type. Quotes or a `!!str` tag make it a string, while tags like `!!int`
+/// override quotes.
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
     let is_plain = match tag {
         Some(tag) => ["null", "bool", "int", "float"].contains(&tag.suffix.as_str()),
@@ -219,7 +226,8 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
     if is_plain { plain(text) } else { Value::Scalar(Scalar::String, text.to_string()) }
 }
 
-/// Types an unquoted scalar. Numbers follow the rules of serde_yaml, which writes our YAML.
+/// Determines an unquoted scalar's type. Numbers follow serde_yaml's rules, since that's what
+/// writes our YAML.
 pub(super) fn plain(text: &str) -> Value {
     let scalar = match text {
         "" | "~" | "null" | "Null" | "NULL" => Scalar::Null,

@@ -1,12 +1,16 @@
-//! Holds a client whose write was acknowledged, until the fault that this triggers is active.
+//! Implements the `acknowledged-write` trigger, which starts a fault right after a write is
+//! acknowledged.
 //!
-//! The history already has the acknowledgement, so the wait adds no latency and hides no violation.
+//! For example, a test may kill the leader after the 100th write. The client that made that write
+//! waits here until the kill is active, so it can't send another operation in between. The
+//! acknowledgement is already in the history by then, so the wait adds no latency and hides no
+//! violation.
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use tokio::sync::mpsc;
 
-/// The connection between the clients of a run and the triggers on `acknowledged-write`.
+/// Connects a run's clients to its `acknowledged-write` triggers.
 #[derive(Default)]
 pub struct Acknowledgements {
     /// One channel for each trigger that waits for an acknowledged write.
@@ -28,7 +32,7 @@ impl Acknowledgements {
         clients
     }
 
-    /// Reports a write that `node` has acknowledged, and waits until no trigger holds the client.
+    /// Reports that `node` acknowledged a write, and waits until no trigger holds the client.
     pub async fn report(&self, node: NodeId) {
         let mut released = {
             let mut triggers = self.triggers.lock();

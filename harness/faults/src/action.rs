@@ -1,7 +1,10 @@
 //! The runtime half of a fault: inject it, sustain it, heal it, and report the evidence.
 //!
-//! An action changes the cluster through [`Testbed`], and collects its evidence only with the
-//! observing methods of the testbed. The injector decides when each step runs.
+//! An action changes the cluster through [`Testbed`], and must collect its evidence only through
+//! the testbed's observing methods. The injector decides when each step runs.
+//!
+//! For example, a `pause` action sends SIGSTOP in `inject`, just waits in `sustain`, and sends
+//! SIGCONT in `heal`. Its `evidence` is that the victim's processes were seen in the stopped state.
 
 use std::fmt;
 use std::ops::Deref;
@@ -20,8 +23,8 @@ use super::reservations::Reservation;
 pub struct ResolvedFault {
     /// The nodes that the fault hits, sorted.
     pub victims: Vec<NodeId>,
-    /// The nodes whose resource the fault holds: the victims, and any node that must stay
-    /// healthy for this fault to be meaningful.
+    /// The nodes that the fault reserves: its victims, plus any node that must stay healthy for the
+    /// fault to be meaningful.
     pub reserves: Vec<NodeId>,
     /// The directed links that the fault affects, sorted and unique. Empty unless it is a network
     /// fault.
@@ -57,8 +60,8 @@ impl fmt::Debug for ResolvedFault {
     }
 }
 
-/// The context of an action: the victims and links of its fault. Dereferences to the testbed, but
-/// replaces the methods that must allow for other faults on the same node.
+/// What an action works with: the testbed, and its fault's victims and links. Dereferences to the
+/// testbed, but overrides the methods that must account for other faults on the same node.
 pub struct FaultContext<'a> {
     testbed: &'a dyn Testbed,
     pub(super) reservation: Option<&'a Reservation>,
@@ -81,7 +84,7 @@ impl FaultContext<'_> {
     pub async fn change_all(&self, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
         let results = join_all(nodes.iter().map(|node| self.change(*node, change.clone()))).await;
 
-        // An error of the environment is returned as it is. Failures of the target are merged.
+        // Return an environment error unchanged, but merge target failures into one.
         let mut failures = Vec::new();
         for error in results.into_iter().filter_map(Result::err) {
             failures.push(error.downcast::<TargetFailure>()?);
@@ -120,7 +123,7 @@ impl FaultContext<'_> {
         self.reservation.is_some_and(|reservation| reservation.is_killed(node))
     }
 
-    /// Waits until the heal of every other fault on the same nodes has begun.
+    /// Waits until every other fault on the same nodes has started healing.
     pub async fn await_other_faults(&self) {
         if let Some(reservation) = self.reservation {
             reservation.await_other_faults().await;
@@ -144,14 +147,15 @@ impl<'a> Deref for FaultContext<'a> {
     }
 }
 
-/// A description of the observed effect of a fault, or the reason why no effect was proven.
+/// Describes a fault's observed effect, or explains why we couldn't prove an effect.
 pub type Evidence = Result<String, String>;
 
-/// The steps of one injection of a fault.
+/// The steps that inject, sustain and heal a fault once.
 #[async_trait]
 pub trait Action: Send {
-    /// Called before `inject` if the fault begins on an event. If that is a system call, it waits for as
-    /// long as the action keeps it. A thread that waits there can be killed, but not stopped.
+    /// Called before `inject` if an event triggered the fault. If the event is a system call, the
+    /// call stays blocked for as long as the action keeps the `HeldCall`. The blocked thread can be
+    /// killed, but not stopped.
     fn triggered(&mut self, _call: Option<HeldCall>) {}
 
     /// Injects the fault, and returns once it is active.
@@ -168,12 +172,12 @@ pub trait Action: Send {
         Ok(())
     }
 
-    /// Heals the fault. Also runs after `inject` or `sustain` has failed.
+    /// Heals the fault. Also runs if `inject` or `sustain` failed.
     ///
     /// # Errors
     ///
-    /// [`TargetFailure`] if the target does not recover; the run
-    /// continues and fails. Any other error ends the run as `environment`.
+    /// [`TargetFailure`] if the target does not recover; the run continues and fails. Any other
+    /// error ends the run as `environment`.
     async fn heal(&mut self, _ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         Ok(())
     }
@@ -181,8 +185,8 @@ pub trait Action: Send {
     /// Returns the evidence that the fault took effect. Called once, after the heal.
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence;
 
-    /// Checks that the evidence does not also appear without the fault; the error says that it does.
-    /// This may take long, because the victims are already free for other faults.
+    /// Runs a control experiment: fails if the evidence also appears without the fault. This is
+    /// allowed to be slow, because the victims were already released for other faults.
     async fn control(&mut self, _ctx: &FaultContext<'_>) -> Result<(), String> {
         Ok(())
     }
@@ -199,7 +203,7 @@ impl ActivePeriod {
         ActivePeriod { over }
     }
 
-    /// Waits for the end of the period.
+    /// Waits until the period ends.
     pub async fn end(&mut self) {
         // An error means that the sender was dropped, which also ends the period.
         let _ = self.over.wait_for(|over| *over).await;

@@ -1,7 +1,11 @@
-//! Reports when each node has caught up after a fault was healed.
+//! Reports when each node catches up after a fault is healed.
 //!
-//! A node that answers has not necessarily recovered: its disk may have lost entries, or it was cut off
-//! while the others committed. It has caught up when it has applied all that was committed at the heal.
+//! A node that responds hasn't necessarily recovered: its disk may have lost entries, or it may
+//! have been cut off while the others committed. We say that it has caught up once it has applied
+//! everything that was committed at the time of the heal.
+//!
+//! For example, if the commit index is 900 when n3's partition heals, n3 catches up when it applies
+//! entry 900, even if the leader has reached 950 by then.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +17,12 @@ use splitbrain_testbed::events::{EventLog, Subscription};
 use splitbrain_testbed::status::{ClusterStatus, CommitIndices};
 use tokio::sync::watch;
 
-/// Spawns a task that emits [`Event::CaughtUp`] once for each node, when it has applied what was committed
-/// when `fault` was healed, which is now. The task ends when all have, or the cluster stops. `before` is
-/// the status before the fault: a node that reports a lag instead of an index has caught up when its lag is
-/// no larger than it was then.
+/// Spawns a task that emits [`Event::CaughtUp`] once per node, when the node has applied everything
+/// that is committed now. Call this right after healing `fault`. The task ends when all nodes have
+/// caught up, or the cluster stops.
+///
+/// `before` is the status before the fault. Some nodes report a lag instead of an index, and they
+/// count as caught up once their lag is no larger than it was in `before`.
 pub(super) fn report(
     fault: FaultId,
     before: ClusterStatus,
@@ -25,13 +31,13 @@ pub(super) fn report(
 ) {
     let healed = Instant::now();
     tokio::spawn(async move {
-        // What the nodes must apply: for each group, the first commit index that is reported after the
-        // heal.
+        // The index that the nodes must reach in each group: the first commit index reported after
+        // the heal.
         let mut goals = CommitIndices::new();
         let mut caught_up = BTreeSet::new();
         while status.changed().await.is_ok() {
             let latest = status.borrow_and_update().clone();
-            // Ignore the answers to polls from before the heal.
+            // Ignore responses to polls from before the heal.
             let fresh = latest.since(healed);
 
             for group in fresh.groups() {

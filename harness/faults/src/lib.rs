@@ -5,14 +5,17 @@
 //! 1. A suite *specifies* it, such as `kill: { node: random }`.
 //! 2. The plan makes its *random choices*, so that `random` becomes `n2`. Roles such as `leader`
 //!    stay, because they are only known at run time.
-//! 3. The injector *resolves* it against a [`ClusterView`] into victims and an [`Action`], which
-//!    injects it, heals it, and returns the evidence of its effect.
+//! 3. The injector *resolves* it against a [`ClusterView`] into victims and an [`Action`]. The
+//!    action injects the fault (kills n2), heals it (restarts n2), and returns evidence that it
+//!    took effect (n2 has a new process).
 //!
-//! Several faults can be active on one node if they hold different [`Resource`]s of it
-//! (`reservations.rs`). A fault that cannot start yet waits up to [`MAX_WAIT`], and is then skipped.
+//! Several faults can be active on one node if they hold different [`Resource`]s
+//! (`reservations.rs`). A fault that cannot start yet waits up to [`MAX_WAIT`], and is then
+//! skipped.
 //!
-//! Start with `process/kill.rs`, which is a short, complete fault. To add one, give it a
-//! [`FaultKind`](splitbrain_record::FaultKind) and follow the compiler; docs/internals/extending.md has the steps.
+//! Start with `process/kill.rs`, which is a short, complete fault. To add a fault, give it a
+//! [`FaultKind`](splitbrain_record::FaultKind) and follow the compiler; docs/internals/extending.md
+//! has the steps.
 
 mod acknowledgements;
 mod action;
@@ -54,32 +57,33 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 pub use view::{ClusterView, GroupView, Skip};
 
-/// How long a fault waits for a leader, or for the heal of another fault, before it is skipped. It
-/// is longer than an election with default timeouts, and than a restart on a busy machine.
+/// How long a fault waits for a leader, or for another fault to heal, before we skip it. This is
+/// longer than an election with default timeouts, or a restart on a busy machine.
 pub const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// Access to the selector of a fault. The registry implements it for faults with a `node` key.
+/// Gives access to a fault's selector. The registry implements this for faults with a `node` key.
 pub trait HasSelector {
-    /// Returns the selector of the victims, if a single selector determines them.
+    /// Returns the victim selector, if a single selector determines the victims.
     fn selector(&self) -> Option<Selector> {
         None
     }
 
-    /// Returns the value of the `node` key, which [`AnyFault`] validates and randomizes.
+    /// Returns the `node` key's value, which [`AnyFault`] validates and randomizes.
     fn node_key(&mut self) -> Option<&mut Selector> {
         None
     }
 }
 
-/// A kind of fault, implemented by the struct of its parameters. The doc comments of that struct
-/// become the descriptions in the JSON Schema of suites.
+/// A kind of fault. It is implemented by the struct that holds the fault's parameters, whose doc
+/// comments become the descriptions in the suite JSON Schema.
 pub trait Fault: HasSelector {
     /// Returns typical parameters, from which `splitbrain explore` draws its random faults.
     fn examples() -> Vec<Self>
     where
         Self: Sized;
 
-    /// Returns what every fault of this kind needs, for a kind that has no examples to show it.
+    /// Returns what every fault of this kind needs. Only kinds without examples need this, since we
+    /// can't look at an example's needs.
     fn prerequisite() -> Option<Prerequisite>
     where
         Self: Sized,
@@ -95,7 +99,8 @@ pub trait Fault: HasSelector {
         self.selector().map_or_else(String::new, |node| node.to_string())
     }
 
-    /// Returns the name of the variant, if the kind has several. Coverage is counted per form.
+    /// Returns the variant's name, if this kind of fault has several forms. Coverage is counted per
+    /// form.
     fn form(&self) -> Option<&'static str> {
         None
     }

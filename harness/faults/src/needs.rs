@@ -1,4 +1,9 @@
-//! The needs of a fault as data, and the one place that decides whether a target meets them.
+//! Describes what each fault needs, and decides whether a target meets those needs. No other code
+//! makes that decision.
+//!
+//! For example, `clock-jump` needs `Feature::FalseClocks`, which requires our tracer. We can only
+//! trace processes that we start ourselves, so we reject the fault for a Compose target before the
+//! run starts.
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{FaultClass, OnData, OnLinks};
@@ -22,19 +27,19 @@ pub struct Needs {
     pub data: Option<OnData>,
     /// Whether the fault can turn a stored key into another valid one.
     pub alters_keys: bool,
-    /// Whether some of those links are between nodes.
+    /// Whether the fault affects any links between nodes, as opposed to client links only.
     pub has_peers: bool,
-    /// Whether dropping or rejecting packets is all that the fault does to them.
+    /// Whether the fault does nothing to its links but drop or reject packets.
     pub only_filters: bool,
     /// The program that the fault starts instead of the target's own.
     pub program: Option<Replacement>,
-    /// The role of the files that the fault damages. The target must declare it in `on-disk`.
+    /// The role of the files to damage. The target must declare this role in `on-disk`.
     pub files: Option<FileRole>,
     /// The command lines that the fault runs, each with its key.
     pub commands: Vec<(&'static str, String)>,
-    /// The task of the description that the fault runs.
+    /// The name of the target task that the fault runs.
     pub task: Option<String>,
-    /// The time between the start of the fault and the moment it becomes active.
+    /// How long the fault takes to become active after it starts.
     pub preparation: Time,
     /// The processes that a suite may name as victims.
     pub victims: VictimKinds,
@@ -42,42 +47,43 @@ pub struct Needs {
     pub blocks_clients: bool,
     /// Whether the fault acts on the system call that triggered it.
     pub held_call: bool,
-    /// Whether it makes that call fail, and restarts the node if it exits.
+    /// Whether the fault makes the triggering system call fail, and restarts the node if it exits.
     pub fails_call: bool,
-    /// The part of its victims that the fault holds, unless it is a task.
+    /// The resource that the fault holds on its victims. Ignored for tasks.
     pub holds: Resource,
     /// Whether the fault kills its victims, and may do so while they are paused or starting.
     pub kills: bool,
-    /// Whether the fault may give up a victim before its planned end.
+    /// Whether the fault may release a victim before its planned end.
     pub ends_early: bool,
-    /// Whether it has no evidence of its own, so that it counts only if clients notice it.
+    /// Whether the fault has no evidence of its own, and so counts only if clients notice it.
     pub client_evidence: bool,
-    /// The error that the fault gives the clocks.
+    /// The skew that the fault applies to the clocks.
     pub skew: Skew,
     /// Whether `splitbrain explore` may draw the fault at random.
     pub in_random_plans: InRandomPlans,
 }
 
-/// Whether a fault may be part of a random plan. No such plan may make a correct store lose writes.
+/// Whether a fault may be part of a random plan. A random plan must never make a correct store lose
+/// writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum InRandomPlans {
-    /// It may be drawn together with other faults.
+    /// The fault may be drawn together with other faults.
     #[default]
     Allowed,
-    /// It must be the only fault of its plan, because it destroys a copy of the data. A correct store
-    /// may lose writes if another fault is active too, or if it has no single leader and that was the
-    /// only copy.
+    /// The fault must be the only one in its plan, because it destroys a copy of the data. Even a
+    /// correct store may lose writes if another fault is active too, or if it has no single leader
+    /// and that was the only copy.
     Alone,
-    /// It is never drawn.
+    /// The fault is never drawn.
     Never,
 }
 
-/// What a target must have for a kind of fault to be listed as supported, whatever its parameters.
+/// What a target must have before we list a kind of fault as supported, whatever its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prerequisite {
-    /// This feature.
+    /// The target must have this feature.
     Feature(Feature),
-    /// At least one task in its description.
+    /// The target must define at least one task.
     AnyTask,
 }
 
@@ -90,7 +96,7 @@ impl Prerequisite {
     }
 }
 
-/// A feature of a target on which a fault depends.
+/// A target feature that a fault depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// Splitbrain starts the nodes, and so controls their processes and data directories.
@@ -105,13 +111,13 @@ pub enum Feature {
     FileLayer,
     /// All writes can be made to fail: by a file layer if there is one, or else by RLIMIT_FSIZE.
     FailingWrites,
-    /// A tracer can give the nodes false clocks.
+    /// A tracer can skew the nodes' clocks.
     FalseClocks,
     /// A tracer can stop a thread at a function.
     Stalls,
-    /// The status of the nodes reveals the leader.
+    /// The nodes' status reveals the leader.
     Leader,
-    /// The status of the nodes includes their log positions.
+    /// The nodes' status includes their log positions.
     Positions,
     /// A node can be asked to become the leader.
     Promote,
@@ -119,28 +125,28 @@ pub enum Feature {
     Membership,
     /// The cluster has a spare node.
     SpareNode,
-    /// Single packets between nodes can be disturbed.
+    /// Individual packets between nodes can be dropped, duplicated or reordered.
     Packets,
 }
 
-/// The processes that a suite may name as the victims of a fault.
+/// The processes that a suite may name as a fault's victims.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VictimKinds {
     /// Nodes and services.
     #[default]
     Nodes,
-    /// Nodes, services and the sidecars of nodes.
+    /// Nodes, services and sidecars.
     Processes,
     /// Anything that has its own links: nodes, spare nodes and services.
     LinkEnds,
 }
 
-/// The reason why a target does not support a fault.
+/// Why a target does not support a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The feature that the target lacks, or the reason that its description gives.
+    /// The feature that the target lacks, or the reason given in the target file.
     pub reason: String,
-    /// `None` if only another kind of fault can help.
+    /// What the user can do about it. `None` if the only option is another kind of fault.
     advice: Option<String>,
 }
 
@@ -155,7 +161,7 @@ impl Refusal {
 }
 
 impl Needs {
-    /// Returns the classes of a fault with these needs.
+    /// Returns the fault classes that these needs imply.
     pub fn classes(&self) -> &'static [FaultClass] {
         use FaultClass::*;
 
@@ -165,7 +171,7 @@ impl Needs {
         if self.held_call {
             return &[DiskError];
         }
-        // A stall includes a pause, so it is in the class of a pause too.
+        // A stall includes a pause, so it also belongs to the same class as a pause.
         if self.has(Feature::Stalls) {
             return &[Network, Stall];
         }
@@ -180,12 +186,13 @@ impl Needs {
         }
     }
 
-    /// Returns the needs of a fault that depends on `features`, with defaults for everything else.
+    /// Creates needs that require `features`, with defaults for everything else.
     pub(super) fn from_features(features: &'static [Feature]) -> Needs {
         Needs { features, ..Needs::default() }
     }
 
-    /// Returns the needs of a network fault. `has_peers` is whether it touches links between nodes.
+    /// Creates a network fault's needs. `has_peers` is whether the fault touches links between
+    /// nodes.
     pub(super) fn for_links(effect: OnLinks, has_peers: bool) -> Needs {
         Needs { links: Some(effect), has_peers, holds: Resource::Links, ..Needs::default() }
     }
@@ -200,12 +207,12 @@ impl Needs {
         self.instrument() == Some(Instrument::Tracer)
     }
 
-    /// Returns whether the victims lose what they have not synced.
+    /// Returns whether the victims lose their unsynced data.
     pub fn cuts_power(&self) -> bool {
         self.data == Some(OnData::UnsyncedLost)
     }
 
-    /// Returns the instrumentation with which the nodes must be started.
+    /// Returns the instrumentation that the nodes must be started with.
     pub fn instrument(&self) -> Option<Instrument> {
         self.features.iter().find_map(|feature| match feature {
             Feature::FileLayer | Feature::FailingWrites => Some(Instrument::Disk),
@@ -214,12 +221,12 @@ impl Needs {
         })
     }
 
-    /// Returns the part of its victims that the fault holds.
+    /// Returns the resource that the fault holds on its victims.
     pub fn resource(&self) -> Resource {
         if self.task.is_some() { Resource::Task } else { self.holds }
     }
 
-    /// Returns why this machine cannot meet the needs for `target`, if it cannot.
+    /// Returns why this machine can't run the fault against `target`, or `None` if it can.
     pub fn unavailable_here(&self, target: &Description) -> Option<String> {
         if self.has(Feature::Packets) {
             return Placement::choose(target, &[])
@@ -236,8 +243,8 @@ impl Needs {
         None
     }
 
-    /// Returns why `target` does not meet the needs. A missing leader is reported separately,
-    /// because another selector can avoid it.
+    /// Returns why `target` doesn't meet these needs, or `None` if it does. A missing leader is
+    /// reported separately, because choosing another selector can avoid that problem.
     fn unmet_by(&self, target: &Description) -> Option<String> {
         if self.has_peers && target.has_pods() && !self.only_filters {
             return Some(
@@ -256,8 +263,9 @@ impl Needs {
 }
 
 impl Feature {
-    /// Returns why `target` lacks this feature, if it does. Its nodes are of one of three sorts: processes
-    /// that splitbrain starts, containers of a Compose file, or external, which means started by others.
+    /// Returns why `target` lacks this feature, or `None` if it has it. Much depends on how the
+    /// nodes run: as processes that we start, as Compose containers, or externally (someone else
+    /// starts them).
     fn missing_from(self, target: &Description) -> Option<String> {
         match self {
             Feature::Kill | Feature::Pause | Feature::Supervision if target.has_pods() => None,
@@ -282,11 +290,12 @@ impl Feature {
             Feature::Packets if target.has_own_processes() => target
                 .needs_shared_network()
                 .map(|why| format!("this fault needs the packet switch, but {why}")),
-            // Containers can use the packet switch too, and external nodes cannot.
+            // Containers can use the packet switch too, but external nodes cannot.
             Feature::Packets => Feature::Supervision.missing_from(target),
             Feature::Kill => missing_for_kill(target),
             Feature::Pause => missing_for_pause(target),
-            // These need a tracer, which follows only processes that splitbrain starts, not containers.
+            // These features need the tracer, which only follows processes that we start, not
+            // containers.
             Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
             Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
                 if !target.general.leaders.is_one() =>
@@ -317,12 +326,12 @@ impl Feature {
     }
 }
 
-/// Returns the reason for a refusal, unless the description has `keys`.
+/// Returns a refusal that names the missing `keys`, unless they are present.
 fn require_keys(are_present: bool, keys: &str) -> Option<String> {
     if are_present { None } else { Some(format!("the target has no {keys}")) }
 }
 
-/// Returns why the nodes of `target` cannot be killed with evidence, if they cannot.
+/// Returns why we can't kill `target`'s nodes and prove it, or `None` if we can.
 fn missing_for_kill(target: &Description) -> Option<String> {
     let can_kill = !target.is_external() || target.external.kill.is_some();
     let can_prove = is_on_this_machine(target) || target.external.process.is_some();
@@ -330,7 +339,7 @@ fn missing_for_kill(target: &Description) -> Option<String> {
         .or(require_keys(can_prove, "`process`, to prove the effect"))
 }
 
-/// Returns why the nodes of `target` cannot be paused with evidence, if they cannot.
+/// Returns why we can't pause `target`'s nodes and prove it, or `None` if we can.
 fn missing_for_pause(target: &Description) -> Option<String> {
     let can_pause = !target.is_external() || target.external.pause.is_some();
     let can_ask_kernel = is_on_this_machine(target) && target.external.process.is_none();
@@ -339,15 +348,15 @@ fn missing_for_pause(target: &Description) -> Option<String> {
         .or(require_keys(can_prove, "`process` and `paused`, to prove the effect"))
 }
 
-/// Returns whether `target` names only loopback addresses. Only then can the process that listens at
-/// a node's address be the node.
+/// Returns whether `target` uses only loopback addresses. Only then can we assume that the local
+/// process listening on a node's address is that node.
 fn is_on_this_machine(target: &Description) -> bool {
     target.external.urls.is_empty()
         && target.external.addresses.iter().all(|address| address.ip().is_loopback())
 }
 
 impl AnyFault {
-    /// Returns why `target` does not support this fault with `schedule`, if it does not.
+    /// Returns why `target` doesn't support this fault with `schedule`, or `None` if it does.
     pub fn refusal(&self, schedule: &Schedule, target: &Description) -> Option<Refusal> {
         refuse_unknown_task(self, target)
             .or_else(|| refuse_unsupported_fault(self, target))
@@ -356,7 +365,7 @@ impl AnyFault {
     }
 }
 
-/// Refuses a fault that runs a task which the description does not have.
+/// Rejects a fault that runs a task the target doesn't define.
 fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal> {
     let name = fault.needs().task?;
     if target.admin.tasks.contains_key(&name) {
@@ -372,14 +381,14 @@ fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal
     Some(Refusal { reason: format!("the target has no task `{name}`"), advice: Some(help) })
 }
 
-/// Refuses a fault that the description lists in `refuses`, or whose needs the target does not meet.
+/// Rejects a fault if the target lists it in `refuses`, or doesn't meet its needs.
 fn refuse_unsupported_fault(fault: &AnyFault, target: &Description) -> Option<Refusal> {
     let declared = target.general.refuses.get(fault.kind().name()).cloned();
     let reason = declared.or_else(|| fault.needs().unmet_by(target))?;
     Some(Refusal { reason, advice: None })
 }
 
-/// Refuses a schedule that waits for an event which cannot be observed in the target.
+/// Rejects a schedule that waits for an event we can't observe in this target.
 fn refuse_unobservable_event(schedule: &Schedule, target: &Description) -> Option<Refusal> {
     let mut features = schedule.triggers().flat_map(Trigger::features);
     let reason = features.find_map(|feature| feature.missing_from(target))?;
@@ -387,7 +396,7 @@ fn refuse_unobservable_event(schedule: &Schedule, target: &Description) -> Optio
     Some(Refusal { reason, advice: Some(help.to_string()) })
 }
 
-/// Refuses a fault or a schedule that depends on the leader, if the target does not reveal it.
+/// Rejects a fault or schedule that depends on the leader, if the target doesn't report its leader.
 fn refuse_unknown_leader(
     fault: &AnyFault,
     schedule: &Schedule,
@@ -416,12 +425,13 @@ fn supported_kinds(target: &Description) -> Vec<&'static str> {
     KINDS.iter().filter(|kind| supports_kind(target, kind)).map(|kind| kind.name).collect()
 }
 
-/// Returns the kinds of fault that `target` supports in no form.
+/// Returns the kinds of fault that `target` doesn't support in any form.
 pub fn unsupported_kinds(target: &Description) -> Vec<&'static str> {
     KINDS.iter().filter(|kind| !supports_kind(target, kind)).map(|kind| kind.name).collect()
 }
 
-/// Returns whether `target` meets the prerequisite of `kind`, and the needs of one of its examples.
+/// Returns whether `target` meets `kind`'s prerequisite, and the needs of at least one of its
+/// examples.
 fn supports_kind(target: &Description, kind: &Kind) -> bool {
     if target.general.refuses.contains_key(kind.name) {
         return false;
@@ -430,7 +440,7 @@ fn supports_kind(target: &Description, kind: &Kind) -> bool {
         return false;
     }
 
-    // Every fault with a `scope` can be limited to the links of clients.
+    // Any fault with a `scope` can be limited to client links.
     let is_met =
         |fault: &AnyFault| Needs { has_peers: false, ..fault.needs() }.unmet_by(target).is_none();
     let examples = (kind.examples)();

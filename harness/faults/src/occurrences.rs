@@ -1,7 +1,11 @@
-//! Observes the events of a [`Trigger`].
+//! Watches for the events that a [`Trigger`] waits for.
 //!
-//! A system call and an acknowledgement are exact, because the node or the client waits for the fault.
-//! A role is seen at the next poll of the status, and a log line within [`POLL_INTERVAL`].
+//! For example, for the leader's third `file-sync`, we set a breakpoint on syncs, let the leader's
+//! first two through, and hold the third until the fault is ready for it.
+//!
+//! System calls and acknowledgements have exact timing, because the node or client waits for the
+//! fault. We only notice a role change at the next status poll, and a log line within
+//! [`POLL_INTERVAL`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -28,27 +32,27 @@ use super::{Injector, Selector};
 /// How often logs are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The most characters of a log line that a report quotes.
+/// The maximum number of characters that a report quotes from a log line.
 const QUOTED_MAX: usize = 120;
 
 /// One event that matches a trigger.
 pub(super) struct Occurrence {
     /// What happened, where and when.
     pub record: TriggerRecord,
-    /// The system call, which waits until this is dropped.
+    /// The system call, which stays blocked until this is dropped.
     pub call: Option<HeldCall>,
-    /// The client of an acknowledged write, which waits until this is dropped.
+    /// The client whose write was acknowledged. It stays blocked until this is dropped.
     pub client: Option<HeldClient>,
 }
 
 impl Occurrence {
-    /// Creates an event that happens now, and for which nothing waits.
+    /// Creates an event that happens now and blocks nothing.
     fn new(node: NodeId, what: String, clock: Clock) -> Occurrence {
         let record = TriggerRecord { node, what, at: clock.now(), call: None };
         Occurrence { record, call: None, client: None }
     }
 
-    /// Creates the event of a system call that waits.
+    /// Creates the event for a held system call.
     fn from_call(call: HeldCall, clock: Clock) -> Occurrence {
         let files = call.files.iter().map(|file| file.display().to_string()).collect();
         let mut began = Occurrence::new(call.node, format!("began the {call}"), clock);
@@ -58,26 +62,26 @@ impl Occurrence {
     }
 }
 
-/// How far a trigger has got.
+/// A trigger's progress through its sequence of events.
 pub(super) struct Progress {
     /// The number of remaining steps, including the current one.
     pub steps_left: usize,
-    /// The number of events that were counted in the current step.
+    /// The number of events counted in the current step.
     pub count: u64,
 }
 
-/// The events of one trigger, from the time at which this was created.
+/// The stream of events that match one trigger, starting when this value was created.
 pub(super) struct Occurrences<'a> {
     injector: &'a Injector,
-    /// The event that is awaited now.
+    /// The event that we are waiting for now.
     awaited: Awaited,
-    /// The events that are awaited after it. The last one fires.
+    /// The events to wait for next, in order. The last one fires the trigger.
     later: VecDeque<Awaited>,
     counter: Arc<Counter>,
-    /// The faults of the plan.
+    /// The plan's faults.
     faults: &'a BTreeMap<FaultId, PlannedFault>,
     observer: Observer,
-    /// The events that were observed, but not yet returned or passed over.
+    /// Events that we observed, but haven't returned or skipped yet.
     seen: VecDeque<Occurrence>,
 }
 
@@ -86,7 +90,7 @@ struct Counter {
     node: Option<Selector>,
     /// The processes that `node` names, unless it only gives a role.
     among: Option<Vec<NodeId>>,
-    /// The node of the previous event.
+    /// The node where the previous event happened.
     source: Option<NodeId>,
     status: watch::Receiver<ClusterStatus>,
     nth: u64,
@@ -134,7 +138,7 @@ impl Counter {
     }
 }
 
-/// What is needed to tell a new event from an old one.
+/// The source of one kind of event, with the state needed to tell new events from old ones.
 enum Observer {
     Status { updates: watch::Receiver<ClusterStatus>, known: KnownRoles },
     Logs(BTreeMap<NodeId, LogPosition>),
@@ -144,9 +148,9 @@ enum Observer {
 }
 
 impl Observer {
-    /// Begins to observe the event that a trigger waits for. A system call is observed with a breakpoint,
-    /// which holds it only if `counter` says that it is the awaited one or a later one, such as the third
-    /// sync at the leader. Returns `None` if the testbed has no breakpoints for that.
+    /// Starts observing the event that a trigger waits for. For a system call we set a breakpoint,
+    /// which holds the call only once `counter` reaches the `nth` occurrence, such as the leader's
+    /// third sync. Returns `None` if we need a breakpoint and the testbed has none.
     async fn begin(
         injector: &Injector,
         awaited: &Awaited,
@@ -168,7 +172,7 @@ impl Observer {
                 victims: BTreeMap::new(),
             }),
             EventKind::AcknowledgedWrite => Observer::Writes(injector.acknowledgements.hold()),
-            // The remaining events are changes of a role or an epoch. The current status is noted first, so
+            // The remaining events are role or epoch changes. Note the current status first, so
             // that only later changes count.
             event => {
                 let mut updates = injector.status.clone();
@@ -180,7 +184,7 @@ impl Observer {
     }
 }
 
-/// Returns the position at which the log of each process ends now.
+/// Returns the current end position of each process's log.
 async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
     let injector = injector.root();
     let mut nodes = injector.testbed.all_processes();
@@ -189,7 +193,8 @@ async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
     let mut positions = BTreeMap::new();
     for node in nodes {
         let position = positions.entry(node).or_default();
-        // A long log takes several reads, and a busy node never lets one come back empty.
+        // A long log takes several reads. Stop at a short read, because a busy node never gives us
+        // an empty one.
         while injector.testbed.new_log_lines(node, position).await.len() as u64 > logs::CHUNK / 2 {}
     }
     positions
@@ -212,22 +217,23 @@ async fn matching_log_lines(
     found
 }
 
-/// Observes the steps of other faults in the event log.
+/// Watches the event log for other faults' progress.
 struct FaultObserver {
-    /// All events of the run, also those from before the wait.
+    /// All the run's events, including those from before the wait.
     events: Subscription,
-    /// The time at which the wait began.
+    /// When the wait started.
     since: Micros,
-    /// The victims of each fault whose injection has begun.
+    /// The victims of each fault whose injection has started.
     victims: BTreeMap<FaultId, Vec<NodeId>>,
 }
 
 impl FaultObserver {
-    /// Processes an entry of the event log for a trigger that waits until another fault is active or
-    /// healed. The trigger may select that fault by its label, and by its kind in `awaited.pattern`.
+    /// Processes one event log entry, for a trigger that waits until another fault is active or
+    /// healed. The trigger may select that fault by its label, and by its kind in
+    /// `awaited.pattern`.
     ///
-    /// Returns one occurrence for each victim of the fault if the entry is the awaited one, and else an
-    /// empty list. Returns `None` if the wait is futile, because the fault with the awaited label was
+    /// If this is the entry we are waiting for, returns one occurrence per victim, and otherwise an
+    /// empty list. Returns `None` if there is no point in waiting, because the labelled fault was
     /// skipped.
     fn update(
         &mut self,
@@ -237,7 +243,8 @@ impl FaultObserver {
         clock: Clock,
     ) -> Option<Vec<Occurrence>> {
         let Event::Fault { fault, step } = record.event else { return Some(Vec::new()) };
-        // `faults` lacks those that hit the cluster's first start, which another injector runs.
+        // Faults during the cluster's first start aren't in `faults`, because another injector runs
+        // them.
         let Some(planned) = faults.get(&fault) else { return Some(Vec::new()) };
         let awaits_label = awaited.label.is_some();
         if awaits_label && awaited.label != planned.label {
@@ -246,7 +253,7 @@ impl FaultObserver {
 
         let verb = match (step, awaited.event) {
             (FaultStep::Skipped { .. }, _) if awaits_label => return None,
-            // Only this step names the victims, so they are kept for the later ones.
+            // Only this step names the victims, so remember them for the later steps.
             (FaultStep::Requested { victims, .. }, _) => {
                 self.victims.insert(fault, victims);
                 return Some(Vec::new());
@@ -256,7 +263,8 @@ impl FaultObserver {
             _ => return Some(Vec::new()),
         };
 
-        // A labelled fault happens once, so it also counts if that was before the wait began.
+        // A labelled fault happens only once, so it counts even if it happened before the wait
+        // started.
         let is_in_time = awaits_label || record.us >= self.since;
         let kind = planned.fault.kind();
         let is_awaited_kind = awaited.pattern.as_deref().is_none_or(|wanted| wanted == kind.name());
@@ -270,8 +278,8 @@ impl FaultObserver {
     }
 }
 
-/// The last role that each replica reported, and the highest epoch of each group. A node that was silent
-/// for a while and then reports the same role has not changed it.
+/// The last role that each replica reported, and each group's highest epoch. If a node stops
+/// responding for a while and then reports the same role, that isn't a role change.
 #[derive(Default)]
 struct KnownRoles {
     roles: BTreeMap<(NodeId, GroupId), Role>,
@@ -279,7 +287,7 @@ struct KnownRoles {
 }
 
 impl KnownRoles {
-    /// Takes in a status, and returns its changes of one kind.
+    /// Records a new status, and returns the changes that match `event`.
     fn update(&mut self, status: &ClusterStatus, event: EventKind) -> Vec<(NodeId, String)> {
         let mut changes = Vec::new();
         for group in status.groups() {
@@ -302,7 +310,7 @@ impl KnownRoles {
     }
 }
 
-/// Describes the new role or the new epoch of a replica, if it is an event of the given kind.
+/// Describes a replica's new role or new epoch, if the change matches `event`.
 fn describe_change(
     event: EventKind,
     new_role: Option<Role>,
@@ -318,7 +326,7 @@ fn describe_change(
 }
 
 impl<'a> Occurrences<'a> {
-    /// Begins to observe. Returns `None` if the testbed has no breakpoints.
+    /// Starts observing. Returns `None` if we need a breakpoint and the testbed has none.
     pub(super) async fn begin(
         injector: &'a Injector,
         trigger: &'a Trigger,
@@ -332,15 +340,17 @@ impl<'a> Occurrences<'a> {
         Some(Occurrences { injector, awaited, later, counter, faults, observer, seen })
     }
 
-    /// Waits for the events of `after` unless they have happened, and then for the `nth` event or a
-    /// later one. Returns `None` if the cluster is gone, or the fault with the awaited label was skipped.
+    /// Waits for any `after` events that haven't happened yet, and then for the `nth` event or a
+    /// later one. Returns `None` if the cluster is gone, or the labelled fault that we wait for was
+    /// skipped.
     pub(super) async fn next(&mut self) -> Option<Occurrence> {
         while let Some(following) = self.later.front().cloned() {
-            // A held call continues only when the following event is observed, so that is never missed.
+            // Keep a held call blocked until we are watching for the next event, so that we can't
+            // miss it.
             let held = self.next_awaited().await?;
             self.seen.clear();
             if let Some(delay) = self.awaited.delay {
-                // Nothing else must be held during the delay.
+                // Stop observing, so that no other call or client is held during the delay.
                 self.observer = Observer::Logs(BTreeMap::new());
                 tokio::time::sleep(delay.duration()).await;
             }
@@ -359,7 +369,7 @@ impl<'a> Occurrences<'a> {
         Progress { steps_left: self.later.len() + 1, count }
     }
 
-    /// Waits for the `nth` or a later event of the current step.
+    /// Waits for the current step's `nth` event, or a later one.
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
             while let Some(occurrence) = self.seen.pop_front() {
@@ -372,8 +382,8 @@ impl<'a> Occurrences<'a> {
         }
     }
 
-    /// Waits for one update or one interval, and adds its events to `seen`. Returns `None` if no more
-    /// events can come.
+    /// Waits for one update or one poll interval, and adds any new events to `seen`. Returns `None`
+    /// if no more events can arrive.
     async fn observe(&mut self) -> Option<()> {
         let clock = self.injector.clock;
         match &mut self.observer {

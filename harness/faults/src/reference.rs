@@ -13,7 +13,7 @@ impl Kind {
         blocks.join("\n")
     }
 
-    /// Returns the section as it is written.
+    /// Returns this fault's section as raw Markdown.
     pub fn markdown(&self) -> &'static str {
         let heading = format!("\n### `{}`\n", self.name);
         let (_, rest) =
@@ -38,7 +38,7 @@ fn render_block(block: &str) -> String {
     lines.join("\n") + "\n"
 }
 
-/// Removes line breaks, bold markers and the targets of links.
+/// Removes line breaks, bold markers and link targets.
 fn strip_markup(markdown: &str) -> String {
     let mut text = markdown.replace('\n', " ").replace("**", "");
     while let Some((up_to_label, from_target)) = text.split_once("](")

@@ -24,7 +24,7 @@ pub struct Kind {
     pub examples: fn() -> Vec<AnyFault>,
     /// Returns the [`Fault::prerequisite`] of this kind.
     pub prerequisite: fn() -> Option<Prerequisite>,
-    /// Returns the JSON Schema of its parameters.
+    /// Returns the JSON Schema for the fault's parameters.
     pub schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
@@ -65,7 +65,7 @@ macro_rules! registry {
                 match self { $(AnyFault::$fault(_) => FaultKind::$kind,)+ }
             }
 
-            /// Deserializes the parameters of a fault. Returns `None` if `kind` is unknown.
+            /// Deserializes a fault's parameters. Returns `None` if `kind` is unknown.
             pub fn read<'de, D: Deserializer<'de>>(
                 kind: &str,
                 deserializer: D,
@@ -178,7 +178,8 @@ impl AnyFault {
         self.role().is_some_and(|role| role.is_leader()) || self.needs().has(Feature::Leader)
     }
 
-    /// Returns the selector on which the victims depend, even if it does not select them.
+    /// Returns the selector that the victims depend on, even if it doesn't select them itself. For
+    /// example, a `bridge` partition's selector chooses the bridge, which is not a victim.
     pub fn role(&self) -> Option<Selector> {
         match self {
             AnyFault::Partition(partition) => partition.role(),

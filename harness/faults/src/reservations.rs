@@ -1,12 +1,16 @@
 //! Decides which faults may be active on one node at the same time, and coordinates them.
 //!
-//! Each fault holds a [`Resource`] of its nodes. A fault whose resource is taken has to wait, with
-//! one exception: a kill may hit a node that another fault has paused or is starting. The other
-//! fault then stops acting on that node, and takes its evidence from the node's state just before
-//! the kill. A fault on a node also acts on its sidecars, so faults on a node and on its sidecar
-//! wait for each other, even if one of them is a kill.
+//! Each fault holds a [`Resource`] on its nodes, and has to wait if that resource is taken. For
+//! example, a partition and a pause can share n1, but a second pause must wait until the first one
+//! heals.
 //!
-//! A crash or an error at a system call takes over in the same way, even from a shutdown.
+//! There is one exception: a kill may hit a node that another fault has paused or is starting. The
+//! other fault then stops acting on that node, and takes its evidence from the node's state just
+//! before the kill. A crash or error injected at a system call takes over a node in the same way,
+//! even during a shutdown.
+//!
+//! A fault on a node also acts on its sidecars, so faults on a node and on its sidecar wait for
+//! each other, even if one of them is a kill.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,11 +30,11 @@ use super::{ResolvedFault, Skip};
 pub enum Resource {
     /// The links. Any number of faults can share them, because the proxies combine their effects.
     Links,
-    /// The speed of the disk.
+    /// The disk's speed.
     DiskSpeed,
     /// The processes, which the fault pauses and resumes.
     Scheduling,
-    /// The processes, which the fault ends and starts again.
+    /// The processes, which the fault terminates and restarts.
     Processes,
     /// The processes and the disk.
     ProcessesAndDisk,
@@ -39,20 +43,21 @@ pub enum Resource {
     Node,
     /// The whole node, which a fault can take even while a network fault is active on it.
     NodeAndFreeLinks,
-    /// The clocks. Their evidence is independent of all other faults.
+    /// The clocks. Clock faults prove their effect independently of all other faults.
     Clock,
-    /// The tasks. They are meant to overlap with other kinds of fault.
+    /// The target's operator tasks, which are meant to overlap with other kinds of fault.
     Task,
 }
 
 impl Resource {
-    /// Returns whether a fault that holds this may end processes and start them.
+    /// Returns whether a fault that holds this resource may terminate and start processes.
     pub fn includes_processes(self) -> bool {
         use Resource::{Node, NodeAndFreeLinks, Processes, ProcessesAndDisk};
         matches!(self, Processes | ProcessesAndDisk | Node | NodeAndFreeLinks)
     }
 
-    /// Returns whether a node with a fault on `other` counts as faulted for a fault on this resource.
+    /// Returns whether faults on these two resources can affect each other. If not, a fault treats
+    /// the other fault's nodes as healthy.
     fn affected_by(self, other: Resource) -> bool {
         let is_independent = |resource| matches!(resource, Resource::Clock | Resource::Task);
         self == other || !is_independent(self) && !is_independent(other)
@@ -77,15 +82,16 @@ pub(super) struct Claim {
     id: FaultId,
     resource: Resource,
     kills: bool,
-    /// Whether it ends or fails a held system call, which proves that the node is running.
+    /// Whether the fault interrupts a held system call with a kill or an error. The call proves
+    /// that the node is running.
     interrupts_call: bool,
     destroys_data: bool,
     is_drawn: bool,
-    /// `None` unless the fault begins at a fixed time.
+    /// `None` unless the fault starts at a fixed time.
     planned: Option<PlannedPeriod>,
 }
 
-/// The planned start of a fault, and its latest planned end.
+/// A fault's planned start, and its latest planned end.
 #[derive(Clone, Copy, Debug)]
 struct PlannedPeriod {
     start: Time,
@@ -116,8 +122,9 @@ impl Claim {
         self.planned.zip(holder.claim.planned).is_some_and(|(own, other)| own.start >= other.end)
     }
 
-    /// Returns whether this fault would destroy a second copy of the data only because `holder` has not
-    /// recovered yet. A suite can still plan two such faults at the same time.
+    /// Returns whether this fault must wait for `holder`'s victim to recover its data, so that we
+    /// don't accidentally destroy two copies at once. A suite can still overlap two destructive
+    /// faults on purpose.
     fn awaits_recovery_of(&self, holder: &Holder) -> bool {
         let is_later = holder.is_healing || self.is_planned_after(holder);
         self.destroys_data && holder.claim.destroys_data && is_later
@@ -125,7 +132,7 @@ impl Claim {
 
     /// Returns whether this fault has to wait for `holder` before it can hit `node`.
     fn waits_for(&self, holder: &Holder, node: NodeId) -> bool {
-        // A mix guarantees one fault after the other, even if a heal takes long.
+        // A mix guarantees that its faults run one after another, even if a heal is slow.
         if self.is_drawn && self.is_planned_after(holder) {
             return true;
         }
@@ -141,13 +148,13 @@ struct Holder {
     claim: Claim,
     nodes: BTreeSet<NodeId>,
     is_healing: bool,
-    /// Whether another fault has been active on one of its nodes.
+    /// Whether another fault has ever been active on one of this fault's nodes.
     has_overlapped: bool,
     /// The nodes that this fault has paused or started.
     killable: BTreeSet<NodeId>,
     /// The nodes that this fault has asked to shut down.
     stopping: BTreeSet<NodeId>,
-    /// The nodes that another fault has killed. They are no longer among `nodes`.
+    /// The nodes that another fault killed. They are no longer in `nodes`.
     killed: BTreeMap<NodeId, Killed>,
 }
 
@@ -164,7 +171,7 @@ impl Holder {
             && !self.nodes.is_disjoint(&other.nodes)
     }
 
-    /// Returns a process of this fault that is a sidecar of `process`, or the node of that sidecar.
+    /// Finds a process held by this fault that is either `process`'s sidecar or its parent node.
     fn find_sidecar_or_parent(&self, process: NodeId, testbed: &dyn Testbed) -> Option<NodeId> {
         let is_related =
             |held: NodeId| testbed.parent(held) == process || testbed.parent(process) == held;
@@ -172,7 +179,7 @@ impl Holder {
     }
 }
 
-/// The state of a node just before another fault killed it.
+/// A node's state just before another fault killed it.
 #[derive(Clone)]
 struct Killed {
     by: FaultId,
@@ -182,16 +189,16 @@ struct Killed {
 
 type Holders = BTreeMap<FaultId, Holder>;
 
-/// The nodes that other faults hold, as one fault sees them.
+/// The nodes that other faults hold, from one fault's point of view.
 pub(super) struct Occupied {
     /// The nodes that are under a fault.
     pub(super) faulted: BTreeSet<NodeId>,
-    /// Those of them that this fault cannot hit now.
+    /// The faulted nodes that this fault cannot hit right now.
     pub(super) reserved: BTreeSet<NodeId>,
 }
 
 impl Occupied {
-    /// Finds the nodes that `holders` occupy for the fault that makes `claim`.
+    /// Works out which nodes are occupied, from the point of view of `claim`'s fault.
     fn for_claim(claim: Claim, holders: &Holders) -> Occupied {
         let mut faulted = BTreeSet::new();
         let mut reserved = BTreeSet::new();
@@ -210,11 +217,12 @@ impl Occupied {
     }
 }
 
-/// The active faults of a run, and their nodes.
+/// A run's active faults, and the nodes they hold.
 #[derive(Default)]
 pub(super) struct Reservations {
     holders: watch::Sender<Holders>,
-    /// Keeps a kill from overtaking the start or the signal of another fault.
+    /// One lock per node, so that a kill can't race with another fault that is starting or
+    /// signalling the node.
     locks: Mutex<BTreeMap<NodeId, Arc<AsyncMutex<()>>>>,
 }
 
@@ -237,17 +245,17 @@ impl Reservations {
         Ok(ResolvedFault { reservation, ..fault })
     }
 
-    /// Frees the nodes of a fault.
+    /// Releases a fault's nodes.
     pub(super) fn release(&self, id: FaultId) {
         self.holders.send_modify(|holders| drop(holders.remove(&id)));
     }
 
-    /// Records that the heal of a fault has begun.
+    /// Records that a fault has started healing.
     pub(super) fn begin_heal(&self, id: FaultId) {
         self.update(id, |holder| holder.is_healing = true);
     }
 
-    /// Keeps all other faults away from the nodes of a fault that could not be healed.
+    /// Gives up on a fault that couldn't be healed, and keeps other faults away from its nodes.
     pub(super) fn abandon(&self, id: FaultId) {
         self.update(id, |holder| {
             if holder.claim.resource.affected_by(Resource::Node) {
@@ -268,10 +276,12 @@ impl Reservations {
     }
 }
 
-/// Reserves nodes for a fault that is about to begin, by adding it to `holders`, the active faults. `claim`
-/// says which part of a node it needs, and `choose` picks its victims, given the nodes that others occupy.
+/// Reserves nodes for a fault that is about to start, by adding it to the active faults in
+/// `holders`. `claim` says which resource the fault needs, and `choose` picks its victims given the
+/// occupied nodes.
 ///
-/// Returns the fault with its victims, or a [`Skip`] if `choose` finds none or they are not free yet.
+/// Returns the fault with its victims, or a [`Skip`] if `choose` finds none or they are not free
+/// yet.
 fn add_holder(
     holders: &mut Holders,
     claim: Claim,
@@ -301,8 +311,7 @@ fn add_holder(
         stopping: BTreeSet::new(),
         killed: BTreeMap::new(),
     };
-    // Some faults can share a node, such as a partition and a pause. Both then note that they were not
-    // alone.
+    // Some faults can share a node, such as a partition and a pause. Record the overlap on both.
     for holder in holders.values_mut() {
         if holder.overlaps(&added) {
             holder.has_overlapped = true;
@@ -313,7 +322,7 @@ fn add_holder(
     Ok(fault)
 }
 
-/// Makes a fault wait if another one holds a sidecar of a node in `wanted`, or the node of a sidecar.
+/// Makes a fault wait if another fault holds the sidecar or parent node of any process in `wanted`.
 fn check_sidecars(
     holders: &Holders,
     claim: Claim,
@@ -355,7 +364,7 @@ impl Reservation {
             NodeChange::AwaitReady | NodeChange::Revive => {
                 self.await_ready(testbed, node, change).await
             }
-            // The node's lock stays free, so that a crash can interrupt the shutdown.
+            // Don't take the node's lock, so that a crash can interrupt the shutdown.
             NodeChange::Terminate if self.claim.resource == Resource::Processes => {
                 self.all.update(self.claim.id, |own| _ = own.stopping.insert(node));
                 tokio::select! {
@@ -386,7 +395,8 @@ impl Reservation {
             NodeChange::ExpectExit if self.claim.interrupts_call => {
                 self.take_over(testbed, node).await
             }
-            // Before the start, because the first system call of the node may trigger a kill.
+            // Allow kills before we start the node, because its very first system call may trigger
+            // one.
             NodeChange::Start if kills || resource == Resource::Processes => {
                 self.allow_kill(&[node]);
             }
@@ -431,8 +441,8 @@ impl Reservation {
         if self.is_killed(node) { Ok(()) } else { result }
     }
 
-    /// Applies a change that waits until `node` is ready. If the node runs but does not become ready, and
-    /// another fault may be the cause, tries once more after the heal of that fault has begun.
+    /// Applies a change that waits until `node` is ready. If the node runs but doesn't become
+    /// ready, and another fault may be the cause, we retry once after that fault starts healing.
     async fn change_with_retry(
         &self,
         testbed: &dyn Testbed,
@@ -445,12 +455,14 @@ impl Reservation {
             return first;
         }
 
-        // Many stores do not answer until they reach a majority, which is not their fault.
+        // Many stores don't respond until they can reach a majority. We shouldn't blame them for
+        // that.
         self.await_other_faults().await;
         testbed.change(node, change).await
     }
 
-    /// Returns the main process of `node`, or the one that another fault has killed.
+    /// Returns `node`'s main process. If another fault killed the node, returns the process from
+    /// just before the kill.
     pub(super) async fn process(&self, testbed: &dyn Testbed, node: NodeId) -> Option<ProcessInfo> {
         let _guard = self.lock(node).await;
         match self.read(|own| own.killed.get(&node).cloned()) {
@@ -459,7 +471,8 @@ impl Reservation {
         }
     }
 
-    /// Returns all processes of `node`, or those that another fault has killed.
+    /// Returns all of `node`'s processes. If another fault killed the node, returns the processes
+    /// from just before the kill.
     pub(super) async fn processes(&self, testbed: &dyn Testbed, node: NodeId) -> Vec<ProcessInfo> {
         let _guard = self.lock(node).await;
         match self.read(|own| own.killed.get(&node).cloned()) {
@@ -478,18 +491,18 @@ impl Reservation {
         self.read(|own| own.killed.contains_key(&node))
     }
 
-    /// Returns the nodes that other faults have killed, each with that fault.
+    /// Returns the nodes that other faults killed, each with the fault that killed it.
     pub(super) fn kills(&self) -> Vec<(NodeId, FaultId)> {
         self.read(|own| own.killed.iter().map(|(node, killed)| (*node, killed.by)).collect())
     }
 
-    /// Waits until other faults have killed all of `nodes`. Never returns if there are none.
+    /// Waits until other faults have killed all of `nodes`. Never returns if `nodes` is empty.
     pub(super) async fn await_kills(&self, nodes: &[NodeId]) {
         let is_killed = |own: &Holder| nodes.iter().all(|node| own.killed.contains_key(node));
         self.wait_for(|own, _| !nodes.is_empty() && is_killed(own)).await;
     }
 
-    /// Waits until the heal of every other fault on the nodes of this one has begun.
+    /// Waits until every other fault on this fault's nodes has started healing.
     pub(super) async fn await_other_faults(&self) {
         self.wait_for(|own, all| {
             all.values().all(|other| other.is_healing || !own.overlaps(other))
@@ -497,7 +510,7 @@ impl Reservation {
         .await;
     }
 
-    /// Waits until `holds` is true of this fault and of all active faults.
+    /// Waits until `holds` returns true. It is given this fault and all active faults.
     async fn wait_for(&self, holds: impl Fn(&Holder, &Holders) -> bool) {
         let mut holders = self.all.holders.subscribe();
         // This handle keeps the sender alive, so the wait cannot fail.

@@ -1,4 +1,8 @@
-//! The schedule of a fault, as a suite writes it and as the plan resolves it.
+//! A fault's schedule, both as written in a suite and as resolved in the plan.
+//!
+//! For example, the `Schedule` `{ at: 1s, every: 4s, for: 2s }` becomes one `PlannedFault` per
+//! repetition. They start at 1 s, 5 s, 9 s and so on, and each is healed 2 s after it becomes
+//! active.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,8 +24,8 @@ use super::{AnyFault, Selector};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Schedule {
-    /// The start time, counted from the start of the load. With `every` it is the first start, and with
-    /// `when` or `trigger` the earliest; in these cases the default is 1s.
+    /// The start time, measured from when the load starts. With `every` it is the first start, and
+    /// with `when` or `trigger` the earliest; in these cases the default is 1s.
     pub at: Option<Time>,
     /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
     /// together.
@@ -41,10 +45,10 @@ pub struct Schedule {
     /// the longest time that the fault is active.
     #[serde(rename = "at-most")]
     pub at_most: Option<Time>,
-    /// With `at`, `when` or `trigger`: the latest time of the heal, counted from the start of the load.
-    /// A fault that has not started by then is skipped.
+    /// With `at`, `when` or `trigger`: the latest time to heal the fault, measured from when the
+    /// load starts. A fault that has not started by then is skipped.
     pub before: Option<Time>,
-    /// Only in a mix: the relative probability of this fault, from 1 to 1000; 1 by default.
+    /// Only in a mix: this fault's relative probability, from 1 to 1000; 1 by default.
     pub weight: Option<u32>,
     /// The part of the cluster that must stay free of faults. The fault waits up to 5s until that is
     /// possible, and is then skipped.
@@ -54,10 +58,10 @@ pub struct Schedule {
     /// For a fault on `leader` or `follower`: the node to hit if no node with that role can be hit at
     /// the planned time. `replay` writes this key.
     pub otherwise: Option<NodeId>,
-    /// A name by which the triggers of other faults can refer to this one.
+    /// A name that other faults' triggers can use to refer to this fault.
     pub label: Option<String>,
-    /// Whether the fault was chosen at random from a mix; plans contain this key. Such a fault may be
-    /// skipped without making the run undecided.
+    /// Whether the fault was chosen at random from a mix; plans contain this key. Skipping a drawn
+    /// fault does not make the run undecided.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[schemars(skip)]
     pub drawn: bool,
@@ -67,7 +71,7 @@ pub struct Schedule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum KeepRule {
-    /// More than half of the nodes, counting all active faults.
+    /// More than half the nodes, counting all active faults.
     Majority,
 }
 
@@ -80,7 +84,7 @@ pub enum FollowRule {
 }
 
 impl Schedule {
-    /// Returns the events on which the fault begins and ends.
+    /// Returns the events that start and end the fault.
     pub fn triggers(&self) -> impl Iterator<Item = &Trigger> {
         self.trigger.iter().chain(self.until.iter().flat_map(|until| &until.trigger))
     }
@@ -93,7 +97,7 @@ impl Schedule {
     }
 }
 
-/// A condition on the state of the run. All given keys must hold at the same time.
+/// A condition on the run's state. All given keys must hold at the same time.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -105,11 +109,11 @@ pub struct Condition {
     /// `until` since the fault became active.
     pub acknowledged: Option<u64>,
     /// Only in `until`: the victims acknowledged at least this many writes since the fault became
-    /// active. It is refused if the fault keeps clients from the victims.
+    /// active. Not allowed if the fault keeps clients from reaching the victims.
     #[serde(rename = "acknowledged-by-victim")]
     pub acknowledged_by_victim: Option<u64>,
-    /// Only in `until`: a node other than the victims is the leader. One that had already been replaced
-    /// when the fault began does not count.
+    /// Only in `until`: a node other than the victims is the leader. A stale leader that was
+    /// already replaced before the fault does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "other-leader")]
     pub other_leader: bool,
@@ -148,27 +152,27 @@ impl fmt::Display for Condition {
     }
 }
 
-/// The faults of one run, with everything that the injector needs to execute them.
+/// One run's faults, with everything that the injector needs to execute them.
 pub struct FaultPlan {
     /// The faults, ordered by their earliest start.
     pub faults: Vec<PlannedFault>,
     /// Whether a fault waits until all earlier faults have started or were skipped.
     pub in_order: bool,
-    /// The nodes of each region.
+    /// The nodes in each region.
     pub regions: BTreeMap<String, Vec<NodeId>>,
-    /// The seed of the run.
+    /// The run's seed.
     pub seed: Seed,
 }
 
 impl FaultPlan {
-    /// Returns the random stream for choices made when `fault` is injected. It is independent of
-    /// the stream used for planning, so that a replay of a saved plan makes the same choices.
+    /// Returns the random stream for choices made when `fault` is injected. It is separate from the
+    /// planning stream, so that replaying a saved plan makes the same choices.
     pub fn rng(&self, fault: FaultId) -> Stream {
         self.seed.stream(&format!("fault-{}", fault.0))
     }
 }
 
-/// One injection of a fault in a plan.
+/// A single fault injection in a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
     /// The position in the plan, starting at one.
@@ -193,23 +197,23 @@ pub struct PlannedFault {
     pub drawn: bool,
 }
 
-/// The start of a planned fault. Times count from the start of the load.
+/// When a planned fault starts. Times are measured from when the load starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
     /// At this time.
     At(Time),
-    /// As soon as the condition holds. The `trigger` of a suite is a condition with only an event.
+    /// As soon as the condition holds. A suite's `trigger` becomes a condition with only an event.
     When {
         /// The condition.
         condition: Condition,
         /// The time from which the condition is checked.
         from: Time,
-        /// How long to wait from then on before the fault is skipped.
+        /// How long to wait after `from` before skipping the fault.
         at_most: Time,
     },
 }
 
-/// The end of a planned fault. Times count from the moment it became active.
+/// When a planned fault ends. Times are measured from when it became active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// After this time.
@@ -236,8 +240,8 @@ impl PlannedFault {
         }
     }
 
-    /// Returns the instruments that the fault and its trigger need, each with the name of the processes that need
-    /// it; `None` stands for the target's nodes.
+    /// Returns the instruments that the fault and its trigger need. Each comes with the name of the
+    /// processes to instrument, or `None` for the target's nodes.
     pub fn instruments(&self) -> Vec<(Option<String>, Instrument)> {
         let mut needed =
             Vec::from_iter(self.fault.needs().instrument().map(|own| (self.named(), own)));
@@ -251,7 +255,7 @@ impl PlannedFault {
         needed
     }
 
-    /// Returns a fault that starts at a time and `lasts` for a time, without further rules.
+    /// Creates a plain fault that starts at `at` and stays active for `lasts`.
     pub fn at(id: FaultId, fault: AnyFault, at: Time, lasts: Time) -> PlannedFault {
         PlannedFault {
             id,
@@ -267,12 +271,12 @@ impl PlannedFault {
         }
     }
 
-    /// Returns whether the fault begins on a change of role or epoch.
+    /// Returns whether the fault starts on a role or epoch change.
     pub fn awaits_role(&self) -> bool {
         self.start.trigger().is_some_and(|trigger| trigger.event.is_about_roles())
     }
 
-    /// Returns whether the fault ends on a change of role or epoch.
+    /// Returns whether the fault ends on a role or epoch change.
     pub fn ends_on_role(&self) -> bool {
         let End::Until { condition, .. } = &self.end else { return false };
         condition.other_leader
@@ -322,14 +326,14 @@ impl Start {
         trigger.sequence().filter_map(|awaited| awaited.event.call()).collect()
     }
 
-    /// Returns whether the fault comes before the load, while the nodes start for the first time.
+    /// Returns whether the fault happens before the load, while the nodes start for the first time.
     pub fn is_in_first_start(&self) -> bool {
         self.trigger().is_some_and(|trigger| trigger.during == During::FirstStart)
     }
 }
 
 impl End {
-    /// Returns the longest time for which the fault is active.
+    /// Returns the longest time that the fault can be active.
     pub(super) fn longest(&self) -> Time {
         match self {
             End::After(time) => *time,

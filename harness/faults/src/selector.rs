@@ -1,4 +1,8 @@
-//! Selectors, which choose the victims of a fault by role, by name or at random.
+//! Selectors, which choose a fault's victims by role, by name or at random.
+//!
+//! For example, in a five-node cluster that n3 leads, `leader` selects n3, `minority` two random
+//! nodes, and `majority` three. If another fault has reserved n3, `leader` makes the fault wait,
+//! while `minority` picks among the other four.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,43 +18,43 @@ use super::{ClusterView, Problem, Skip};
 /// The selectors other than names, for error messages.
 pub const KEYWORDS: &str = "`leader`, `follower`, `random`, `minority`, `majority`, `all`";
 
-/// The victims of a fault: `leader`, `follower`, `random`, `minority`, `majority`, `all`, a node
-/// such as `n2`, or `region eu`. A name selects a service, a kind of node, or your `commands`, and
-/// `db.leader` selects within a service. In a sharded store also `leader of KEY`, `follower of KEY`,
-/// `group of KEY` and `leaders`; `leader` and `follower` then refer to a random group.
+/// A fault's victims: `leader`, `follower`, `random`, `minority`, `majority`, `all`, a node such as
+/// `n2`, or `region eu`. A name selects a service, a kind of node, or your `commands`, and
+/// `db.leader` selects within a service. A sharded store also allows `leader of KEY`, `follower of
+/// KEY`, `group of KEY` and `leaders`; `leader` and `follower` then refer to a random group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
     /// The leader at the time of injection.
     Leader,
     /// A random follower at the time of injection.
     Follower,
-    /// A random follower other than the node at which the event of the trigger happened.
+    /// A random follower other than the node where the trigger fired.
     OtherFollower,
     /// The leader of the group that owns a key.
     LeaderOf(Key),
-    /// A random follower of the group that owns a key.
+    /// A random follower in the group that owns a key.
     FollowerOf(Key),
-    /// All nodes of the group that owns a key.
+    /// All nodes in the group that owns a key.
     GroupOf(Key),
-    /// The leaders of all groups.
+    /// Every group's leader.
     Leaders,
     /// A random node, chosen when the plan is made.
     Random,
-    /// A random largest minority, chosen at the time of injection.
+    /// A random minority, as large as possible, chosen at the time of injection.
     Minority,
-    /// A random smallest majority, chosen at the time of injection.
+    /// A random majority, as small as possible, chosen at the time of injection.
     Majority,
     /// Every node.
     All,
-    /// The node at which the event happened that triggered the fault.
+    /// The node where the fault's trigger fired.
     Source,
     /// One node by name.
     Node(NodeId),
-    /// All nodes of a region.
+    /// All nodes in a region.
     Region(String),
     /// All processes with a name, such as a service or a kind of node.
     Named(String),
-    /// A selection among the nodes of a service that is a target.
+    /// A selector applied within a service that is itself a target, such as `db.leader`.
     Within(String, Box<Selector>),
 }
 
@@ -108,10 +112,11 @@ impl Selector {
         }
     }
 
-    /// Returns the selected nodes: at least one, and all free, which means that no other fault has reserved
-    /// them. If the selector names a key, as in `leader of KEY`, `view` must show the roles in the group
-    /// that owns it. If it names a service, `view` must be that service's. `view.source` is the node at
-    /// which the fault's trigger fired.
+    /// Returns the selected nodes. There is at least one, and none is reserved by another fault.
+    ///
+    /// If the selector names a key, as in `leader of KEY`, `view` must show the roles in the group
+    /// that owns the key. If it names a service, `view` must be that service's view. `view.source`
+    /// is the node where the fault's trigger fired.
     ///
     /// # Errors
     ///
@@ -216,7 +221,7 @@ impl Selector {
         problems
     }
 
-    /// Returns the error message for a selector of several nodes where only one is allowed.
+    /// Returns the error message for a multi-node selector where only one node is allowed.
     pub(super) fn several(&self, why_one: &str) -> String {
         format!("`{self}` can select several nodes, but {why_one}")
     }
@@ -238,7 +243,7 @@ pub(super) fn unknown_node(
     if help.is_empty() { vec![problem] } else { vec![problem.with_help(help)] }
 }
 
-/// Returns a random one of `nodes` that no other fault has reserved.
+/// Picks a random node from `nodes` that no other fault has reserved.
 fn one_free(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Vec<NodeId>, Skip> {
     let free = free_among(nodes, view);
     match free.choose(rng) {
@@ -247,12 +252,12 @@ fn one_free(nodes: &[NodeId], view: &ClusterView, rng: &mut Stream) -> Result<Ve
     }
 }
 
-/// Returns those of `nodes` that no other fault has reserved.
+/// Filters `nodes` down to the ones that no other fault has reserved.
 fn free_among(nodes: &[NodeId], view: &ClusterView) -> Vec<NodeId> {
     nodes.iter().filter_map(|node| view.free(*node).ok()).collect()
 }
 
-/// Returns the size of the largest minority of `nodes` nodes.
+/// Returns the largest number of nodes that is still a minority: 2 for a cluster of 5 or 6.
 pub(super) fn minority(nodes: usize) -> usize {
     nodes.saturating_sub(1) / 2
 }

@@ -1,4 +1,4 @@
-//! Tests of validation, and of the victims and links to which faults resolve.
+//! Tests for validation, and for the victims and links that faults resolve to.
 
 use std::collections::{BTreeMap, BTreeSet};
 

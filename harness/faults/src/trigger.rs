@@ -1,4 +1,8 @@
-//! Triggers: the events on which a fault can begin (`trigger`). `occurrences.rs` observes them.
+//! Triggers, which start a fault on an event instead of at a fixed time. `occurrences.rs` watches
+//! for the events.
+//!
+//! For example, `kill: { node: source, trigger: { event: file-sync, node: leader, nth: 3 } }` kills
+//! the leader just before its third sync.
 
 use std::fmt;
 
@@ -12,36 +16,37 @@ use splitbrain_testbed::FileCall;
 
 use super::{Feature, KINDS, Problem, Selector};
 
-/// The limit on the `delay` of a system call, which blocks a thread of the node for that long.
+/// The maximum `delay` for a system call, which blocks one of the node's threads for that long.
 const DELAY_MAX: Time = Time::from_secs(10);
 
-/// The event on which a fault begins. The selector `source` names the node at which it happened.
-// It repeats the fields of `Awaited`, because `flatten` cannot be combined with `deny_unknown_fields`.
+/// The event that starts a fault. The selector `source` names the node where it happened.
+// We repeat `Awaited`'s fields, because `flatten` cannot be combined with `deny_unknown_fields`.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trigger {
     /// The kind of event.
     pub event: EventKind,
-    /// Which events of that kind count: a part of the log line, the kind of the other fault, or a glob
-    /// pattern for the file, relative to the data directory.
+    /// Which events count: a substring of the log line, the other fault's kind, or a glob pattern
+    /// for the file, relative to the data directory.
     #[serde(rename = "match")]
     pub pattern: Option<String>,
     /// With `fault-active` and `fault-healed`: only the fault with this label counts, even if its
     /// event came before the wait. If that fault is skipped, the wait ends at once.
     pub label: Option<String>,
-    /// Only events at this node count: `leader`, `follower`, or a name such as `n2` or `commands`. With `after` it
-    /// can be `source`, the node of the previous event.
+    /// Only events at this node count: `leader`, `follower`, or a name such as `n2` or `commands`.
+    /// With `after` it can be `source`, the previous event's node.
     pub node: Option<Selector>,
     /// Which occurrence of the event fires the trigger, counted across all nodes. Default: 1.
     pub nth: Option<u32>,
     /// The time between the event and the fault; none by default. A system call is held meanwhile, and
     /// its delay can be at most 10s.
     pub delay: Option<Time>,
-    /// Events that must happen first, in this order. Only then are the events of the trigger counted.
+    /// Events that must happen first, in this order. Only then are the trigger's own events
+    /// counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<Awaited>,
-    /// The part of the run in which the event is awaited; by default the load.
+    /// The phase of the run in which the trigger can fire; by default the load.
     #[serde(default, skip_serializing_if = "is_default")]
     pub during: During,
 }
@@ -58,23 +63,23 @@ pub struct Awaited {
     pub pattern: Option<String>,
     /// For fault events: only the fault with this label counts.
     pub label: Option<String>,
-    /// Only events at this node count. From the second event on, `source` is the node of the previous
-    /// one.
+    /// Only events at this node count. From the second event on, `source` is the previous event's
+    /// node.
     pub node: Option<Selector>,
     /// Which occurrence of the event ends the wait. Default: 1.
     pub nth: Option<u32>,
-    /// The time until the next event is awaited.
+    /// The delay before waiting for the next event.
     pub delay: Option<Time>,
 }
 
-/// The part of a run in which a trigger can fire.
+/// The phase of a run in which a trigger can fire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum During {
     /// While the clients run.
     #[default]
     Load,
-    /// From the first start of the nodes until the load begins.
+    /// From when the nodes first start until the load begins.
     FirstStart,
 }
 
@@ -106,7 +111,7 @@ pub enum EventKind {
     FileRename,
     /// A node is about to delete a file.
     FileUnlink,
-    /// A node is about to change the length of a file.
+    /// A node is about to change a file's length.
     FileTruncate,
 }
 
@@ -123,7 +128,7 @@ impl EventKind {
         }
     }
 
-    /// Returns the event of a family of system calls.
+    /// Returns the event kind for a family of system calls.
     pub fn for_call(call: FileCall) -> EventKind {
         match call {
             FileCall::Write => EventKind::FileWrite,
@@ -147,24 +152,24 @@ impl fmt::Display for EventKind {
 }
 
 impl Trigger {
-    /// Returns a trigger that fires on `last`, once the events of `after` have happened.
+    /// Creates a trigger that fires on `last`, once the events in `after` have happened.
     pub fn new(after: Vec<Awaited>, last: Awaited, during: During) -> Trigger {
         let Awaited { event, pattern, label, node, nth, delay } = last;
         Trigger { event, pattern, label, node, nth, delay, after, during }
     }
 
-    /// Returns the event that fires.
+    /// Returns the final event, which fires the trigger.
     fn last(&self) -> Awaited {
         let Trigger { event, pattern, label, node, nth, delay, .. } = self.clone();
         Awaited { event, pattern, label, node, nth, delay }
     }
 
-    /// Returns all events in the order in which they are awaited.
+    /// Returns all events in the order that we wait for them.
     pub fn sequence(&self) -> impl Iterator<Item = Awaited> {
         self.after.iter().cloned().chain([self.last()])
     }
 
-    /// Returns the features that the target needs for the events to be observed.
+    /// Returns the target features that we need to observe these events.
     pub(super) fn features(&self) -> impl Iterator<Item = Feature> {
         self.sequence().flat_map(|awaited| awaited.features())
     }
@@ -191,12 +196,12 @@ impl Trigger {
 }
 
 impl Awaited {
-    /// Returns the first event of this kind, at any node.
+    /// Creates a wait for the first event of this kind, at any node.
     pub fn first(event: EventKind) -> Awaited {
         Awaited { event, pattern: None, label: None, node: None, nth: None, delay: None }
     }
 
-    /// Returns the features that the target needs for this event to be observed.
+    /// Returns the target features that we need to observe this event.
     fn features(&self) -> Vec<Feature> {
         let names_role = self.node.as_ref().is_some_and(|node| Selector::ROLES.contains(node));
 
@@ -217,12 +222,12 @@ impl Awaited {
         features
     }
 
-    /// Returns `match` as a pattern of files.
+    /// Parses `match` as a file pattern.
     pub(super) fn files(&self) -> Result<Option<FilePattern>, String> {
         self.pattern.clone().map(FilePattern::try_from).transpose()
     }
 
-    /// Returns why `match` does not fit the kind of event, if it does not.
+    /// Returns an error message if `match` is invalid for this kind of event.
     fn match_error(&self) -> Option<String> {
         match (self.event, self.pattern.as_deref()) {
             (EventKind::LogLine, None | Some("")) => {
@@ -238,8 +243,8 @@ impl Awaited {
         }
     }
 
-    /// Validates the event for a cluster of `nodes` nodes. `has_previous` is whether another event is
-    /// awaited before it, to whose node `source` can refer.
+    /// Validates the event for a cluster with `nodes` nodes. `has_previous` is whether another
+    /// event comes before this one, so that `source` can refer to that event's node.
     fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
         let event = self.event;
         let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);
@@ -276,7 +281,8 @@ impl Awaited {
             let message = "`nth` is zero";
             problems.push(Problem::at(&["nth"], message).with_help("the first event is `nth: 1`"));
         }
-        // Only the `delay` of a system call is limited, because it blocks a thread of the node.
+        // We only limit `delay` for system calls, because there it blocks one of the node's
+        // threads.
         if event.call().is_some() && self.delay.is_some_and(|delay| delay > DELAY_MAX) {
             let message = format!("`delay` is out of range: 0s to {DELAY_MAX}");
             problems.push(Problem::at(&["delay"], message).with_help("make it shorter"));

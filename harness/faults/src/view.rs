@@ -1,4 +1,4 @@
-//! The state of the cluster against which a fault chooses its victims.
+//! The cluster state that a fault chooses its victims from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::ResolvedFault;
 use super::selector::minority;
 use crate::schedule::KeepRule;
 
-/// The latest known state of the cluster at the time of an injection.
+/// The latest known cluster state when a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
     /// All nodes, sorted.
@@ -24,23 +24,23 @@ pub struct ClusterView {
     pub leader: Option<NodeId>,
     /// The followers, sorted.
     pub followers: Vec<NodeId>,
-    /// The node at which the event happened that triggered the fault.
+    /// The node where the fault's trigger fired.
     pub source: Option<NodeId>,
     /// The spare nodes, which are not members at the start, sorted.
     pub spares: Vec<NodeId>,
     /// The processes that all nodes share, such as a lock service.
     pub services: Vec<NodeId>,
-    /// In the view of a service, the processes outside it with which it communicates.
+    /// For a service's view, the outside processes that the service talks to.
     pub neighbors: Vec<NodeId>,
     /// The processes that each name stands for.
     pub names: BTreeMap<String, Vec<NodeId>>,
     /// The nodes that an active fault has reserved.
     pub faulted: BTreeSet<NodeId>,
-    /// The nodes of each region, if there are any.
+    /// The nodes in each region, if there are regions.
     pub regions: BTreeMap<String, Vec<NodeId>>,
 }
 
-/// The nodes of one group.
+/// One group's nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupView {
     /// The nodes that have a replica, sorted.
@@ -55,7 +55,8 @@ impl KeepRule {
         match self {
             KeepRule::Majority => {
                 let hit: BTreeSet<&NodeId> = view.faulted.iter().chain(&fault.victims).collect();
-                // A group of one or two nodes cannot keep its majority, and would never be hit.
+                // Always allow one victim per group, or we could never hit a group of one or two
+                // nodes.
                 let keeps_majority = |GroupView { members, .. }: &GroupView| {
                     let lost = members.iter().filter(|node| hit.contains(node)).count();
                     lost <= minority(members.len()).max(1)
@@ -67,7 +68,7 @@ impl KeepRule {
 }
 
 impl ClusterView {
-    /// Creates the view of a healthy cluster that `n1` leads, for validation.
+    /// Creates a view of a healthy cluster led by `n1`, for validation.
     pub fn healthy(nodes: u16) -> ClusterView {
         let nodes: Vec<NodeId> = NodeId::first(nodes).collect();
         let group = GroupView { members: nodes.clone(), leader: nodes.first().copied() };
@@ -134,7 +135,7 @@ impl ClusterView {
     }
 }
 
-/// The reason why a fault cannot be injected now.
+/// Why a fault cannot be injected now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Skip {
     /// The explanation for the report.

@@ -1,7 +1,10 @@
-//! The wait for the moment at which a fault begins or ends: `when`, `trigger` and `until`.
+//! Waits for the moment when a fault starts or ends: `when`, `trigger` and `until`.
 //!
-//! A wait is for an optional event and its delay, and then for a condition on the state. It has no
-//! time limit of its own: the caller cancels it, and can then still ask how far it got.
+//! We first wait for the event and its delay, if there is an event, and then for the condition on
+//! the cluster state. For example, `until: { other-leader: true, acknowledged: 50 }` has no event,
+//! so we just poll until another node leads and 50 more writes were acknowledged.
+//!
+//! A wait has no timeout of its own. The caller cancels it, and can then still ask how far it got.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,10 +19,10 @@ use super::occurrences::{Occurrence, Occurrences, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 
-/// How often a condition is polled. The counters of acknowledged writes send no notifications.
+/// How often we poll a condition. We have to poll, because the write counters don't notify us.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Numbers of acknowledged writes.
+/// Counts of acknowledged writes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct WriteCounts {
     all: u64,
@@ -35,7 +38,7 @@ impl WriteCounts {
     }
 }
 
-/// The nodes that a fault may keep from acknowledging writes safely.
+/// Which nodes a fault may prevent from safely acknowledging writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Blocked {
     #[default]
@@ -44,10 +47,11 @@ pub(super) enum Blocked {
     All,
 }
 
-/// What the keys of a condition refer to. The default is for a fault that has not begun.
+/// The context in which we evaluate a condition. The default is for a fault that hasn't started
+/// yet.
 #[derive(Debug, Default)]
 pub(super) struct Scope {
-    /// The group of the fault's roles, if it has one.
+    /// The group that the fault's roles refer to, if any.
     pub group: Option<GroupId>,
     /// The nodes that are hit. A sidecar counts as its node.
     pub victims: BTreeSet<NodeId>,
@@ -58,15 +62,15 @@ pub(super) struct Scope {
     pub blocked: Blocked,
 }
 
-/// The event of a wait has not happened, and it is too late for that.
+/// The event we waited for didn't happen, and no longer can.
 pub(super) struct NoEvent;
 
-/// How far a wait has got.
+/// A wait's progress.
 enum Stage<'a> {
     NotObserving,
     Event(Box<Occurrences<'a>>),
     Delay,
-    /// `missing` writes have been outstanding since the given time.
+    /// We still need `missing` more writes, and that number hasn't changed since `since`.
     State {
         missing: u64,
         since: Instant,
@@ -77,7 +81,7 @@ enum Stage<'a> {
 /// One wait for a condition.
 pub(super) struct Wait<'a> {
     injector: &'a Injector,
-    /// The faults of the plan.
+    /// The plan's faults.
     faults: &'a BTreeMap<FaultId, PlannedFault>,
     condition: &'a Condition,
     scope: Scope,
@@ -122,7 +126,7 @@ impl<'a> Wait<'a> {
         {
             self.rejection = accept(&occurrence).err();
             if self.rejection.is_none() {
-                // This ends the observation, so that no other thread or client is held.
+                // Stop observing, so that no other thread or client is held.
                 self.stage = Stage::Delay;
                 return Ok(Some(occurrence));
             }
@@ -130,7 +134,7 @@ impl<'a> Wait<'a> {
         Err(NoEvent)
     }
 
-    /// Waits for the delay of the event, and then until all other keys of the condition hold.
+    /// Waits out the event's delay, and then until the condition's other keys all hold.
     pub(super) async fn state(&mut self) {
         if let Some(delay) = self.condition.trigger.as_ref().and_then(|trigger| trigger.delay) {
             tokio::time::sleep(delay.duration()).await;
@@ -152,7 +156,7 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Ends the wait.
+    /// Ends the wait, and returns its outcome.
     pub(super) fn into_result(self) -> WaitResult {
         let waited = format!("{:.1} s", self.began.elapsed().as_secs_f64());
         match (&self.stage, &self.condition.trigger) {
@@ -189,15 +193,15 @@ impl<'a> Wait<'a> {
         text
     }
 
-    /// Returns whether only writes of blocked nodes are missing, and those nodes have stopped
-    /// acknowledging. Writes that were in flight may still succeed early in the wait.
+    /// Returns whether we are only waiting for writes from blocked nodes, and those nodes have
+    /// stopped acknowledging. Writes that were in flight may still succeed early in the wait.
     fn are_writes_refused(&self, last_acknowledged: Instant) -> bool {
         let are_blocked = match self.scope.blocked {
             Blocked::None => false,
             Blocked::Victims => self.missing_writes().all == 0,
             Blocked::All => true,
         };
-        // No write may have been acknowledged in the second half of the wait.
+        // Require that no write was acknowledged in the second half of the wait.
         are_blocked && self.roles_hold() && 2 * last_acknowledged.elapsed() >= self.began.elapsed()
     }
 
@@ -225,8 +229,8 @@ impl<'a> Wait<'a> {
         groups.into_iter().any(|group| status.leader(group) == Some(node))
     }
 
-    /// Returns whether a node other than the victims leads the fault's group, or without one, each
-    /// group that a victim led before.
+    /// Returns whether a non-victim leads the fault's group. If the fault has no group, this must
+    /// hold for every group that a victim led before.
     fn has_other_leader(&self) -> bool {
         let Scope { group, victims, before, .. } = &self.scope;
         let groups = match group {

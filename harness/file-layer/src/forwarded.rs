@@ -1,5 +1,8 @@
-//! The system calls that the kernel does not pass on to a FUSE file system. The harness intercepts them,
-//! and forwards them to the server over a socket in its control directory.
+//! Handles the system calls that the kernel doesn't pass on to a FUSE file system. The harness
+//! intercepts them, and forwards them to the FUSE server over a socket in its control directory.
+//!
+//! For example, if a store calls syncfs(2), the harness sends us `SyncAll`. We make all changes
+//! durable and respond with 0, and only then does the store's call return.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -16,7 +19,7 @@ use crate::inodes::path_to;
 use crate::layer::{Layer, is_killed};
 use crate::recording::Change;
 
-/// One call of a program's thread.
+/// A system call that one of the program's threads made.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum LayerCall {
     /// syncfs(2) or sync(2).
@@ -24,7 +27,7 @@ pub enum LayerCall {
         /// The caller's thread ID.
         thread: u32,
     },
-    /// mkdir(2) of the mount point.
+    /// mkdir(2) on the mount point.
     CreateRoot {
         /// The caller's thread ID.
         thread: u32,
@@ -34,7 +37,8 @@ pub enum LayerCall {
 }
 
 impl LayerCall {
-    /// Blocks until the layer has executed the call. The outer error means that its server is gone.
+    /// Sends the call to the layer, and blocks until it is executed. The outer error means that the
+    /// layer's server is gone; the inner error is the call's own result.
     pub fn send(self, orders: &Path) -> io::Result<Result<(), Errno>> {
         let mut server = UnixStream::connect(socket_in(&File::open(orders)?))?;
         server.write_all(&serde_json::to_vec(&self)?)?;
@@ -47,7 +51,7 @@ impl LayerCall {
     }
 }
 
-/// Starts to serve. Each call gets a thread, because a sync may be stalled.
+/// Starts serving forwarded calls. Each call gets its own thread, because a sync may be stalled.
 pub(crate) fn serve(orders: &Path, layer: Arc<Layer>) -> io::Result<()> {
     let orders = File::open(orders)?;
     fs::remove_file(socket_in(&orders)).ok();
@@ -77,7 +81,8 @@ fn answer(mut harness: UnixStream, layer: &Layer) -> io::Result<()> {
     write!(harness, "{}", result.err().map_or(0, |error| i32::from(layer.errno(error))))
 }
 
-/// Returns the path of the socket. A direct one could exceed the limit of 108 bytes (unix(7)).
+/// Returns the socket's path. We go through `/proc/self/fd`, because the direct path could exceed
+/// the 108-byte limit (unix(7)).
 fn socket_in(orders: &File) -> PathBuf {
     path_to(orders).join("layer.sock")
 }

@@ -1,6 +1,6 @@
-//! Translates the kernel's requests into operations of the [`Layer`], and their results into replies.
+//! Translates the kernel's FUSE requests into [`Layer`] operations, and their results into replies.
 //!
-//! The kernel implements the requests that are missing here: locks, `poll` and `copy_file_range`.
+//! We leave out locks, `poll` and `copy_file_range`, because the kernel implements them for us.
 
 use std::ffi::OsStr;
 use std::io;
@@ -78,7 +78,8 @@ impl Adapter {
 
 impl Filesystem for Adapter {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        // Without the first, the kernel asks for an extended attribute before each write.
+        // Without `FUSE_HANDLE_KILLPRIV_V2`, the kernel asks for an extended attribute before each
+        // write.
         for flag in [InitFlags::FUSE_HANDLE_KILLPRIV_V2, InitFlags::FUSE_HAS_IOCTL_DIR] {
             config.add_capabilities(flag).ok();
         }

@@ -1,7 +1,9 @@
-//! How the harness learns that a file layer has failed, or has refused a call that a real disk accepts.
+//! Tells the harness when a file layer has failed, or has rejected a call that a real disk would
+//! accept. Otherwise we would blame the store for our own problem.
 //!
-//! Each server locks a log in the control directory, and deletes it when it exits normally. A log without a
-//! lock therefore proves a failure, even one by SIGKILL.
+//! Each server locks a log file in the control directory, and deletes it on a normal exit. For
+//! example, if server 4711 gets SIGKILL, the kernel releases its lock but `layer-4711.log` remains.
+//! An unlocked log therefore proves a failure.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -12,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The file that lists the unsupported calls, one per line.
 const UNSUPPORTED: &str = "unsupported";
 
-/// The error log of one process of the layer. Dropping it reports a failure.
+/// One layer process's error log. Dropping it without calling `remove` reports a failure.
 pub struct Log {
     /// The locked file.
     pub file: File,
@@ -24,7 +26,7 @@ impl Log {
     pub fn create(orders: &Path) -> io::Result<Log> {
         let path = orders.join(format!("layer-{}.log", std::process::id()));
 
-        // It must never be seen without its lock.
+        // Lock the file under a temporary name, so that the harness never sees it unlocked.
         let unfinished = path.with_extension("tmp");
         let file = File::create(&unfinished)?;
         file.lock()?;
@@ -38,7 +40,7 @@ impl Log {
     }
 }
 
-/// Returns the error message of a layer that has failed, if one has.
+/// Returns the error message if a layer process has failed.
 pub fn failure(orders: &Path) -> Option<String> {
     let paths = fs::read_dir(orders).ok()?.flatten().map(|entry| entry.path());
     let messages =
@@ -63,12 +65,12 @@ pub fn failure(orders: &Path) -> Option<String> {
 pub fn record_unsupported(orders: &Path, call: &str) {
     if !unsupported(orders).contains(call) {
         let file = File::options().append(true).create(true).open(orders.join(UNSUPPORTED));
-        // The harness notices a full disk by itself.
+        // Ignore errors: the harness detects a full disk on its own.
         file.and_then(|mut file| file.write_all(format!("{call}\n").as_bytes())).ok();
     }
 }
 
-/// Returns the unsupported calls of all starts of the program.
+/// Returns the unsupported calls that the program made, across all its restarts.
 pub fn unsupported(orders: &Path) -> BTreeSet<String> {
     let text = fs::read_to_string(orders.join(UNSUPPORTED)).unwrap_or_default();
     text.lines().map(String::from).collect()

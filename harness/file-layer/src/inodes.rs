@@ -1,7 +1,11 @@
-//! The files that the kernel knows, and those that the program has open.
+//! Tracks the files that the kernel knows about, and the files that the program has open.
 //!
-//! A FUSE node ID is the real inode number, so two links to a file are one file to the kernel too. Each known
-//! inode has an `O_PATH` descriptor, which follows it through renames and keeps its number from being reused.
+//! We use the real inode number as the FUSE node ID, so the kernel sees two hard links as one file.
+//! For each known inode we keep an `O_PATH` descriptor, which follows the file through renames and
+//! keeps its number from being reused.
+//!
+//! For example, if a store opens `log.tmp` and renames it to `log`, later requests still carry the
+//! same inode number, and our descriptor still leads to the right file.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -14,16 +18,17 @@ use fuser::{FileHandle, INodeNo};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-/// Returns a path that leads to an open file, even to one without a name (proc_pid_fd(5)).
+/// Returns a path that leads to an open file, even if the file has no name (proc_pid_fd(5)).
 pub(crate) fn path_to(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
 pub(crate) struct Inodes {
-    /// The kernel's references to each inode. It forgets them only when it needs memory.
+    /// The kernel's reference count for each inode. The kernel drops references only when it needs
+    /// memory.
     lookups: HashMap<INodeNo, u64>,
     descriptors: HashMap<INodeNo, Descriptor>,
-    /// The number of descriptors at which idle ones are closed.
+    /// How many descriptors we keep before closing idle ones.
     capacity: usize,
     /// The number of lookups so far, which serves as a clock.
     now: u64,
@@ -32,7 +37,8 @@ pub(crate) struct Inodes {
 
 struct Descriptor {
     file: Arc<File>,
-    /// A directory can be in use without a handle, as a working directory.
+    /// We never close a directory's descriptor, because it can be in use without a handle, as a
+    /// working directory.
     is_directory: bool,
     handles: usize,
     last_lookup: u64,
@@ -52,12 +58,13 @@ impl Inodes {
         inodes
     }
 
-    /// Returns the `O_PATH` descriptor of an inode. If it was closed, `ESTALE` makes the kernel repeat the lookup.
+    /// Returns an inode's `O_PATH` descriptor. If we closed it, we return `ESTALE`, which makes the
+    /// kernel repeat the lookup.
     pub(crate) fn get(&self, inode: INodeNo) -> io::Result<Arc<File>> {
         Ok(self.descriptors.get(&inode).ok_or(Errno::STALE)?.file.clone())
     }
 
-    /// Counts a reply that tells the kernel about an inode.
+    /// Records that we are telling the kernel about an inode, which adds one reference.
     pub(crate) fn remember(&mut self, inode: INodeNo, file: File, is_directory: bool) {
         *self.lookups.entry(inode).or_default() += 1;
         self.now += 1;
@@ -69,7 +76,8 @@ impl Inodes {
         }
     }
 
-    /// A store may have more files than we may have descriptors. Every call by name looks its file up again.
+    /// Closes descriptors that weren't used recently, because a store may have more files than our
+    /// descriptor limit allows. This is safe, because every call by name looks its file up again.
     fn close_idle(&mut self) {
         let recent = self.now - self.capacity as u64 / 2;
         self.descriptors.retain(|_, known| {
@@ -86,7 +94,7 @@ impl Inodes {
         }
     }
 
-    /// Registers an open file. Returns its handle, and whether the inode was open already.
+    /// Registers an open file. Returns its handle, and whether the inode was already open.
     pub(crate) fn open(&mut self, inode: INodeNo, file: File) -> io::Result<(FileHandle, bool)> {
         let known = self.descriptors.get_mut(&inode).ok_or(Errno::STALE)?;
         known.handles += 1;

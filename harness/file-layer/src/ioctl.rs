@@ -1,5 +1,5 @@
-//! The ioctl(2) requests of file systems. Only those on an inode's properties are passed through, because any
-//! other could change data behind the undo journal.
+//! File system ioctl(2) requests. We only pass through requests that concern an inode's properties,
+//! because any other request could change data without the undo journal knowing.
 #![expect(unsafe_code, reason = "the request number is known only at run time")]
 
 use std::fs::File;
@@ -26,7 +26,8 @@ pub(crate) fn execute(
     if request == libc::FS_IOC_SETFLAGS as u32
         && let Some(flags) = input.first_chunk()
     {
-        // These would keep a power failure from undoing a change, or would make changes durable.
+        // Reject these flags: they would stop a power failure from undoing a change, or make
+        // changes durable.
         let flags = IFlags::from_bits_retain(u32::from_ne_bytes(*flags));
         if flags.intersects(IFlags::IMMUTABLE | IFlags::APPEND | IFlags::SYNC | IFlags::DIRSYNC) {
             return Ok(None);
@@ -45,8 +46,8 @@ pub(crate) fn execute(
     Ok(Some(result))
 }
 
-/// Returns whether a request is meant for a file system. Programs also ask whether a file is a terminal or a
-/// block device, which a real file system refuses too.
+/// Returns whether a request is meant for a file system. Programs also use ioctls to ask whether a
+/// file is a terminal or a block device, and a real file system rejects those too.
 pub(crate) fn is_for_file_system(request: u32) -> bool {
     const BTRFS: u8 = 0x94;
     let family = (request >> 8) as u8;

@@ -1,5 +1,5 @@
-//! The file layer: a FUSE file system that passes every call through to a real directory, and can simulate a
-//! power failure, a full disk or I/O errors under any program.
+//! The file layer: a FUSE file system that passes every call through to a real directory, and can
+//! simulate a power failure, a full disk or I/O errors under any program.
 //!
 //! ```text
 //! kernel --> fuse.rs --> layer/ --> FaultyDisk --> real files
@@ -7,9 +7,15 @@
 //!                       inodes.rs
 //! ```
 //!
-//! It follows ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also makes all
-//! earlier directory changes durable, because their journals are written in order. File contents need a sync
-//! of their own file. Start with [`serve`]; the harness mounts the file system. For crash images, the layer also
+//! For example, when a store appends to its log, we write to the real file and note in the undo
+//! journal how to take that back. An fsync of the log makes the append permanent. If the power
+//! fails first, we undo the append before the store starts again.
+//!
+//! We follow ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also
+//! makes all earlier directory changes durable, because their journals are written in order. A
+//! file's contents still need a sync on that file.
+//!
+//! Start with [`serve`]; the harness mounts the file system. For crash images, the layer also
 //! writes a [`recording`].
 
 mod forwarded;
@@ -44,17 +50,19 @@ pub use root::belongs_to_layer;
 pub use splitbrain_disk::{JOURNAL_FILE, KEPT_DIRECTORY};
 use write_back::{COMMIT_INTERVAL, WriteBack};
 
-/// The number of threads that answer the kernel. A sync that has to wait gets a further one.
+/// How many threads handle the kernel's requests. A sync that has to wait gets an extra thread.
 const THREADS: usize = 4;
 
-/// How long the server of the previous start may take to exit after its program has.
+/// After a restart, how long we wait for the previous server to exit.
 const PREVIOUS_SERVER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves the directory `data` on the open `/dev/fuse` of a mount, until that is unmounted. It changes the umask
-/// and the limits of this process, which must not see the mount.
+/// Serves the directory `data` through `device`, a mount's open `/dev/fuse`, until it is unmounted.
+/// This changes our process's umask and resource limits. The mount must not be visible to this
+/// process.
 ///
-/// `orders` is the control directory of a [`FaultyDisk`]. If the root `is_absent`, it seems not to exist until
-/// [`LayerCall::CreateRoot`] arrives. All changes are appended to the file `recording`, if one is given.
+/// `orders` is the [`FaultyDisk`] control directory. If `is_absent` is set, the root appears not to
+/// exist until [`LayerCall::CreateRoot`] arrives. If `recording` is given, we append all changes to
+/// that file.
 pub fn serve(
     device: OwnedFd,
     data: &Path,
@@ -86,8 +94,8 @@ pub fn serve(
     }
 }
 
-/// Opens the disk as soon as the previous server has exited. That server first writes what the
-/// program left in mapped memory.
+/// Opens the disk as soon as the previous server exits. That server must first write out whatever
+/// the program left in mapped memory.
 fn open_disk(orders: &Path, data: &Path) -> Result<FaultyDisk> {
     let is_locked = |error: &anyhow::Error| {
         error

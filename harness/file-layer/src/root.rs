@@ -1,5 +1,6 @@
-//! The root of the file system. A mount point must exist, but a store may take an existing data
-//! directory for an initialized one. So the root seems absent until the program creates it.
+//! The file system's root directory. A mount point must exist, but some stores assume that an
+//! existing data directory is already initialized. So we make the root appear absent until the
+//! program creates it.
 
 use std::fs;
 use std::io;
@@ -27,7 +28,8 @@ impl Root {
         Root { path, is_created: is_created.into() }
     }
 
-    /// Returns whether the program has created it, or a process outside the mount has filled it.
+    /// Returns whether the root should appear to exist: either the program created it, or a process
+    /// outside the mount put files in it.
     pub(super) fn exists(&self) -> bool {
         self.is_created.load(Ordering::SeqCst) || self.has_files()
     }
@@ -37,7 +39,8 @@ impl Root {
         entries.any(|entry| !belongs_to_layer(Path::new(&entry.file_name())))
     }
 
-    /// Gives it the owner and the mode that mkdir(2) by this thread would.
+    /// Marks the root as created, with the owner and mode that this thread's mkdir(2) would give
+    /// it.
     pub(super) fn create(&self, thread: u32, mode: u32) -> io::Result<()> {
         if self.exists() {
             return Err(Errno::EEXIST.into());

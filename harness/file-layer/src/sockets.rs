@@ -1,7 +1,8 @@
-//! Notices connections to the program's Unix sockets from outside its mount, such as from another node.
+//! Detects connections to the program's Unix sockets from outside its mount, such as from another
+//! node. We can't support them, so we report them as unsupported calls.
 //!
-//! The kernel finds a socket by its inode, and only processes in the mount see that inode. Others reach the real
-//! file underneath, so the layer listens there.
+//! The kernel finds a socket by its inode, and only processes inside the mount see that inode.
+//! Other processes reach the real file underneath, so we listen there.
 
 use std::fs::File;
 use std::io;
@@ -31,7 +32,8 @@ impl Sockets {
         Sockets { orders: orders.into(), listeners: Arc::default(), watcher: Once::new() }
     }
 
-    /// Creates the real file of a socket. Fails if `path` is too long for a socket address.
+    /// Creates the real file underneath a socket, and listens on it. Fails if `path` is too long
+    /// for a socket address.
     pub(crate) fn create(&self, path: &Path) -> io::Result<()> {
         let listener = UnixListener::bind(path)?;
         listener.set_nonblocking(true)?;

@@ -1,4 +1,8 @@
-//! The kernel's periodic writeback, which makes old changes durable although nobody has synced them.
+//! Simulates the kernel's periodic writeback, which makes old changes durable even if nobody syncs
+//! them.
+//!
+//! For example, an unsynced write survives a power failure a minute later, as it would on a real
+//! machine. It doesn't survive one that comes 10 s later.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +15,7 @@ pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`).
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 
-/// The number of the first change after each recent commit, oldest first.
+/// For each recent commit, oldest first, the sequence number of the first change after it.
 pub(crate) struct WriteBack(VecDeque<u64>);
 
 impl Default for WriteBack {
@@ -24,7 +28,7 @@ impl WriteBack {
     /// Commits the journal, and writes back the expired data. Call this once per [`COMMIT_INTERVAL`].
     pub(crate) fn commit(&mut self, disk: &FaultyDisk) {
         let old = self.0.pop_front().unwrap_or(0);
-        // A disk that cannot be written fails the program's own calls, too.
+        // Ignore errors: if we can't write to the disk, the program's own calls fail too.
         self.0.push_back(disk.write_back(old).unwrap_or(old));
     }
 }

@@ -1,4 +1,9 @@
-//! Runs the matrix, or one process of its store. `scripts/dev/matrix.sh` builds and starts it.
+//! Runs the matrix, or one of its test store's processes. `scripts/dev/matrix.sh` builds and starts
+//! this program.
+//!
+//! For example, the `run` subcommand writes a suite for each cell and calls `splitbrain` on it. The
+//! suite's target points back to this program, so the harness starts it again as `node` and
+//! `driver`.
 
 use std::process::ExitCode;
 
@@ -6,16 +11,16 @@ use clap::Parser;
 use splitbrain_matrix::runner;
 use splitbrain_matrix::store::{client, driver, server};
 
-/// The mutation test of the harness.
+/// The harness's mutation test.
 #[derive(Parser)]
 enum Cli {
-    /// Run cells of the matrix.
+    /// Run matrix cells.
     Run(runner::Args),
-    /// Run a node of the test store.
+    /// Run a test store node.
     Node(server::Args),
-    /// Run the driver of the test store.
+    /// Run the test store's driver.
     Driver,
-    /// Write keys, as a command of a workload.
+    /// Write keys, as a workload command.
     Write,
     /// Check that the keys on standard input exist.
     Verify,

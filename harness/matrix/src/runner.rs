@@ -15,7 +15,8 @@ use tabled::settings::Style;
 
 use crate::cells::{self, Cell, Exclusion, flaws, variants};
 
-/// A harness that decides nothing would never be wrong, so only one of this many cells may be undecided.
+/// At most one in this many cells may be undecided. Without a limit, a harness that never decides
+/// anything would pass.
 const UNDECIDED_ONE_IN: usize = 5;
 
 /// The arguments of `run`.
@@ -23,37 +24,38 @@ const UNDECIDED_ONE_IN: usize = 5;
 pub struct Args {
     /// Run only the cells whose names contain one of these strings, such as `bank.` or `.slow-stop`.
     only: Vec<String>,
-    /// Run only a part that covers every workload, model, fault, flaw and variant.
+    /// Run only a subset that covers every workload, model, fault, flaw and variant.
     #[arg(long)]
     covering: bool,
     /// Do not replay the plans.
     #[arg(long)]
     no_replay: bool,
-    /// The number of clusters at a time.
+    /// How many clusters to run at once.
     #[arg(long, short, default_value_t = 8)]
     jobs: usize,
-    /// The directory in which the files of wrong and undecided cells stay.
+    /// Where to keep the files of wrong and undecided cells.
     #[arg(long, default_value = "runs/matrix")]
     out: PathBuf,
 }
 
-/// The result of a cell, from the best to the worst.
+/// A cell's result, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Excluded(Exclusion),
     Right,
     Undecided,
-    /// With the exit code; `None` after a signal.
+    /// The harness exited with this unexpected code, or `None` if a signal killed it.
     Wrong(Option<i32>),
 }
 
-/// Runs the selected cells. Succeeds if none is wrong, and few are undecided.
+/// Runs the selected cells. Succeeds if none is wrong and only a few are undecided.
 ///
 /// # Errors
 ///
-/// No cell is selected, `splitbrain` is not beside this program, or a file cannot be written.
+/// Fails if no cell is selected, `splitbrain` is not in the same directory as this program, or a
+/// file cannot be written.
 pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
-    // The slow variants come first, so that the other cells fill their waits.
+    // Start the slow variants first, so that other cells can run while they wait.
     let tables = [variants::cells(), flaws::cells(), cells::commands::cells(&env::current_exe()?)]
         .map(|cells| select(args, cells));
     let outcomes = run_all(args, tables.iter().flatten().collect())?;
@@ -68,7 +70,8 @@ pub fn main(args: &Args) -> anyhow::Result<ExitCode> {
     let ran = right + undecided + wrong;
     ensure!(ran > 0, "no cell that applies has a name with {:?}", args.only);
 
-    // A log that is cut to its last lines must still name the wrong cells.
+    // Repeat the wrong cells at the end, so that they show up even if the log is cut to its last
+    // lines.
     for (name, outcome) in &outcomes {
         if let Outcome::Wrong(_) = outcome {
             println!("{name}: {}", label(*outcome));
@@ -90,7 +93,7 @@ fn select(args: &Args, mut cells: Vec<Cell>) -> Vec<Cell> {
     if args.covering { cells::covering(cells) } else { cells }
 }
 
-/// Returns the outcome of each cell by its name.
+/// Runs the cells, and returns their outcomes by cell name.
 fn run_all(args: &Args, cells: Vec<&Cell>) -> anyhow::Result<BTreeMap<String, Outcome>> {
     let pending = Mutex::new(cells.into_iter());
     let next = || pending.lock().expect("no holder of this lock panics").next();
@@ -112,7 +115,7 @@ fn run_all(args: &Args, cells: Vec<&Cell>) -> anyhow::Result<BTreeMap<String, Ou
     })
 }
 
-/// Runs the suite of a cell, and replays it. Keeps the files unless the outcome is right.
+/// Runs a cell's suite, and then replays it. Keeps the files unless the outcome is right.
 fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
     let suite = match cell.suite(&env::current_exe()?) {
         Ok(suite) => suite,
@@ -136,8 +139,8 @@ fn run_cell(args: &Args, cell: &Cell) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-/// Runs a command of `splitbrain`, and saves its screen in a file such as `run.txt`. Prints the
-/// first paragraph of a wrong verdict.
+/// Runs a `splitbrain` command, and saves its output to a file such as `run.txt`. If the verdict is
+/// wrong, prints its first paragraph.
 fn run_splitbrain(cell: &Cell, directory: &Path, arguments: [&str; 2]) -> anyhow::Result<Outcome> {
     let program = env::current_exe()?.with_file_name("splitbrain");
     let path = directory.join(arguments[0]).with_extension("txt");
@@ -200,8 +203,8 @@ fn render(cells: &[Cell], outcomes: &BTreeMap<String, Outcome>) -> String {
     text
 }
 
-/// Returns the label of an outcome, or the number of its footnote. A cell that was not selected has
-/// no outcome.
+/// Returns an outcome's label, or its footnote number if the cell is excluded. A cell that was not
+/// selected has no outcome.
 fn cell_text(outcome: Option<Outcome>, footnotes: &[Exclusion]) -> String {
     match outcome {
         Some(Outcome::Excluded(why)) => {
@@ -213,7 +216,7 @@ fn cell_text(outcome: Option<Outcome>, footnotes: &[Exclusion]) -> String {
     }
 }
 
-/// Removes duplicates, and keeps the order.
+/// Removes duplicates while preserving order.
 fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for item in items {

@@ -1,5 +1,5 @@
-//! The cells that need no process: the real workloads and checkers against the replicas of the test store,
-//! at every level of consistency.
+//! Runs the cells that need no processes. We test the real workloads and checkers against in-memory
+//! test store replicas, at every consistency level.
 
 use clap::ValueEnum as _;
 use consistency_checker::check::check_run;
@@ -17,7 +17,7 @@ use splitbrain_workloads::{Generator, WorkloadSpec, written_keys};
 
 const CLIENTS: u32 = 6;
 
-/// The microseconds between two operations.
+/// The time between two operations, in microseconds.
 const STEP: u64 = 10_000;
 
 /// The node that faults hit. It leads no group.
@@ -34,7 +34,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Runs a load with one fault, and the final reads.
+    /// Runs a workload with one fault, followed by the final reads.
     fn run(workload: &WorkloadSpec, settings: Settings) -> Vec<Operation> {
         let mut cluster = Cluster {
             settings,
@@ -144,7 +144,7 @@ impl Cluster {
     }
 }
 
-/// Returns the guarantees under which a flaw must show. No level allows losing data.
+/// Returns the consistency levels at which a flaw must be detected. No level allows losing data.
 fn levels(workload: &WorkloadSpec, Settings { model, flaw, .. }: Settings) -> Vec<Option<Level>> {
     let mut levels = vec![flaws::level(model)];
     if model == Model::SingleLeader && matches!(flaw, None | Some(Flaw::ForgetsTail)) {
@@ -152,7 +152,8 @@ fn levels(workload: &WorkloadSpec, Settings { model, flaw, .. }: Settings) -> Ve
         levels.extend(all.filter(|level| workload.supports(*level)).map(Some));
     }
 
-    // Deletes repeat a value, so each of the other levels is a search that takes seconds to fail.
+    // Deletes write the same value repeatedly, so the other levels need a search that takes seconds
+    // to fail.
     if workload.kind() == Kind::Deletes && flaw.is_some() {
         levels.retain(|level| level.is_none_or(|level| level.is_convergent()));
     }

@@ -1,12 +1,13 @@
 //! Recognizes our own result directories, and cleans up after a harness that was killed.
 //!
-//! A harness holds a lock on the file `running` in its directory, and removes the file when it ends.
-//! The kernel releases the lock however the harness ends, so a file that can be locked belongs to a
-//! harness that was killed. The clean-up removes the data of its nodes, which only fills the disk,
-//! and keeps histories, events and logs.
+//! A running harness holds a lock on the file `running` in its directory, and removes the file on
+//! exit. For example, if CI kills a harness with SIGKILL, the file stays behind but the kernel
+//! releases the lock. The next sweep can then lock the file, which tells it that the harness is
+//! dead. It removes the nodes' data, which only wastes space, and keeps the histories, events and
+//! logs.
 //!
-//! Other users may be able to write to `--out`. So nothing is removed unless [`is_ours`] holds, and no
-//! link is followed.
+//! Other users may be able to write to `--out`, so we only remove things if [`is_ours`] holds, and
+//! we never follow links.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -19,22 +20,23 @@ use nix::unistd::geteuid;
 use super::directory::{has_nodes, remove_data};
 use super::nofollow::{self, Access, Dir};
 
-/// The locked file. It holds the process id of the harness.
+/// The lock file. It contains the harness's process ID.
 const RUNNING: &str = "running";
 
 /// The file that marks a directory as created by Splitbrain.
 const CLAIM: &str = ".splitbrain";
 
-/// Maximum depth of a run directory below a suite directory. The runs of a search are two levels
+/// How deep a run directory can be nested in a suite directory. A search puts its runs two levels
 /// down.
 const DEPTH_MAX: usize = 4;
 
-/// The text of [`CLAIM`]. The inode number tells the original from a copy, such as a CI artifact.
+/// The contents of [`CLAIM`]. The inode number distinguishes the original directory from a copy,
+/// such as a CI artifact.
 fn claim_text(dir: &Dir) -> io::Result<String> {
     Ok(format!("splitbrain results, version 1, inode {}\n", dir.as_file().metadata()?.ino()))
 }
 
-/// Records that we have just created this directory.
+/// Marks a directory that we just created as ours.
 pub fn claim(dir: &Dir) -> io::Result<()> {
     if !is_owned(dir.as_file()) && !dir.list()?.is_empty() {
         return Err(io::Error::other("another user replaced the new directory"));
@@ -47,7 +49,7 @@ pub(crate) fn is_owned(file: &File) -> bool {
     file.metadata().is_ok_and(|metadata| metadata.uid() == geteuid().as_raw())
 }
 
-/// Whether Splitbrain created this very directory, as the current user.
+/// Whether Splitbrain created this exact directory (not a copy), running as the current user.
 pub fn is_ours(dir: &Dir) -> bool {
     let Ok(claim) = dir.file(CLAIM, Access::Read) else { return false };
     if !is_owned(dir.as_file()) || !is_owned(&claim) {
@@ -56,7 +58,7 @@ pub fn is_ours(dir: &Dir) -> bool {
     claim_text(dir).is_ok_and(|wanted| read_prefix(&claim) == Some(wanted))
 }
 
-/// Reads the first 256 bytes only, because a foreign file with the same name may be of any size.
+/// Reads only the first 256 bytes, because someone else's file with the same name could be huge.
 fn read_prefix(file: &File) -> Option<String> {
     io::read_to_string(file.take(256)).ok()
 }
@@ -73,7 +75,7 @@ impl InUseGuard {
     /// swept.
     pub fn mark(dir: Dir) -> io::Result<Option<InUseGuard>> {
         let mut lock = None;
-        // Locked before it has its name, so that no sweep finds it unlocked.
+        // Lock the file before giving it its name, so that a sweep never finds it unlocked.
         let marked = dir.replace(Path::new(RUNNING), |mut file| {
             writeln!(file, "splitbrain process {} is still writing here", std::process::id())?;
             let locked = Flock::lock(file.try_clone()?, FlockArg::LockExclusiveNonblock);
@@ -95,35 +97,35 @@ impl Drop for InUseGuard {
     }
 }
 
-/// The harness that writes to a directory, or did until it was killed.
+/// The harness that is writing to a directory, or was until it got killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writer {
-    /// Its process id, if the file names one.
+    /// The harness's process ID, if the lock file contains one.
     pub process: Option<u32>,
-    /// Whether it still holds its lock.
+    /// Whether the harness still holds its lock.
     pub alive: bool,
 }
 
-/// Returns the harness that writes to `folder`, or `None` if it ended normally.
+/// Returns the harness that is writing to `folder`, or `None` if it exited normally.
 pub fn writer(folder: &Path) -> Option<Writer> {
     let file = nofollow::open(&folder.join(RUNNING), Access::Read).ok()?;
     let process = read_prefix(&file)?.split_whitespace().find_map(|word| word.parse().ok());
-    // A shared lock that is released at once blocks no harness.
+    // We only hold this shared lock for an instant, so it won't block a harness.
     let lock = Flock::lock(file, FlockArg::LockSharedNonblock);
     Some(Writer { process, alive: lock.is_err() })
 }
 
-/// Removes the nodes' data from the directories in `out` whose harness was killed, and returns
-/// these directories. After an error, the next sweep tries again.
+/// Removes node data from every directory in `out` whose harness was killed, and returns those
+/// directories. If this fails, the next sweep tries again.
 pub fn sweep(out: &Path) -> io::Result<Vec<PathBuf>> {
     let mut swept = Vec::new();
     let parent = Dir::trusted(out)?;
     for name in parent.subdirectories()? {
-        // Another harness may sweep the same directory, or end at this moment.
+        // Another harness may be sweeping the same directory, or exiting right now.
         let Some(dir) = parent.dir(&name).ok().filter(is_ours) else { continue };
         let Ok(file) = dir.file(RUNNING, Access::Update) else { continue };
         let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) else { continue };
-        // A harness that ends removes the file first and unlocks it afterwards.
+        // On a normal exit, the harness removes the file before unlocking it.
         if lock.metadata()?.nlink() == 0 {
             continue;
         }
@@ -156,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// Creates a suite directory with a history and the data of one node.
+    /// Creates a suite directory with a history and one node's data.
     fn suite(out: &Path, name: &str) -> (PathBuf, PathBuf) {
         let folder = out.join(name);
         let data = folder.join("leader-killed/nodes/n1/data");
@@ -175,7 +177,7 @@ mod tests {
         fs::remove_file(unclaimed.0.join(CLAIM)).unwrap();
         fs::copy(original.join(CLAIM), copied.0.join(CLAIM)).unwrap();
         let mut all = vec![unclaimed, copied];
-        // Only root can give a directory to another user.
+        // Only root can change a directory's owner.
         if geteuid().is_root() {
             std::os::unix::fs::chown(&foreign.0, Some(4242), None).unwrap();
             all.push(foreign);

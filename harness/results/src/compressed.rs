@@ -1,4 +1,4 @@
-//! Compresses histories with gzip. All commands read both forms.
+//! Compresses histories with gzip. All commands can read both compressed and plain files.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 
 use super::nofollow::{self, Access};
 
-/// The first bytes of a gzip file.
+/// The magic bytes that start a gzip file.
 const MAGIC: &[u8] = b"\x1f\x8b";
 
 /// Returns `path`, or `path.gz` if only that exists.
@@ -29,7 +29,7 @@ fn compressed_path(path: &Path) -> PathBuf {
 pub fn compress(path: &Path) -> io::Result<()> {
     nofollow::remove(&compressed_path(path))?;
     let file = nofollow::open(&compressed_path(path), Access::Create)?;
-    // The default level made compression an eighth of the harness's own work in a fast run.
+    // At the default level, compression took an eighth of the harness's own work in a fast run.
     let mut compressed = GzEncoder::new(file, Compression::fast());
     io::copy(&mut File::open(path)?, &mut compressed)?;
     compressed.finish()?.flush()?;

@@ -1,25 +1,25 @@
-//! The layout of the results directory. This module knows the names of files, not their contents.
+//! The results directory layout. This module only knows the files' names, not their contents.
 //!
 //! ```text
 //! runs/20261121-095148-release/       runs/latest -> ...
 //!   report.txt  summary.json
 //!   .splitbrain                                shows that Splitbrain created this directory
-//!   running                                    while a harness writes here
+//!   running                                    exists while a harness is writing here
 //!   leader-killed/
 //!     plan.yaml  history.jsonl  events.jsonl  log-index.txt
 //!     counterexample.txt  minimal.jsonl  timeline.svg   on a failure
-//!     alongside-watch/                           the history and events of a further workload
-//!     commands/00001-first_setup.py/  scratch/   the files of the user's own workload
+//!     alongside-watch/                           an additional workload's history and events
+//!     commands/00001-first_setup.py/  scratch/   files from the user's own workload
 //!     nodes/n1/{stdout.log,stderr.log,data/}
-//!     nodes/n1/frozen/                           if it was stopped early
-//!     nodes/n4/                                  the same of what runs beside the nodes,
-//!     nodes/sentinel-1 -> n4                     under its name
-//!     recording/n1.changes                       the file operations, if crash images are cut from this run
-//!     image/{image.json,start.sh,nodes/}         the crash image, if this run is the recovery from one
-//!     programs/                                  copies that nodes were upgraded to
+//!     nodes/n1/frozen/                           if the run was stopped early
+//!     nodes/n4/                                  the same files for a sidecar or service,
+//!     nodes/sentinel-1 -> n4                     also linked by name
+//!     recording/n1.changes                       file operations, if this run is used for crash images
+//!     image/{image.json,start.sh,nodes/}         the crash image, if this run recovers from one
+//!     programs/                                  program copies that nodes were upgraded to
 //! ```
 //!
-//! All links inside are relative, so the directory can be copied to another machine.
+//! All links are relative, so the directory can be copied to another machine.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -46,13 +46,13 @@ pub const ASSERTIONS: &str = "assertions";
 const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const IMAGE: &str = "image";
-/// A copy of the data, taken when a run is stopped early.
+/// A data snapshot, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
-/// The control and counter files of a node's file layer.
+/// The control and counter files for a node's file layer.
 const DISK: &str = "disk";
 /// Copies of programs that nodes were upgraded to.
 const PROGRAMS: &str = "programs";
-/// The copy of the target's own program, in `PROGRAMS`.
+/// Our copy of the target's own program, in `PROGRAMS`.
 const PROGRAM_COPY: &str = "copy";
 
 /// Writes a whole file without following a link. The error names the path.
@@ -60,7 +60,7 @@ pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
     nofollow::write(path, contents).with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// The local time at which a suite directory was created, from its name.
+/// Parses a suite directory's name to get its creation time, in local time.
 pub fn created_at(name: &str) -> Option<NaiveDateTime> {
     let (stamp, rest) = name.split_at_checked("20261121-095148".len())?;
     if !rest.starts_with('-') {
@@ -69,7 +69,8 @@ pub fn created_at(name: &str) -> Option<NaiveDateTime> {
     NaiveDateTime::parse_from_str(stamp, "%Y%m%d-%H%M%S").ok()
 }
 
-/// A path that begins with a part that the user named. Links are followed only in that part.
+/// A path split into a prefix that the user chose, where we follow links, and a remainder, where we
+/// don't.
 #[derive(Clone, Debug)]
 struct Location {
     trusted: PathBuf,
@@ -96,7 +97,7 @@ impl Location {
     }
 }
 
-/// The directory with the results of a suite.
+/// The directory that holds a suite's results.
 #[derive(Clone, Debug)]
 pub struct SuiteDirectory {
     path: PathBuf,
@@ -127,17 +128,17 @@ impl SuiteDirectory {
         Ok(SuiteDirectory { _in_use: InUseGuard::mark(dir)?.map(Arc::new), ..directory })
     }
 
-    /// Opens the directory of an earlier search in order to continue it.
+    /// Opens an earlier search's directory, so that we can continue the search.
     pub fn resume(path: &Path) -> io::Result<SuiteDirectory> {
         let in_use = InUseGuard::mark(Dir::trusted(path)?)?.map(Arc::new);
         Ok(SuiteDirectory { _in_use: in_use, ..SuiteDirectory::at(path) })
     }
 
-    /// Points the link `latest` in the parent directory at this one.
+    /// Points the `latest` link in the parent directory at this directory.
     ///
     /// # Errors
     ///
-    /// When the link cannot be made, or when `latest` exists and is not one of our links.
+    /// If the link can't be created, or if `latest` exists and isn't one of our links.
     pub fn link_as_latest(&self) -> io::Result<()> {
         let latest = self.path.with_file_name("latest");
         let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
@@ -145,20 +146,22 @@ impl SuiteDirectory {
             return Err(io::Error::other("it exists, and Splitbrain did not create it"));
         }
 
-        // Replaced by a rename, so that there is always one; the loser of a race is as recent.
+        // We replace the link with a rename, so that it always exists. If two harnesses race,
+        // either result is recent enough.
         let name = self.path.file_name().unwrap_or_default();
         let link = |path: &Path| symlink(name, path);
         let fresh = tempfile::Builder::new().make_in(&self.location.trusted, link)?;
         fresh.persist(latest).map_err(|failed| failed.error)
     }
 
-    /// Opens the directory of a finished suite. Returns `None` if it has no summary.
+    /// Opens a finished suite's directory. Returns `None` if it has no summary.
     pub fn open(path: &Path) -> Option<SuiteDirectory> {
         let directory = SuiteDirectory::at(path);
         directory.summary().is_file().then_some(directory)
     }
 
-    /// Whether a directory holds results, even without a summary. Not enough to delete anything.
+    /// Whether a directory holds results, even without a summary. This check is too weak to justify
+    /// deleting anything.
     pub fn has_results(path: &Path) -> bool {
         let directory = SuiteDirectory::at(path);
         let is_run = |path: PathBuf| RunDirectory::with_nodes(&path).is_some();
@@ -175,7 +178,7 @@ impl SuiteDirectory {
         SuiteDirectory { path: path.to_path_buf(), location, _in_use: None }
     }
 
-    /// A directory of runs inside this one, which need not exist.
+    /// Returns a subdirectory for holding runs. It need not exist.
     pub fn inner(&self, name: &str) -> SuiteDirectory {
         let location = self.location.join(name);
         SuiteDirectory { path: self.path.join(name), location, _in_use: None }
@@ -196,12 +199,12 @@ impl SuiteDirectory {
         self.path.join("report.txt")
     }
 
-    /// The comparison of a replay with the original run.
+    /// The report that compares a replay with the original run.
     pub fn replay(&self) -> PathBuf {
         self.path.join("replay.txt")
     }
 
-    /// The directory with the runs of a search.
+    /// The directory that holds a search's runs.
     pub fn attempts(&self) -> SuiteDirectory {
         self.inner("attempts")
     }
@@ -211,13 +214,13 @@ impl SuiteDirectory {
         self.path.join("summary.json")
     }
 
-    /// The directory of a run, which need not exist.
+    /// Returns a run's directory, which need not exist.
     pub fn run(&self, name: &str) -> RunDirectory {
         RunDirectory { path: self.path.join(name), location: self.location.join(name) }
     }
 }
 
-/// The directory with the files of one run.
+/// The directory that holds one run's files.
 #[derive(Clone, Debug)]
 pub struct RunDirectory {
     path: PathBuf,
@@ -230,7 +233,7 @@ impl RunDirectory {
         RunDirectory { path: path.to_path_buf(), location: Location::trusted(path) }
     }
 
-    /// Opens the directory of an earlier run. Returns `None` if it has no history.
+    /// Opens an earlier run's directory. Returns `None` if it has no history.
     pub fn open(path: &Path) -> Option<RunDirectory> {
         let directory = RunDirectory::at(path);
         directory.history().is_file().then_some(directory)
@@ -247,12 +250,12 @@ impl RunDirectory {
         &self.path
     }
 
-    /// The subdirectory with the history and the events of a further workload, which need not exist.
+    /// Returns the subdirectory for an additional workload's history and events. It need not exist.
     pub fn inner(&self, name: &str) -> RunDirectory {
         RunDirectory { path: self.path.join(name), location: self.location.join(name) }
     }
 
-    /// The directory with the history and the events from which `record` was judged.
+    /// Returns the directory holding the history and events that `record` is based on.
     pub fn for_workload(&self, record: &RunRecord) -> RunDirectory {
         record.subdirectory.as_ref().map_or_else(|| self.clone(), |name| self.inner(name))
     }
@@ -272,7 +275,7 @@ impl RunDirectory {
         self.location.remove()
     }
 
-    /// Removes everything that a run has written, except its plan.
+    /// Removes everything that a run wrote, except its plan.
     pub fn remove_all_but_plan(&self) -> io::Result<()> {
         let run = self.location.open()?;
         let plan = self.plan();
@@ -284,12 +287,12 @@ impl RunDirectory {
         Ok(())
     }
 
-    /// Opens the directory of a node, without following a link.
+    /// Opens a node's directory, without following links.
     pub fn open_node(&self, node: NodeId) -> io::Result<Dir> {
         self.location.join(NODES).join(&node.to_string()).open()
     }
 
-    /// Creates the link `name` to the directory of a sidecar or service.
+    /// Creates a link called `name` to a sidecar's or service's directory.
     pub fn link_name(&self, process: NodeId, name: &str) -> io::Result<()> {
         let entry = self.location.join(NODES).open()?.entry(name)?;
         let link = entry.path();
@@ -313,12 +316,12 @@ impl RunDirectory {
         )
     }
 
-    /// The resolved plan, a suite of one run.
+    /// The resolved plan, written as a suite with a single test.
     pub fn plan(&self) -> PathBuf {
         self.path.join("plan.yaml")
     }
 
-    /// The history, which is compressed once the run has ended.
+    /// The history, which is compressed when the run ends.
     pub fn history(&self) -> PathBuf {
         compressed::find(&self.path.join("history.jsonl"))
     }
@@ -333,12 +336,12 @@ impl RunDirectory {
         self.path.join("log-index.txt")
     }
 
-    /// The plots of a failed run.
+    /// The timeline plots for a failed run.
     pub fn timeline(&self) -> PathBuf {
         self.path.join("timeline.svg")
     }
 
-    /// The explanation of the first anomaly.
+    /// The text that explains the first anomaly.
     pub fn counterexample(&self) -> PathBuf {
         self.path.join("counterexample.txt")
     }
@@ -354,7 +357,7 @@ impl RunDirectory {
         self.path.join(NODES).join(node.to_string())
     }
 
-    /// The data directory of a node.
+    /// A node's data directory.
     pub fn data(&self, node: NodeId) -> PathBuf {
         self.node(node).join(DATA)
     }
@@ -369,7 +372,7 @@ impl RunDirectory {
         self.node(node).join(FROZEN)
     }
 
-    /// The directory with the control and counter files of a node's file layer.
+    /// The directory that holds the control and counter files for a node's file layer.
     pub fn disk(&self, node: NodeId) -> PathBuf {
         self.node(node).join(DISK)
     }
@@ -384,22 +387,23 @@ impl RunDirectory {
         self.inner("recording")
     }
 
-    /// The recording of a node's data directory.
+    /// The recorded changes to a node's data directory.
     pub fn recording_of(&self, node: NodeId) -> PathBuf {
         self.recordings().path.join(format!("{node}.changes"))
     }
 
-    /// The recording of the scratch directory.
+    /// The recorded changes to the scratch directory.
     pub fn recording_of_scratch(&self) -> PathBuf {
         self.recordings().path.join("scratch.changes")
     }
 
-    /// The crash image from which this run has started. It has the layout of a run directory.
+    /// The crash image that this run started from. It's laid out like a run directory.
     pub fn image(&self) -> RunDirectory {
         self.inner(IMAGE)
     }
 
-    /// Gives `to` the files beside a node's data that were created before `time`, such as its configuration.
+    /// Copies the files next to a node's data, such as its configuration, into `to`. Only includes
+    /// files created before `time`.
     pub fn copy_configuration(
         &self,
         node: NodeId,
@@ -420,13 +424,13 @@ impl RunDirectory {
         self.path.join(PROGRAMS)
     }
 
-    /// A copy of the target's program.
+    /// Our copy of the target's program.
     pub fn copy_of_program(&self) -> PathBuf {
         self.programs().join(PROGRAM_COPY)
     }
 
-    /// Copies the target's program and syncs the copy. A later write-back would slow the store's
-    /// disk, which would be an unplanned fault.
+    /// Copies the target's program and syncs the copy. Otherwise, a later write-back would slow
+    /// down the store's disk, acting as an unplanned fault.
     pub fn copy_program(&self, program: &Path) -> io::Result<()> {
         let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
         let mut source = fs::File::open(program)?;
@@ -437,12 +441,12 @@ impl RunDirectory {
         })
     }
 
-    /// Removes the nodes' data, its copies, and copies of programs. Logs stay.
+    /// Removes the nodes' data, along with any data copies and program copies. Keeps the logs.
     pub fn remove_data(&self) -> io::Result<()> {
         remove_data(&self.location.open()?)
     }
 
-    /// Removes all but the end of each very long log.
+    /// Trims very long logs, keeping only the end.
     pub fn trim_logs(&self) -> io::Result<()> {
         let nodes = self.location.join(NODES).open()?;
         nodes.subdirectories()?.iter().try_for_each(|node| super::logs::trim(&nodes.dir(node)?))
@@ -457,19 +461,19 @@ impl RunDirectory {
     }
 }
 
-/// Whether a directory is that of a run that has nodes.
+/// Whether this is a run directory with nodes in it.
 pub(crate) fn has_nodes(run: &Dir) -> bool {
     run.dir(NODES).is_ok()
 }
 
-/// [`RunDirectory::remove_data`] for a directory that is open.
+/// Like [`RunDirectory::remove_data`], for a directory that's already open.
 pub(crate) fn remove_data(run: &Dir) -> io::Result<()> {
     run.remove(PROGRAMS)?;
     all_data(run)?.iter().try_for_each(|data| run.remove(data))
 }
 
-/// Every subdirectory of every node, because a target may keep copies of its data in directories of
-/// its own. The reports of the file layer are not data.
+/// Returns all directories that may hold node data. That's every subdirectory of every node, since
+/// a target may keep copies in its own directories. We only exclude the file layer's reports.
 fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
     let mut all = Vec::new();
     for node in run.dir(NODES)?.subdirectories()? {

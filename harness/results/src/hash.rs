@@ -4,10 +4,10 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
-// Every run hashes the program of its store, and ring's assembly does that quickly in any build.
+// Every run hashes its store's program, and ring's assembly code is fast even in debug builds.
 use ring::digest::{Context, SHA256, digest};
 
-/// The bytes of a file that are read at a time.
+/// How many bytes we read from a file at a time.
 const BUFFER: usize = 1 << 16;
 
 /// Returns the SHA-256 of some bytes.
@@ -15,7 +15,7 @@ pub fn sha256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
     digest(&SHA256, bytes.as_ref()).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// Returns the SHA-256 of a file, in hexadecimal.
+/// Returns a file's SHA-256, in hexadecimal.
 pub fn hash(file: &Path) -> io::Result<String> {
     let mut reader = BufReader::with_capacity(BUFFER, File::open(file)?);
     let mut context = Context::new(&SHA256);

@@ -1,7 +1,12 @@
-//! The `runs/` directory, in which each run keeps its history, events, logs and data.
+//! The `runs/` directory, where each run keeps its history, events, logs and data.
 //!
-//! Stores write into these directories too, so we follow no symbolic link in them ([`nofollow`]), and remove
-//! secrets before we keep them ([`secret`]). Start with [`directory`], which has the layout.
+//! For example, running the suite `release` creates `runs/20261121-095148-release/` and points
+//! `runs/latest` at it. Its test `leader-killed` gets a subdirectory with the plan, the history,
+//! and a directory per node such as `nodes/n1/`.
+//!
+//! Stores write into these directories too, so we never follow symbolic links in them
+//! ([`nofollow`]), and we erase secrets before keeping them ([`secret`]). Start with [`directory`],
+//! which describes the layout.
 
 pub mod abandoned;
 pub mod compressed;

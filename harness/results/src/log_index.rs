@@ -1,12 +1,16 @@
-//! Times the nodes' log lines as they arrive, whatever their format, and merges the logs by those times.
+//! Timestamps the nodes' log lines as they arrive, whatever their format, and merges the logs by
+//! time.
 //!
-//! The reaper writes the log files, so that a slow harness never blocks a node. A thread notes each file's
-//! growth in `log-index.txt`, with the time in microseconds and the new length:
+//! The reaper writes the log files, so that a slow harness never blocks a node. A thread records
+//! each file's growth in `log-index.txt`, with the time in microseconds and the new length:
 //!
 //! ```text
 //! log-index 1
 //! 3804112 n2 stderr.log 18211
 //! ```
+//!
+//! This says that n2's `stderr.log` was 18,211 bytes long 3.8 s into the run. All lines added since
+//! that file's previous entry get this timestamp.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,10 +30,10 @@ use super::nofollow::{self, Access};
 
 const HEADER: &str = "log-index 1";
 
-/// The time between two looks at the logs, and so the error in a line's time.
+/// How often we check the logs. This also limits how accurate a line's timestamp is.
 const INTERVAL: Duration = Duration::from_millis(20);
 
-/// A longer line is split.
+/// Lines longer than this are split.
 const LINE_MAX: u64 = 64 << 10;
 
 /// Writes the index until it is dropped.
@@ -39,7 +43,7 @@ pub struct Indexer {
 }
 
 impl Indexer {
-    /// Starts to follow the logs of `nodes`. `now` reads the run's clock.
+    /// Starts following the logs of `nodes`. `now` reads the run's clock.
     pub fn start(
         run: &RunDirectory,
         nodes: &[NodeId],
@@ -92,12 +96,12 @@ impl Drop for Indexer {
     }
 }
 
-/// Calls `visit` in time order with each line that `nodes` logged during `period`, without its newline. It
-/// needs constant memory, and doesn't read the logs outside the period.
+/// Calls `visit` with each line that `nodes` logged during `period`, in time order and without the
+/// newline. Uses constant memory, and doesn't read the logs outside the period.
 ///
 /// # Errors
 ///
-/// If the index or a log cannot be read, or `visit` fails.
+/// If the index or a log can't be read, or `visit` fails.
 pub fn merge(
     run: &RunDirectory,
     nodes: &[NodeId],
@@ -145,7 +149,7 @@ fn parse_entry(entry: &str) -> Option<(Micros, NodeId, &'static str, u64)> {
 
 struct LogReader {
     file: BufReader<File>,
-    /// The offset that the next line had before the log was trimmed.
+    /// The next line's offset in the original, untrimmed log.
     position: u64,
 }
 
@@ -169,7 +173,7 @@ impl LogReader {
         Ok(())
     }
 
-    /// Returns `false` at the end of the file.
+    /// Reads the next line. Returns `false` at end of file.
     fn read_line(&mut self, line: &mut Vec<u8>) -> io::Result<bool> {
         line.clear();
         self.position += (&mut self.file).take(LINE_MAX).read_until(b'\n', line)? as u64;

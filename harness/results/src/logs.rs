@@ -1,4 +1,4 @@
-//! Reads and trims the logs of nodes in bounded memory. A log can be larger than the machine's memory.
+//! Reads and trims node logs in bounded memory, since a log can be larger than the machine's RAM.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
@@ -8,16 +8,16 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use super::nofollow::{self, Access, Dir};
 
-/// The names of the logs in the directory of a node.
+/// The log file names in a node's directory.
 pub const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 
-/// The most bytes that are read at a time. A longer line is split.
+/// The maximum number of bytes to read at a time. Longer lines are split.
 pub const CHUNK: u64 = 4 << 20;
 
-/// The bytes at the end of a log that remain after a pass.
+/// How many trailing bytes of each log we keep when a run passes.
 const KEPT: u64 = 16 << 20;
 
-/// How the first line of a trimmed log starts. The number of bytes follows.
+/// The prefix that marks a trimmed log's first line. It's followed by the number of bytes removed.
 const TRIMMED: &str = "[splitbrain removed the first ";
 
 /// Returns `None` for a node that was never started, and so has no log.
@@ -27,7 +27,7 @@ fn open_at(log: &Path, offset: u64) -> Option<File> {
     Some(file)
 }
 
-/// Returns the lines from `offset` on, including an unfinished last one.
+/// Returns the lines starting at `offset`, including an incomplete last line.
 pub fn lines(log: &Path, offset: u64) -> impl Iterator<Item = String> + use<> {
     byte_lines(log, offset).map(|line| String::from_utf8_lossy(&line).into_owned())
 }
@@ -42,7 +42,7 @@ pub fn byte_lines(log: &Path, offset: u64) -> impl Iterator<Item = Vec<u8>> + us
     })
 }
 
-/// Returns the complete lines within the next [`CHUNK`] from `offset` on.
+/// Returns the complete lines in the [`CHUNK`] that starts at `offset`.
 pub fn next_chunk(log: &Path, offset: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
     if let Some(file) = open_at(log, offset) {
@@ -57,18 +57,19 @@ pub fn next_chunk(log: &Path, offset: u64) -> Vec<u8> {
     bytes
 }
 
-/// Returns the start of a foreign text, without secrets or characters that would control a terminal.
+/// Makes untrusted text safe to print: masks secrets, truncates it, and blanks out terminal control
+/// characters.
 pub fn printable(text: &str, characters_max: usize) -> String {
     let masked = super::secret::masked(text);
     masked.chars().take(characters_max).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// Cuts each log in the directory of a stopped node down to its last [`KEPT`] bytes.
+/// Trims each log in a stopped node's directory to its last [`KEPT`] bytes.
 pub(super) fn trim(node: &Dir) -> io::Result<()> {
     LOGS.iter().try_for_each(|log| trim_to(node, log, KEPT))
 }
 
-/// Cuts a finished log in `directory` down to its last `kept` bytes.
+/// Trims a finished log in `directory` to its last `kept` bytes.
 pub fn trim_file(directory: &Path, log: &str, kept: u64) -> io::Result<()> {
     trim_to(&Dir::open(directory)?, log, kept)
 }
@@ -87,12 +88,12 @@ fn trim_to(directory: &Dir, log: &str, kept: u64) -> io::Result<()> {
     })
 }
 
-/// Returns how many bytes were removed from the log that begins with `start`, if any were.
+/// Given a log's first bytes in `start`, returns how many bytes were trimmed from it, if any.
 pub(super) fn trimmed_bytes(start: &[u8]) -> Option<u64> {
     String::from_utf8_lossy(start).strip_prefix(TRIMMED)?.split(' ').next()?.parse().ok()
 }
 
-/// Frees the disk space of all but the last `kept` bytes of a log that is still being written.
+/// Frees disk space in a log that's still being written, keeping only the last `kept` bytes.
 pub fn free_start(log: &Path, kept: u64) -> io::Result<()> {
     let excess = log.metadata()?.len().saturating_sub(kept);
     if excess > 0 {

@@ -1,8 +1,10 @@
 //! File operations that never follow a symbolic link.
 //!
-//! We often run as root, in directories that a store under another user, or any user of the machine,
-//! can write to. A check before an operation would race with them, so a [`Dir`] holds a descriptor and
-//! resolves one name at a time with `O_NOFOLLOW` (openat(2)).
+//! We often run as root, in directories that are writable by a store running as another user, or
+//! even by everyone. For example, a store could replace `nodes/n1/data` with a link to `/etc`, and
+//! a disk fault would then damage system files. Checking for links first would be racy, so a
+//! [`Dir`] holds a file descriptor and resolves one name at a time with `O_NOFOLLOW` (see
+//! openat(2)).
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
@@ -14,25 +16,27 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{CWD, Mode, OFlags, openat};
 use rustix::io::Errno;
 
-/// An open directory. It stays the same directory whatever happens to its path.
+/// An open directory. It keeps referring to the same directory even if its path is renamed or
+/// replaced.
 #[derive(Debug)]
 pub struct Dir(File);
 
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// For reading.
+    /// Read-only.
     Read,
-    /// For reading and writing in place. A file with other hard links is refused.
+    /// Read and write in place. Fails if the file has other hard links.
     Update,
-    /// For appending; created if missing. A file with other hard links is refused.
+    /// Append, creating the file if needed. Fails if the file has other hard links.
     Append,
-    /// For writing; it must not exist yet.
+    /// Write a new file. Fails if it already exists.
     Create,
 }
 
 impl Dir {
-    /// Opens a directory that the user named. Links in this path are the user's own and are followed.
+    /// Opens a directory that the user named. We trust the user's own links, so we follow any in
+    /// this path.
     pub fn trusted(path: &Path) -> io::Result<Dir> {
         let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
@@ -97,12 +101,13 @@ impl Dir {
         Ok(file)
     }
 
-    /// Replaces a file or a link below this directory with a new file, atomically for readers.
+    /// Replaces a file or link below this directory with a new file. Readers see the change
+    /// atomically.
     pub fn write(&self, below: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
         self.replace(below.as_ref(), |mut file| file.write_all(contents))
     }
 
-    /// Like [`Dir::write`], for a file that only its owner can open at any time.
+    /// Like [`Dir::write`], but the file is only ever accessible to its owner.
     pub fn write_private(&self, below: impl AsRef<Path>, contents: &[u8]) -> io::Result<()> {
         let target = self.entry(below)?;
         let mut fresh = tempfile::NamedTempFile::new_in(target.parent.path())?;
@@ -110,7 +115,7 @@ impl Dir {
         fresh.persist(target.path()).map(drop).map_err(|failed| failed.error)
     }
 
-    /// Like [`Dir::write`], with contents that `fill` writes.
+    /// Like [`Dir::write`], but calls `fill` to write the contents.
     pub fn replace(
         &self,
         below: &Path,
@@ -123,7 +128,8 @@ impl Dir {
         fresh.persist(target.path()).map(drop).map_err(|failed| failed.error)
     }
 
-    /// Removes a file, a link or a whole tree below this directory. A missing one is no error.
+    /// Removes a file, link or whole tree below this directory. It's not an error if the path
+    /// doesn't exist.
     pub fn remove(&self, below: impl AsRef<Path>) -> io::Result<()> {
         match self.entry(below).and_then(|entry| entry.remove()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -131,7 +137,8 @@ impl Dir {
         }
     }
 
-    /// The names in this directory, each with its type. A link has the type of a link.
+    /// Lists this directory's entries with their file types. Links are reported as links, not
+    /// resolved.
     pub fn list(&self) -> io::Result<Vec<(OsString, fs::FileType)>> {
         let mut entries = Vec::new();
         for entry in fs::read_dir(self.path())? {
@@ -141,13 +148,14 @@ impl Dir {
         Ok(entries)
     }
 
-    /// The names of the subdirectories, without links to directories.
+    /// Lists the subdirectory names, excluding links to directories.
     pub fn subdirectories(&self) -> io::Result<Vec<OsString>> {
         let entries = self.list()?.into_iter();
         Ok(entries.filter(|(_, kind)| kind.is_dir()).map(|(name, _)| name).collect())
     }
 
-    /// A name below this directory, for a call that does not follow its last component.
+    /// Resolves a path below this directory, for use with system calls that don't follow the last
+    /// component.
     pub fn entry(&self, below: impl AsRef<Path>) -> io::Result<Entry> {
         let (parent, name) = split(below.as_ref())?;
         Ok(Entry { parent: self.dir(parent)?, name: name.to_path_buf() })
@@ -182,20 +190,22 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// A path that is valid while this value lives. Pass it only to calls that do not follow its last
-    /// component: `mkdir`, `symlink`, `readlink`, `rename`, `unlink`, `lchown`.
+    /// Returns a path that's valid for as long as this value lives. Only pass it to calls that
+    /// don't follow the last component: `mkdir`, `symlink`, `readlink`, `rename`, `unlink`,
+    /// `lchown`.
     pub fn path(&self) -> PathBuf {
         self.parent.path().join(&self.name)
     }
 
-    /// Its metadata; for a link, that of the link itself.
+    /// Returns the entry's metadata, without following links.
     pub(crate) fn metadata(&self) -> io::Result<Metadata> {
         fs::symlink_metadata(self.path())
     }
 
     fn remove(&self) -> io::Result<()> {
         if self.metadata()?.is_dir() {
-            // Safe against links that appear meanwhile since Rust 1.58.1 (CVE-2022-21658).
+            // Since Rust 1.58.1, this is safe against links being created concurrently
+            // (CVE-2022-21658).
             fs::remove_dir_all(self.path())
         } else {
             fs::remove_file(self.path())
@@ -215,7 +225,7 @@ pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     Dir::trusted(parent)?.write(name, contents.as_ref())
 }
 
-/// Removes a file, a link or a whole tree. A missing one is no error.
+/// Removes a file, link or whole tree. It's not an error if the path doesn't exist.
 pub fn remove(path: &Path) -> io::Result<()> {
     let (parent, name) = split(path)?;
     Dir::trusted(parent)?.remove(name)
@@ -243,7 +253,7 @@ mod tests {
 
     use super::*;
 
-    /// `ours/` with a link of each kind to `theirs/file`.
+    /// Creates `ours/`, containing each kind of link to `theirs/file`.
     fn linked() -> (tempfile::TempDir, Dir, PathBuf) {
         let root = tempfile::tempdir().unwrap();
         let [ours, theirs] = ["ours", "theirs"].map(|name| root.path().join(name));

@@ -1,8 +1,13 @@
 //! Keeps secrets out of messages and saved files.
 //!
-//! A secret is a value that a suite reads with `{env.NAME}`, or an inherited variable whose name marks it as
-//! one, such as `API_TOKEN`. Plans hold the name, never the value. But a store or a command can print what it
-//! was given, so their output passes through [`masked`], and a run's files pass through [`erase`].
+//! A secret is any value that a suite reads with `{env.NAME}`, or an inherited environment variable
+//! with a name like `API_TOKEN`. Plans contain the name, never the value. But a store or command
+//! can print what it was given, so we pass their output through [`masked`], and a run's files
+//! through [`erase`].
+//!
+//! For example, if a suite uses `{env.DB_PASSWORD}` and a node logs its connection URL, our
+//! messages show `{env.DB_PASSWORD}` in place of the password, and the saved log shows asterisks.
+//! This also works if the password was URL-escaped or Base64-encoded.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -22,17 +27,17 @@ use super::nofollow::{Access, Dir};
 /// Shorter values are not masked: they occur in ordinary text, and are too short for a password.
 const LENGTH_MIN: usize = 4;
 
-/// The shortest line of a longer secret that is masked by itself.
+/// In a multi-line secret, we also mask each individual line that's at least this long.
 const LINE_LENGTH_MIN: usize = 8;
 
-/// Bytes of a file that are searched at a time.
+/// How many bytes we search at a time in a file.
 const CHUNK: usize = 1 << 20;
 
-/// The last word in the name of a variable that holds a secret, as in `MYSQL_PWD` or `PGPASSWORD`.
+/// Name suffixes that mark a variable as secret, as in `MYSQL_PWD` or `PGPASSWORD`.
 const SECRET_SUFFIXES: [&str; 9] =
     ["TOKEN", "SECRET", "PASSWORD", "PASSWD", "PASSPHRASE", "_PASS", "_PWD", "_AUTH", "_KEY"];
 
-/// Maps each spelling of each secret to the name of its variable.
+/// Maps every spelling (encoding) of every secret to its variable name.
 static SPELLINGS: LazyLock<RwLock<BTreeMap<String, String>>> = LazyLock::new(|| {
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -46,16 +51,18 @@ static SPELLINGS: LazyLock<RwLock<BTreeMap<String, String>>> = LazyLock::new(|| 
     )
 });
 
-/// The variables that [`define`] has set. A process with threads cannot change its own environment.
+/// Variables set by [`define`]. We keep them here because a multithreaded process can't safely
+/// change its own environment.
 static DEFINED: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
-/// Gives `{env.NAME}` a value from the command line, and returns that name in braces.
+/// Defines `{env.NAME}` with a value from the command line, and returns that placeholder.
 pub fn define(name: &str, value: &str) -> String {
     DEFINED.write().insert(name.to_string(), value.to_string());
     format!("{{env.{name}}}")
 }
 
-/// Returns whether the value comes from [`define`], so that a child process does not inherit it.
+/// Returns whether the variable was set by [`define`], in which case child processes don't inherit
+/// it.
 pub fn is_defined(name: &str) -> bool {
     DEFINED.read().contains_key(name)
 }
@@ -86,7 +93,7 @@ pub fn remember(name: &str, value: &str) {
     }
 }
 
-/// Returns whether an inherited variable should be masked although no suite names it.
+/// Returns whether an inherited variable should be masked even though no suite mentions it.
 fn looks_secret(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
     let is_marked = SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
@@ -99,7 +106,8 @@ fn looks_secret(name: &str, value: &str) -> bool {
     is_marked && !is_word && !is_number && !is_file
 }
 
-/// Returns the forms in which programs print a value. [`find`] also sees through their URL escapes.
+/// Returns the encodings that a program might print a value in. [`find`] also matches URL-escaped
+/// versions of each.
 fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
     let json = serde_json::Value::from(value).to_string();
     let mut spellings = vec![
@@ -113,8 +121,9 @@ fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
     let lines = value.lines().map(str::trim).filter(|line| line.len() >= LINE_LENGTH_MIN);
     spellings.extend(lines.map(String::from));
 
-    // In a Basic authentication header the value follows a user name, so it can start at any of three offsets
-    // in a Base64 group. Leave out the characters at both ends that also depend on its neighbors.
+    // In a Basic authentication header, the value follows a user name, so it can start at any of
+    // three offsets in a Base64 group. We drop the characters at each end that also depend on the
+    // neighboring bytes.
     for offset in 0..3_usize {
         let encoded = BASE64.encode(" ".repeat(offset) + value);
         let inner = encoded.get((offset * 8).div_ceil(6)..(offset + value.len()) * 8 / 6);
@@ -125,16 +134,16 @@ fn spell(value: &str) -> impl Iterator<Item = String> + use<> {
     spellings.into_iter().filter(move |_| is_long_enough)
 }
 
-/// Returns the spellings, each with its variable's name. The longest is first, because one secret can contain
-/// another.
+/// Returns all spellings with their variable names. They're sorted longest first, because one
+/// secret can contain another.
 fn spellings() -> Vec<(String, String)> {
     let mut all: Vec<_> = SPELLINGS.read().clone().into_iter().collect();
     all.sort_by_key(|(spelling, _)| std::cmp::Reverse(spelling.len()));
     all
 }
 
-/// Returns where `spelling` occurs in `text`. Each URL or JSON encoder escapes a different set of characters, so
-/// any character but an ASCII letter or digit may appear escaped.
+/// Finds all occurrences of `spelling` in `text`. URL and JSON encoders differ in what they escape,
+/// so we allow any character except ASCII letters and digits to be escaped.
 fn find(text: &[u8], spelling: &str) -> Vec<Range<usize>> {
     let bytes = spelling.as_bytes();
     let literal = bytes.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
@@ -155,7 +164,7 @@ fn find(text: &[u8], spelling: &str) -> Vec<Range<usize>> {
     found
 }
 
-/// Returns the length of the prefix of `text` that decodes to `wanted`, if there is one.
+/// If `text` starts with a possibly escaped form of `wanted`, returns that prefix's length.
 fn match_escaped(text: &[u8], wanted: &str) -> Option<usize> {
     if text.starts_with(wanted.as_bytes()) {
         return Some(wanted.len());
@@ -198,12 +207,12 @@ pub fn masked(text: &str) -> String {
     text
 }
 
-/// Overwrites each secret with asterisks, in these files of a directory and in all files
-/// below these subdirectories. It follows no link, and a name that does not exist is no error.
+/// Overwrites secrets with asterisks in the named entries of `directory`, recursing into
+/// subdirectories. Doesn't follow links, and ignores names that don't exist.
 ///
 /// # Errors
 ///
-/// The first file that cannot be read or written. All others are still changed.
+/// Returns the first error from reading or writing a file, but still processes the remaining files.
 pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
     let spellings: Vec<String> = spellings().into_iter().map(|(spelling, _)| spelling).collect();
     if spellings.is_empty() {
@@ -212,9 +221,9 @@ pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
     erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
 }
 
-/// Overwrites secrets in all files below a directory. `spellings` are the secrets in each encoding, such as
-/// Base64. `only` limits this to the entries of the directory with these names. Follows no links. Continues
-/// after an error, and returns the first one.
+/// Overwrites secrets in all files below a directory. `spellings` are the secrets in each encoding,
+/// such as Base64. `only` limits this to the top-level entries with the given names. Doesn't follow
+/// links. Keeps going after an error, and returns the first one.
 fn erase_in_directory(
     directory: &Dir,
     only: Option<&[&str]>,
@@ -246,7 +255,8 @@ fn erase_in_directory(
 fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Result<()> {
     let file = directory.file(name, Access::Read)?;
 
-    // Chunks overlap, so that we find a secret on a border even if all of its bytes are escaped.
+    // Chunks overlap, so that we find a secret that spans a chunk boundary even if every byte is
+    // escaped.
     let size = file.metadata()?.len();
     let mut chunk = vec![0; (CHUNK + 6 * spellings[0].len()).min(size as usize)];
     for offset in (0..size).step_by(CHUNK) {
@@ -259,10 +269,10 @@ fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Resu
     Ok(())
 }
 
-/// Opens `file`, which has this name, for writing. Changes its permissions if they forbid that.
+/// Reopens `file`, called `name`, for writing. Changes its permissions if necessary.
 fn reopen_for_update(directory: &Dir, name: &Path, file: &File) -> io::Result<File> {
     match directory.file(name, Access::Update) {
-        // Programs make files with credentials read-only.
+        // Programs often make credential files read-only.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             file.set_permissions(Permissions::from_mode(0o600))?;
             directory.file(name, Access::Update)

@@ -1,7 +1,7 @@
-//! Checks the free space of the results directory.
+//! Checks for free space in the results directory.
 //!
-//! On a full disk nodes crash and writes fail through no fault of the store. So a run does not
-//! start without enough space, and is aborted before the disk is full.
+//! On a full disk, nodes crash and writes fail, and the store isn't to blame. So we don't start a
+//! run without enough space, and we abort it before the disk fills up.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use std::time::Duration;
 use nix::sys::statvfs::statvfs;
 use splitbrain_record::{Diagnostic, units};
 
-/// Bytes required at the start, once for the run and once for each node: stores preallocate their
-/// logs.
+/// The free bytes needed to start: this much for the run, plus this much per node, since stores
+/// preallocate their logs.
 const BYTES_AT_START: u64 = 64 << 20;
 
-/// The minimum free space. A run is aborted below it.
+/// We abort a run if free space drops below this.
 const BYTES_MIN: u64 = 24 << 20;
 
-/// The minimum number of files that can still be created.
+/// The minimum number of free inodes.
 const INODES_MIN: u64 = 16;
 
 const INTERVAL: Duration = Duration::from_millis(25);
@@ -31,7 +31,7 @@ pub fn require_to_continue(folder: &Path) -> anyhow::Result<()> {
     require(folder, BYTES_MIN)
 }
 
-/// Repeats a check of the free space until it fails, and returns its error.
+/// Calls a free space check repeatedly until it fails, and returns the error.
 pub async fn poll(check: impl Fn() -> anyhow::Result<()>) -> anyhow::Error {
     loop {
         tokio::time::sleep(INTERVAL).await;

@@ -1,7 +1,8 @@
 //! Copies and shrinks data directories as sparse files.
 //!
-//! Stores preallocate files of many megabytes for a few entries. Kept as they are, the data of
-//! failed runs would fill the disk with zeros.
+//! Stores often preallocate large files, and keeping them for every failed run would fill the disk
+//! with zeros. For example, a 64 MB log may hold only a few entries at its start. We turn the
+//! remaining zeros into a hole, so the file reads the same but takes almost no space.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
@@ -15,18 +16,18 @@ use rustix::io::Errno;
 
 use super::nofollow::{Access, Dir};
 
-/// Bytes that are read at a time: several blocks of any file system.
+/// How many bytes we read at a time. This spans several blocks on any file system.
 const BLOCK: usize = 64 << 10;
 
 /// The unit of `st_blocks`, on every file system.
 const BLOCK_UNIT: u64 = 512;
 
-/// The treatment of symbolic links in a copy. They are never followed.
+/// How a copy handles symbolic links. We never follow them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Links {
-    /// They are copied as links: the copy may have to replace the original.
+    /// Copy links as links, because the copy may have to replace the original.
     Keep,
-    /// They are left out: the original comes from another machine.
+    /// Skip links, because the original comes from another machine.
     Skip,
 }
 
@@ -40,7 +41,7 @@ pub fn copy(from: &Path, to: &Path, links: Links) -> anyhow::Result<()> {
     copied.with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
 }
 
-/// Copies those entries of a directory that `is_wanted` accepts, with all that is below them.
+/// Recursively copies the directory entries that `is_wanted` accepts.
 pub(super) fn copy_some(
     from: &Dir,
     to: &Dir,
@@ -79,7 +80,8 @@ fn copy_entry(
     }
 }
 
-/// Copies one file of a directory to the same place in another one, with the directories that it needs.
+/// Copies one file to the same relative path in another directory, creating parent directories as
+/// needed.
 pub fn copy_into(from: &Dir, to: &Dir, file: &Path) -> io::Result<()> {
     let folders: Vec<&Path> = file.ancestors().skip(1).collect();
     for folder in folders.into_iter().rev() {
@@ -92,8 +94,8 @@ pub fn copy_into(from: &Dir, to: &Dir, file: &Path) -> io::Result<()> {
     to.replace(file, |copy| copy_file(&source, copy))
 }
 
-/// Opens a file in order to damage it. One with other hard links is first replaced by a copy of its
-/// own, because the other names may be outside of the run.
+/// Opens a file so that we can damage it. If it has other hard links, we first replace it with a
+/// private copy, because those links may be outside the run directory.
 pub fn open_unshared(dir: &Dir, file: &Path) -> io::Result<File> {
     if dir.entry(file)?.metadata()?.nlink() > 1 {
         copy_into(dir, dir, file)?;
@@ -107,16 +109,16 @@ fn copy_file(source: &File, copy: &File) -> io::Result<()> {
     copy_attributes(source, copy)
 }
 
-/// Gives a copy the owner and the permissions of the original, because a store may run as another
-/// user. Set-user-ID and set-group-ID are dropped.
+/// Copies the original's owner and permissions, because a store may run as another user. Drops the
+/// setuid and setgid bits.
 fn copy_attributes(from: &File, to: &File) -> io::Result<()> {
     let metadata = from.metadata()?;
-    // Only root may give a file away; other users copy only their own files.
+    // Only root can change the owner, but other users only copy their own files anyway.
     fchown(to, Some(metadata.uid()), Some(metadata.gid())).ok();
     to.set_permissions(Permissions::from_mode(metadata.mode() & 0o1777))
 }
 
-/// Frees the space that zeros take in the files of a directory. Their contents stay the same.
+/// Frees the space taken up by zeros in a directory's files, without changing their contents.
 pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
     for (name, kind) in dir.list()? {
         if kind.is_dir() {
@@ -128,7 +130,7 @@ pub(crate) fn shrink(dir: &Dir) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the bytes that a directory takes on disk. Unreadable entries are not counted.
+/// Returns a directory's disk usage in bytes. Unreadable entries aren't counted.
 pub fn on_disk(folder: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(folder) else { return 0 };
 

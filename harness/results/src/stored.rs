@@ -1,4 +1,4 @@
-//! Lists the results that earlier commands stored, and selects those that may be pruned.
+//! Lists the results stored by earlier commands, and decides which can be pruned.
 
 use std::fs;
 use std::path::Path;
@@ -16,9 +16,9 @@ use super::sparse::on_disk;
 /// The results of one earlier command.
 #[derive(Clone, Debug)]
 pub struct StoredRun {
-    /// The name of the directory, which begins with a timestamp.
+    /// The directory name, which starts with a timestamp.
     pub name: String,
-    /// The summary. `shrink` and `cluster up` write none.
+    /// The summary, if any. `shrink` and `cluster up` don't write one.
     pub summary: Option<SuiteRecord>,
     /// Whether the command is still running.
     pub running: bool,
@@ -55,7 +55,7 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
         });
     }
 
-    // A name begins with the time of creation.
+    // Names start with the creation time.
     runs.sort_by(|left, right| left.name.cmp(&right.name));
     Ok(runs)
 }
@@ -63,11 +63,11 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
 /// A retention policy. Results are kept if any of its rules applies.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
-    /// The number of newest results to keep.
+    /// How many of the newest results to keep.
     pub last: usize,
-    /// The age in days up to which all results are kept.
+    /// Keep all results for this many days.
     pub days: u16,
-    /// The age in days up to which results that did not pass are kept.
+    /// Keep results that didn't pass for this many days.
     pub failed_days: u16,
 }
 
@@ -87,17 +87,17 @@ impl Retention {
     }
 
     fn is_too_old(self, run: &StoredRun, now: NaiveDateTime) -> bool {
-        // A directory without a summary, such as that of `shrink`, may hold a failure.
+        // A directory without a summary, such as one from `shrink`, may hold a failure.
         let passed = run.summary.as_ref().is_some_and(|suite| suite.result == RunResult::Pass);
         let days = if passed { self.days } else { self.days.max(self.failed_days) };
         created_at(&run.name).is_some_and(|time| now - time > TimeDelta::days(days.into()))
     }
 }
 
-/// Returns whether a directory in `out` certainly holds results, and belongs to the current user.
+/// Returns whether a directory in `out` definitely holds results and belongs to the current user.
 fn is_own_result(out: &Path, run: &StoredRun) -> bool {
     let Ok(dir) = Dir::open(&out.join(&run.name)) else { return false };
-    // Copied results and those of older versions lack our marker, but have a readable summary.
+    // Copied results and results from older versions lack our marker, but have a readable summary.
     abandoned::is_ours(&dir) || (run.summary.is_some() && abandoned::is_owned(dir.as_file()))
 }
 

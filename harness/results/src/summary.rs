@@ -1,4 +1,4 @@
-//! Reads and writes the `summary.json` of a suite directory.
+//! Reads and writes a suite directory's `summary.json`.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -34,7 +34,7 @@ pub fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     Ok((directory, summary))
 }
 
-/// Explains why `path` is not the directory of a suite.
+/// Explains why `path` isn't a suite directory.
 pub fn not_a_suite(path: &Path) -> anyhow::Error {
     let error = |problem: &str, help: &str| {
         usage(Diagnostic::new(format!("{} {problem}", path.display()), help))

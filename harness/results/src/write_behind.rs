@@ -1,7 +1,8 @@
-//! A file whose writes go to a buffer, which a background thread writes to disk.
+//! A buffered file that's written to disk by a background thread.
 //!
-//! The history and the events are written this way. If clients waited for the harness's own disk, a
-//! stall of that disk would look like a slow store.
+//! We write the history and events this way, because a stall on the harness's own disk must not
+//! look like a slow store. For example, if the disk stalls for 2 s, clients keep appending to the
+//! buffer at full speed, and the thread catches up afterwards.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -13,16 +14,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// Time between two writes to disk. It bounds what a killed harness loses, and the delay of the
-/// live check.
+/// How often we write to disk. This bounds both how much a killed harness loses and how far the
+/// live check lags.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Limit of the buffer in bytes: ten seconds at the highest rate that a suite may set.
+/// The maximum buffer size in bytes: enough for ten seconds at the highest rate that a suite may
+/// set.
 const WAITING_MAX: usize = 256 << 20;
 
 /// A writer that never waits for the disk. Clones share the file.
 ///
-/// After one write to disk has failed, all further writes fail.
+/// Once a disk write fails, all later writes fail too.
 #[derive(Clone, Debug)]
 pub struct WriteBehind {
     file: Arc<Shared>,
@@ -39,7 +41,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Buffer {
     bytes: Vec<u8>,
-    /// The first error of a write to disk.
+    /// The first disk write error.
     failure: Option<io::Error>,
 }
 

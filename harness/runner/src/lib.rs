@@ -1,7 +1,12 @@
-//! Turns a suite into run directories.
+//! Runs a suite, producing one run directory per run.
 //!
-//! [`suite`] reads, validates and plans a suite, and [`run`] takes each planned run through its phases. Start with
-//! `run/phases.rs`, which has those phases in order.
+//! [`suite`] reads, validates and plans a suite, and [`run`] takes each planned run through its
+//! phases. Start with `run/phases.rs`, which lists those phases in order.
+//!
+//! For example, take a test that kills the leader at 3 s. [`suite`] checks that the target supports
+//! this, and turns the test into a plan. [`run`] then starts the cluster and the clients, kills the
+//! leader at 3 s, heals the fault, and audits the data. It records the history and events as it
+//! goes, and the result is computed from those files.
 
 pub mod run;
 pub mod suite;

@@ -16,8 +16,8 @@ use super::{CommandResult, Failure, number, print};
 pub(super) struct Args {
     /// Suite directory, such as runs/latest
     run: PathBuf,
-    /// Directories of earlier runs of the same suite. Give several, or one from `run --repeat 5`, so
-    /// that run-to-run variation can be measured
+    /// Directories from earlier runs of the same suite. Give several, or one from `run --repeat 5`,
+    /// so that run-to-run variation can be measured
     #[arg(long, value_name = "RUN", required = true, num_args = 1..=100)]
     baseline: Vec<PathBuf>,
     /// Smallest increase in a time, or in the share of unserved operations, that counts as a regression
@@ -27,8 +27,8 @@ pub(super) struct Args {
     style: StyleArgs,
 }
 
-/// Compares the results of a suite with earlier ones, prints the report, and fails if the suite failed or
-/// got worse.
+/// Compares a suite's results with earlier results and prints the report. Fails if the suite failed
+/// or got worse.
 pub(super) fn main(args: &Args) -> CommandResult {
     let read = |path: &Path| summary::open(path).map(|(_, summary)| summary);
     let now = read(&args.run)?;

@@ -1,4 +1,4 @@
-//! `splitbrain driver conform`: runs the conformance test of a store's driver.
+//! `splitbrain driver conform`: runs the conformance tests for a store's driver.
 
 use std::path::{Path, PathBuf};
 
@@ -52,7 +52,8 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     })
 }
 
-/// A target wins over a shipped suite of the same name.
+/// Loads the target to test. A target name takes precedence over a shipped suite with the same
+/// name.
 fn load_target(path: &Path, kinds: &KnownTargets) -> Result<TargetSpec, Failure> {
     let named = TargetSpec::named_with_version(&path.to_string_lossy());
     if kinds.get(&named.kind).is_some() {

@@ -1,4 +1,8 @@
 //! `splitbrain run STORE --url URL`: tests a database that the user already runs.
+//!
+//! We don't start or kill any nodes here. For example, the user passes a PostgreSQL URL and an
+//! `--inject` command that triggers a failover. We build a suite from these options, run the
+//! command under load, and check that no acknowledged write was lost.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +25,7 @@ use splitbrain_testbed::host::kubernetes;
 use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, report, sources, with_pool};
 
-/// The options whose values can hold a password, and so are saved nowhere.
+/// Options whose values may contain a password, so we never save them.
 const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
 
 #[derive(clap::Args)]
@@ -41,8 +45,8 @@ pub(super) struct Args {
     /// Shell command that undoes --inject
     #[arg(long, value_name = "COMMAND", requires = "inject")]
     heal: Option<String>,
-    /// How long to continue after --inject has returned, before --heal runs; by default until the database has
-    /// recovered, for at most 30s
+    /// How long to continue after --inject returns, before running --heal; by default until the
+    /// database recovers, for at most 30s
     #[arg(long, value_name = "TIME", requires = "inject",
           value_parser = database::parse_observe)]
     observe: Option<Time>,
@@ -90,7 +94,7 @@ pub(super) fn main(
     })
 }
 
-/// Says where each URL has led, even with `--quiet`, and passes all other progress on.
+/// Prints what each URL connected to, even with `--quiet`, and forwards all other progress.
 struct Connections(Arc<dyn Progress>);
 
 impl Progress for Connections {
@@ -110,7 +114,7 @@ impl Progress for Connections {
     }
 }
 
-/// Measures the built-in workload. Returns `None` if the test did not run to its end.
+/// Measures the built-in workload. Returns `None` if the test didn't finish.
 fn measure(
     directory: &SuiteDirectory,
     summary: &SuiteRecord,
@@ -138,7 +142,8 @@ fn host_in(url: &str) -> String {
     address.split(['/', '?']).next().unwrap_or_default().to_string()
 }
 
-/// The plan refers to each secret by the name of a variable, which `replay` takes from the environment.
+/// Builds the test from the options. The plan refers to each secret by a variable name, which
+/// `replay` later looks up in the environment.
 fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
     let store = match stores {
         [] => database::store_of(&args.urls[0]).map(String::from),
@@ -180,7 +185,8 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
     })
 }
 
-/// Masks the passwords by themselves too, because a failing command may print one.
+/// Masks each password on its own as well as within its URL, because a failing command may print
+/// just the password.
 fn mask_passwords(urls: &[String]) {
     for password in urls.iter().filter_map(|url| password_in(url)) {
         secret::remember("SPLITBRAIN_PASSWORD", password);
@@ -188,7 +194,7 @@ fn mask_passwords(urls: &[String]) {
     }
 }
 
-/// Finds the password in `scheme://user:password@host`, or in a parameter `password=`.
+/// Finds the password in `scheme://user:password@host`, or in a `password=` parameter.
 fn password_in(url: &str) -> Option<&str> {
     if let Some((_, rest)) = url.split_once("password=") {
         return rest.trim_start_matches('\'').split(['&', ' ', '\'']).next();
@@ -200,7 +206,7 @@ fn password_in(url: &str) -> Option<&str> {
     Some(password)
 }
 
-/// Returns the arguments of this process, with `...` for the values of [`SECRET_OPTIONS`].
+/// Returns our command-line arguments, with the values for [`SECRET_OPTIONS`] replaced by `...`.
 fn arguments_without_secrets() -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     for argument in std::env::args().skip(1) {

@@ -1,5 +1,8 @@
-//! `splitbrain explain`: explains a name from `list`, a term of the reports or an entry of the
-//! glossary.
+//! `splitbrain explain`: explains a name from `list`, a term from a report, or a glossary entry.
+//!
+//! We collect all topics into one list, and print every topic that matches. For example,
+//! `splitbrain explain lost-write` describes that anomaly and lists the built-in store's profiles
+//! that allow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,12 +47,12 @@ pub(super) fn main(args: &Args) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Returns all explanations of a name, which can have several meanings.
+/// Returns all explanations for a name, since one name can have several meanings.
 fn look_up(name: &str, topics: &[Topic<'_>]) -> Vec<String> {
     topics.iter().filter(|topic| topic.name == name).map(|topic| (topic.text)()).collect()
 }
 
-/// Returns the singular of a report heading such as `CANARIES`.
+/// Returns the singular form for a report heading such as `CANARIES`.
 fn singular(name: &str) -> String {
     match name.strip_suffix("ies") {
         Some(stem) => format!("{stem}y"),
@@ -71,7 +74,7 @@ fn has_topic(topics: &[Topic<'_>], name: &str) -> bool {
     topics.iter().any(|known| known.name == name)
 }
 
-/// Returns the entries of the glossary, without links to other pages.
+/// Returns the glossary entries, without links to other pages.
 fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     include_str!("../../../docs/reference/glossary.md").lines().filter_map(|line| {
         let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
@@ -79,7 +82,7 @@ fn glossary() -> impl Iterator<Item = (&'static str, String)> {
     })
 }
 
-/// Returns each cause of an unknown check, with its meaning and its remedy.
+/// Returns each reason why a check can be unknown, with its meaning and remedy.
 fn causes() -> [(Cause, String); Cause::ALL.len()] {
     Cause::ALL.map(|cause| {
         let mut lines = include_str!("../../../docs/reference/results.md").lines();
@@ -100,7 +103,7 @@ fn without_links(text: &str) -> String {
     plain
 }
 
-/// Returns all topics. The meanings of one name are printed in this order.
+/// Returns all topics. If a name has several meanings, we print them in this order.
 fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     let kinds = catalog::kinds()?;
     let mut topics = Vec::new();
@@ -108,7 +111,7 @@ fn topics(store: &StoreMetadata) -> Result<Vec<Topic<'_>>, Failure> {
     add_store_topics(&mut topics, store);
     add_report_topics(&mut topics, store);
     add_glossary_topics(&mut topics);
-    // Settings come last, because they must not hide glossary entries of the same name.
+    // Settings come last, because they must not hide glossary entries with the same name.
     add_setting_topics(&mut topics, &kinds);
     Ok(topics)
 }
@@ -131,7 +134,7 @@ fn add_suite_topics(topics: &mut Vec<Topic<'_>>, kinds: &KnownTargets) {
     }
 }
 
-/// Adds the profiles, switches and seeded bugs of the built-in store.
+/// Adds the built-in store's profiles, switches and seeded bugs.
 fn add_store_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
     for profile in &store.profiles {
         topics.push(topic(&profile.name, move || explain_profile(profile, store)));
@@ -144,7 +147,7 @@ fn add_store_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
     }
 }
 
-/// Adds the words of reports: terms, anomalies, levels of consistency, gates and exit codes.
+/// Adds the words used in reports: terms, anomalies, consistency levels, gates and exit codes.
 fn add_report_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) {
     for (name, text) in terms::all() {
         topics.push(topic(name, move || format!("{text}\n")));
@@ -173,7 +176,7 @@ fn add_report_topics<'a>(topics: &mut Vec<Topic<'a>>, store: &'a StoreMetadata) 
     }
 }
 
-/// Adds the glossary entries whose names have no topic yet, and the entries of the manual's lists.
+/// Adds the glossary entries that have no topic yet, and the entries in the manual's lists.
 fn add_glossary_topics(topics: &mut Vec<Topic<'_>>) {
     for (word, text) in glossary() {
         let name = terms::plain(word);
@@ -186,7 +189,7 @@ fn add_glossary_topics(topics: &mut Vec<Topic<'_>>) {
     }
 }
 
-/// Adds each setting of each target.
+/// Adds every target's settings.
 fn add_setting_topics(topics: &mut Vec<Topic<'_>>, kinds: &KnownTargets) {
     for kind in kinds.iter() {
         for list::Row { name: setting, meaning } in list::setting_rows(kind) {
@@ -220,7 +223,7 @@ fn explain_workload(name: &str, summary: &str) -> String {
     text + "\nParameters: docs/reference/keys.md\n"
 }
 
-/// Lists what a workload does and needs, and shows its parameters as a line of a suite.
+/// Lists what a workload does and needs, and shows its parameters as they would appear in a suite.
 fn describe_default_workload(spec: &WorkloadSpec) -> String {
     let needs: Vec<String> = spec.needs().iter().map(ToString::to_string).collect();
     let operations: Vec<String> = spec.kinds().iter().map(ToString::to_string).collect();
@@ -238,7 +241,7 @@ fn describe_default_workload(spec: &WorkloadSpec) -> String {
     text + &paragraph("  workload: ", &flow_style(&json!(spec)))
 }
 
-/// Formats a value without special characters as one line of YAML.
+/// Formats a value as one line of YAML. The value must not contain special characters.
 fn flow_style(value: &Value) -> String {
     let replacements =
         [("\"", ""), (":", ": "), (",", ", "), ("{", "{ "), ("}", " }"), ("{  }", "{}")];
@@ -260,7 +263,7 @@ fn explain_profile(profile: &Profile, store: &StoreMetadata) -> String {
     text.push('\n');
     text += &predicted_anomalies(profile);
 
-    // Compare it with the first profile that allows no anomaly, if both have the same switches.
+    // Compare this profile with the first anomaly-free profile, if both have the same switches.
     if let Some(safe) = store.profiles.iter().find(|known| known.may_show.is_empty())
         && safe.settings.keys().eq(profile.settings.keys())
         && safe.name != profile.name
@@ -291,7 +294,7 @@ fn predicted_anomalies(profile: &Profile) -> String {
     text
 }
 
-/// Lists the switches to which `profile` gives another value than `safe`.
+/// Lists the switches whose value in `profile` differs from their value in `safe`.
 fn differences(profile: &Profile, safe: &Profile) -> String {
     let mut changed = Vec::new();
     for (name, value) in &profile.settings {
@@ -311,7 +314,7 @@ fn explain_switch(switch: &Switch, store: &StoreMetadata) -> String {
     text + &format!("\n  target: {{ store: {{ set: {{ {name}: ... }} }} }}\n")
 }
 
-/// Says which profiles give a switch which value.
+/// Describes which value each profile gives a switch.
 fn values_in_profiles(switch: &Switch, store: &StoreMetadata) -> String {
     let mut profiles_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for profile in &store.profiles {
@@ -331,8 +334,8 @@ fn values_in_profiles(switch: &Switch, store: &StoreMetadata) -> String {
     clauses.join("; ")
 }
 
-/// Lists the anomalies that the profile raft allows if only this switch is changed. Skips numeric
-/// values.
+/// Lists the anomalies that become possible if we start from the `raft` profile and change only
+/// this switch. Skips numeric values.
 fn allowed_anomalies(switch: &Switch) -> String {
     let is_word =
         |value: &&str| value.chars().all(|letter| letter.is_ascii_alphabetic() || letter == '-');
@@ -340,7 +343,7 @@ fn allowed_anomalies(switch: &Switch) -> String {
     let mut text = String::new();
     for value in switch.values.split(", ").filter(is_word) {
         let set = format!("{}={value}", switch.name);
-        // Some values are invalid with the other settings of raft.
+        // Some values are invalid in combination with the `raft` profile's other settings.
         for predicted in catalog::predicted("raft", &set).unwrap_or_default() {
             let why = format!("{}: {}", predicted.anomaly, predicted.why);
             text += &paragraph(&format!("  {set}  "), &why);
@@ -364,10 +367,10 @@ fn explain_bug(bug: &Bug) -> String {
     )
 }
 
-/// Returns the names of an anomaly: the one in suites, and those in reports (`2 own writes not
-/// seen`).
+/// Returns all names for an anomaly: the name used in suites, and the singular and plural used in
+/// reports (`2 own writes not seen`).
 fn names(kind: AnomalyKind) -> BTreeSet<String> {
-    // The first two characters are the number and a blank.
+    // Skip the first two characters, which are the number and a space.
     let counted = |number| terms::plain(&wording::anomalies(number, kind)[2..]);
     BTreeSet::from([kind.name().to_string(), counted(1), counted(2)])
 }
@@ -385,7 +388,7 @@ fn explain_anomaly(kind: AnomalyKind, store: &StoreMetadata) -> String {
     text + &names_after("Caused by the seeded bugs   ", bugs.map(|bug| bug.name.as_str()))
 }
 
-/// Returns an empty line and the names after `label`, or nothing if there are no names.
+/// Returns a blank line followed by `label` and the names, or nothing if there are no names.
 fn names_after<'a>(label: &str, names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();
     if names.is_empty() {
@@ -394,7 +397,7 @@ fn names_after<'a>(label: &str, names: impl Iterator<Item = &'a str>) -> String 
     format!("\n{}", paragraph(label, &names.join(", ")))
 }
 
-/// Returns the name of a level without the `=BOUND` that some levels take.
+/// Returns a level's name without the `=BOUND` suffix that some levels take.
 fn without_bound(level: &str) -> &str {
     level.split('=').next().unwrap_or_default()
 }
@@ -428,7 +431,7 @@ fn paragraph(label: &str, text: &str) -> String {
     text::wrapped(label, text).into_iter().map(|line| line + "\n").collect()
 }
 
-/// Returns the error for a name without a topic. It suggests the most similar name, if one is close.
+/// Returns the error for an unknown name. Suggests the most similar name, if one is close enough.
 fn unknown(name: &str, topics: &[Topic<'_>]) -> Failure {
     let most_similar = topics
         .iter()

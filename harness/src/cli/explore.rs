@@ -1,4 +1,9 @@
-//! `splitbrain explore`: searches for plans that fail, then shrinks that of the most severe finding.
+//! `splitbrain explore`: searches for plans that fail, then shrinks the plan behind the most severe
+//! finding.
+//!
+//! For example, suppose that `explore store --budget 10m --first` finds a lost write after 3
+//! minutes. We save the report, spend up to the remaining 7 minutes on shrinking the plan, and then
+//! print the report.
 
 use std::path::{Path, PathBuf};
 
@@ -23,7 +28,7 @@ use crate::search::replay::RecordedRun;
 use crate::search::stall_points::{self, StallSweep};
 use crate::search::subject::Subject;
 
-/// The range of the rest of the budget that is spent on shrinking.
+/// We shrink only if at least `SHRINK_MIN` is left in the budget, and for at most `SHRINK_MAX`.
 const SHRINK_MIN: Time = Time::from_secs(60);
 const SHRINK_MAX: Time = Time::from_secs(600);
 
@@ -59,7 +64,7 @@ pub(super) struct Args {
     /// Use only random faults at random times, as a baseline
     #[arg(long, conflicts_with = "focus")]
     random: bool,
-    /// Test only the recovery from a crash at each of the store's file operations
+    /// Test only crash recovery, at each of the store's file operations
     #[arg(long, conflicts_with = "random")]
     crash_points: bool,
     /// Also test power failures that lose a new file name unless its own directory was synced
@@ -77,13 +82,13 @@ pub(super) struct Args {
     /// Number of clusters to run in parallel; by default as many as CPUs and memory allow
     #[arg(short, long, value_name = "K", value_parser = number(1..=64))]
     jobs: Option<u32>,
-    /// Do not use the rest of the budget to shrink the plan of the most severe finding
+    /// Do not use the remaining budget to shrink the most severe finding's plan
     #[arg(long)]
     no_shrink: bool,
     /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED")]
     seed: Option<Seed>,
-    /// Continue the earlier search of the same target whose results are in DIR
+    /// Continue an earlier search on the same target, whose results are in DIR
     #[arg(long, value_name = "DIR")]
     resume: Option<PathBuf>,
     #[command(flatten)]
@@ -114,7 +119,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             pool,
             seed,
             jobs,
-            // The link `latest` may point elsewhere before the search ends.
+            // Resolve the path now, because the `latest` link may change before the search ends.
             resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
         };
 
@@ -126,12 +131,12 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// What all kinds of search need.
+/// The state that every kind of search needs.
 struct Search<'a> {
     args: &'a Args,
     pool: &'a Pool,
     seed: Seed,
-    /// The number of clusters at a time, unless it is measured.
+    /// How many clusters to run at once, or `None` to decide by measuring.
     jobs: Option<u32>,
     resume: Option<PathBuf>,
 }
@@ -171,11 +176,12 @@ impl Search<'_> {
         let batch = self.start_batch("explore", &explorer.targets(), &log)?;
         let (report, result) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
         let code = self.pool.signals.exit_code(ExitCode::from_result(result));
-        // Shrinking can take minutes, so the report is saved first. It is printed last, to stay on the screen.
+        // Shrinking can take minutes, so we save the report first. We print it last, so that it
+        // stays on the screen.
         args.output.save(&batch.directory, &|style| text::explore(&report, style))?;
 
-        // An error while shrinking does not change the exit code. It is printed, unless it is an interrupt.
-        // A crash image has no plan to shrink.
+        // An error while shrinking doesn't change the exit code, but we print it unless it is an
+        // interrupt. We skip crash images, which have no plan to shrink.
         if let Some(worst) = report.findings.iter().find(|finding| finding.image.is_none())
             && let Err(failure) = self.shrink(worst, &batch, code)
             && failure.code != ExitCode::Interrupted
@@ -187,7 +193,7 @@ impl Search<'_> {
         Ok(code)
     }
 
-    /// Spends the rest of the budget on shrinking a finding. `code` is the exit code of the search.
+    /// Spends the remaining budget on shrinking a finding. `code` is the search's exit code.
     fn shrink(&self, finding: &Finding, batch: &Batch<'_>, code: ExitCode) -> Result<(), Failure> {
         let used = u32::try_from(batch.began.elapsed().as_millis()).unwrap_or(u32::MAX);
         let budget = self.args.budget.minus(Time::from_millis(used)).min(SHRINK_MAX);
@@ -228,7 +234,7 @@ impl Search<'_> {
         output.note(&text::explore_step(step, &style::file(output.style)));
     }
 
-    /// Opens the targets of `plans`, and starts the batch of the search with the seed of its log.
+    /// Opens the targets for `plans`, and starts the search's batch with the seed from `log`.
     fn start_batch(
         &self,
         name: &str,
@@ -246,7 +252,7 @@ impl Search<'_> {
         )?;
 
         if self.resume.is_none() {
-            // Only the link is lost if this fails.
+            // If this fails, we only lose the link.
             batch.directory.link_as_latest().ok();
         }
         Ok(batch)

@@ -1,5 +1,8 @@
-//! Keeps the exit code, `summary.json` and the last line of the screen in agreement when something goes
-//! wrong outside the runs: a report cannot be written, the cleanup fails, or a thread panics.
+//! Keeps the exit code, `summary.json` and the last line on the screen consistent when something
+//! goes wrong outside the runs, such as an unwritable report, a failed cleanup or a panic.
+//!
+//! For example, if every run passes but `report.txt` can't be written, the summary already says 0.
+//! We update it with the environment error, and print the new exit code.
 
 use std::path::{Path, PathBuf};
 
@@ -9,15 +12,16 @@ use splitbrain_record::{Cause, RunResult, SuiteRecord};
 use splitbrain_reports::text::{self, Style};
 use splitbrain_results::directory::SuiteDirectory;
 
-/// The directory to which this command writes its summary.
+/// The directory where this command writes its summary.
 static RESULTS: Mutex<Option<PathBuf>> = Mutex::new(None);
 
-/// Notes the directory of the command's summary.
+/// Remembers the directory that holds the command's summary.
 pub(super) fn track(directory: &Path) {
     *RESULTS.lock() = Some(directory.to_path_buf());
 }
 
-/// Returns the code to exit with, after writing it to the summary and the screen if they have another.
+/// Returns the final exit code. If the summary and the screen show a different code, we correct
+/// them first.
 pub(super) fn reconcile(code: ExitCode) -> ExitCode {
     let tracked = RESULTS.lock().take();
     let Some(directory) = tracked.as_deref().map(SuiteDirectory::at) else { return code };

@@ -1,4 +1,8 @@
 //! `splitbrain init`: asks how to start and call a store, probes it, and writes a first suite.
+//!
+//! For example, given `--run`, `--read` and `--write`, we start the nodes, write a value and read
+//! it back. We only write the suite file after this probe, so the user starts from a target that is
+//! known to work.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -60,7 +64,7 @@ pub(super) struct Args {
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
-    /// Instead, copy a complete example into a new directory of the same name
+    /// Instead, copy a complete example into a new directory with the same name
     #[arg(long, value_name = "NAME", exclusive = true, value_parser = PossibleValuesParser::new(example_names()))]
     example: Option<String>,
 }
@@ -75,7 +79,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         let file = args.file.display();
         return Err(Failure::usage(format!("{file} exists; --force replaces it")));
     }
-    // This is checked first, so that no cluster is probed in vain.
+    // Check this first, so that we don't probe a cluster for nothing.
     if let Some(parent) = args.file.parent()
         && !parent.as_os_str().is_empty()
         && !parent.is_dir()
@@ -99,7 +103,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// Returns the names of the embedded examples that are directories.
+/// Returns the names of all embedded examples that are directories.
 fn example_names() -> BTreeSet<&'static str> {
     embedded::below("examples").filter_map(|(path, _)| Some(path.split_once('/')?.0)).collect()
 }
@@ -122,7 +126,8 @@ fn copy_example(name: &str) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Writes the template of a driver. An existing file is the user's own, so even `--force` keeps it.
+/// Writes a driver template. An existing file belongs to the user, so we keep it even with
+/// `--force`.
 fn write_driver_if_absent(file: &Path) -> anyhow::Result<()> {
     if file.symlink_metadata().is_err() {
         directory::write(file, embedded::text("drivers/register.py").expect("it is embedded"))?;
@@ -131,14 +136,14 @@ fn write_driver_if_absent(file: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the path by which the suite refers to `file`. A suite resolves a relative path from its own
-/// directory, so a suite that is written to another directory needs the absolute path.
+/// Returns the path that the suite should use for `file`. A suite resolves relative paths from its
+/// own directory, so we need an absolute path if the suite is written to another directory.
 fn path_in_suite(file: &Path, args: &Args) -> anyhow::Result<PathBuf> {
     let is_here = args.file.parent().is_none_or(|parent| parent.as_os_str().is_empty());
     if is_here { Ok(file.into()) } else { std::path::absolute(file).context("no such path") }
 }
 
-/// Returns the `target` of a suite as the options describe it. Asks the user for what they leave out.
+/// Builds the suite's `target` from the options, and asks the user for anything missing.
 fn target_from_options(args: &Args) -> Result<Json, Failure> {
     let mut target = match &args.compose {
         Some(file) => compose_target(file, args)?,
@@ -170,7 +175,7 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
     Ok(target)
 }
 
-/// Says what the probe has tested and found, and what to do next.
+/// Describes what the probe tested and found, and what to do next.
 fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
     let started = match target["nodes"].as_u64() {
         Some(1) => "ok: the node started".to_string(),
@@ -205,8 +210,9 @@ fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
     text + &format!("wrote {file}\nnext: {edit}splitbrain run {file}\n")
 }
 
-/// Describes a store that a Compose file starts: its nodes, their client ports, and the known target whose
-/// protocol they speak. We guess what the options leave open, and print the result.
+/// Builds the target for a store that a Compose file starts: its nodes, their client ports, and the
+/// known target whose protocol they speak. We guess whatever the options leave open, and print the
+/// result.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
     let nodes = match &args.services[..] {
@@ -222,7 +228,8 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     }
 
     let kinds = splitbrain_targets::kinds()?;
-    // A target with several kinds of nodes, such as Kafka's brokers and controller, needs more than a name.
+    // Skip targets with several kinds of nodes, such as Kafka's brokers and controller. A name
+    // alone isn't enough to inherit from them.
     let inheritable = kinds
         .iter()
         .filter(|kind| splitbrain_targets::description::to_json(kind)["kinds"].is_null());
@@ -286,7 +293,7 @@ fn describe_services(
     text
 }
 
-/// Returns the value of an option, or asks the user for it.
+/// Returns an option's value, or asks the user for it.
 fn or_prompt(
     option: &Option<String>,
     flags: &str,
@@ -314,7 +321,7 @@ fn or_prompt(
     }
 }
 
-/// Parses `METHOD PATH [BODY]` into a request of a store description.
+/// Parses `METHOD PATH [BODY]` into a request for the target description.
 fn parse_request(line: &str) -> Result<Json, Failure> {
     let mut fields = line.trim().splitn(3, ' ');
     let method = fields.next().unwrap_or_default();

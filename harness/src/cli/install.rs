@@ -24,7 +24,7 @@ pub(super) struct Args {
     /// NAME@3.6 is the newest 3.6.x
     #[arg(value_name = "NAME", required = true)]
     names: Vec<String>,
-    /// Print the steps, and change nothing
+    /// Print the steps without changing anything
     #[arg(long)]
     dry_run: bool,
     /// Install only the driver, for a store that you already have, or for `run --url`
@@ -58,7 +58,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         return Ok(ExitCode::Pass);
     }
 
-    // The pool's own notice of a signal is about healing faults.
+    // Suppress the pool's own message on a signal, since it talks about healing faults.
     let code = with_notifying_pool(1, |_| {}, &|pool| install(&plan.directory, &make_plan, pool))?;
     if code == ExitCode::Pass && !args.driver_only {
         print(&format!("next: splitbrain run {}\n", args.names[0]));
@@ -66,7 +66,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     Ok(code)
 }
 
-/// Loads the shipped suites with these names. A suite knows which store and driver it needs.
+/// Loads the shipped suites with these names. Each suite says which store and driver it needs.
 fn load_suites(names: &[String]) -> Result<Vec<Suite>, Failure> {
     for name in names.iter().map(|given| Package::parse(given).name) {
         if suite::named(&name).is_none() {
@@ -94,7 +94,7 @@ fn title(number: usize, step: &Step, plan: &Plan) -> String {
     format!("[{number}/{}] {step}", plan.steps.len())
 }
 
-/// Executes the steps in order, and stops at the first that fails.
+/// Executes the steps in order, and stops at the first failure.
 fn install(
     directory: &Path,
     make_plan: &dyn Fn() -> Result<Plan, Failure>,
@@ -106,7 +106,8 @@ fn install(
     let on_wait = || say("waiting for another `splitbrain install` to finish".to_string());
     let mut installer = Installer::new(pool, directory, &on_wait, &show_output)?;
 
-    // The other installation may have done some of our steps.
+    // Plan again, because a concurrent installation may have done some of our steps while we waited
+    // for it.
     let plan = &make_plan()?;
 
     say(format!("installing into {}", plan.directory.display()));
@@ -133,7 +134,8 @@ fn install(
     Ok(ExitCode::Pass)
 }
 
-/// Returns a line that shows the step's time and its newest output. It is hidden unless stderr is a terminal.
+/// Returns a status line with the step's elapsed time and latest output. It is hidden unless stderr
+/// is a terminal.
 fn spinner() -> ProgressBar {
     if !progress::is_interactive() {
         return ProgressBar::hidden();
@@ -146,7 +148,7 @@ fn spinner() -> ProgressBar {
     spinner
 }
 
-/// Names the step in its error, and says how to continue.
+/// Turns a step's error into a failure that names the step and says how to continue.
 fn step_failure(step: &Step, title: &str, error: anyhow::Error) -> Failure {
     if error.is::<UsageError>() {
         return error.into();
@@ -155,7 +157,7 @@ fn step_failure(step: &Step, title: &str, error: anyhow::Error) -> Failure {
     if error.is::<Interrupted>() || error.is::<Aborted>() {
         let message = format!("interrupted in step {title}");
         eprint(&Diagnostic::new(message, "run the same command again to continue").to_string());
-        // The pool replaces this failure with the exit code of the signal.
+        // The pool replaces this failure with the signal's exit code.
         return Failure::new(ExitCode::Interrupted, "");
     }
 

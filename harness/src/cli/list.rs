@@ -39,9 +39,9 @@ enum Category {
     Anomalies,
     /// Consistency and isolation levels
     Levels,
-    /// Replication modes of the built-in store
+    /// The built-in store's replication modes
     Profiles,
-    /// Safeguards of the built-in store that you can turn off
+    /// Built-in store safeguards that you can turn off
     Switches,
     /// Bugs that you can plant in the built-in store
     Bugs,
@@ -51,7 +51,7 @@ enum Category {
 
 const SUITES_TITLE: &str = "suites: `splitbrain run NAME`";
 
-/// The suites of the built-in store that the short list has.
+/// The built-in store's suites that appear in the short list.
 const MAIN_SUITES: [&str; 6] =
     ["release", "multi-leader", "leaderless", "shards", "seeded-bugs", "protections"];
 
@@ -67,7 +67,7 @@ impl Row {
     }
 }
 
-/// The rows of one category.
+/// One category's title and rows.
 struct Section {
     title: &'static str,
     rows: Vec<Row>,
@@ -101,7 +101,7 @@ impl Section {
     }
 }
 
-/// Like [`text::wrapped`], but replaces the words that need a second line by `...`.
+/// Like [`text::wrapped`], but replaces any words that would need a second line with `...`.
 fn cut_to_one_line(label: &str, meaning: &str) -> Vec<String> {
     let mut lines = text::wrapped(label, meaning);
     let mut kept = meaning;
@@ -119,7 +119,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Returns the list that the arguments ask for, followed by the commands that tell more.
+/// Returns the requested list, followed by the commands that give more detail.
 fn render(args: &Args) -> Result<String, Failure> {
     let section = match (args.category, &args.store) {
         (None, _) => categories(),
@@ -200,15 +200,15 @@ fn section(category: Category) -> Result<Section, Failure> {
     })
 }
 
-/// Returns the short list of suites, which fits one screen: the main ones of the built-in store, and for
-/// each other store the suite that has its name.
+/// Returns a short list of suites that fits on one screen: the built-in store's main suites, plus
+/// the suite named after each other store.
 fn main_suites() -> Section {
     let names = MAIN_SUITES.into_iter().chain(stores_with_suites());
     let rows = names.filter_map(suite::named).map(|(file, text)| suite_row(file, text)).collect();
     Section { title: SUITES_TITLE, rows, overflow: Overflow::Cut }
 }
 
-/// Returns all suites in the directory of a store.
+/// Returns all suites in a store's directory.
 fn suites_of_store(store: &str) -> Result<Section, Failure> {
     if store == catalog::BUILTIN {
         let rows = embedded::below("suites").map(|(file, text)| suite_row(file, text));
@@ -227,7 +227,7 @@ fn suites_of_store(store: &str) -> Result<Section, Failure> {
     Ok(Section::new(SUITES_TITLE, suites.into_iter().map(|(file, text)| suite_row(file, text))))
 }
 
-/// Returns the directories of `workloads/stores/` that have a suite of their own name.
+/// Returns the directories in `workloads/stores/` that contain a suite with the same name.
 fn stores_with_suites() -> Vec<&'static str> {
     let stores = embedded::descriptions().map(|(store, _)| store);
     stores.filter(|store| !embedded::suites_beside(store).is_empty()).collect()
@@ -240,7 +240,7 @@ fn suite_row(file: &str, text: &str) -> Row {
     Row::new(file.trim_end_matches(".yaml"), first_sentence.trim_end_matches('.'))
 }
 
-/// Returns the comment at the top of a suite.
+/// Returns a suite's opening comment.
 pub(super) fn introduction(suite: &str) -> String {
     let lines = suite.lines().map_while(|line| line.strip_prefix("# "));
     lines.collect::<Vec<_>>().join(" ")
@@ -266,7 +266,7 @@ fn settings_of_target(name: &str) -> Result<Section, Failure> {
     Ok(Section::new("settings: `--set NAME=VALUE`", [nodes].into_iter().chain(setting_rows(kind))))
 }
 
-/// Returns the name and the description of each setting of a target.
+/// Returns a name and description for each of a target's settings.
 pub(super) fn setting_rows(kind: &Description) -> Vec<Row> {
     let mut rows = Vec::new();
     for (name, setting) in &kind.general.set {
@@ -287,7 +287,7 @@ pub(super) fn setting_rows(kind: &Description) -> Vec<Row> {
     rows
 }
 
-/// Describes a profile of the built-in store, with the anomalies that it allows.
+/// Describes a built-in store profile, with the anomalies that it allows.
 fn profile_row(profile: &catalog::Profile) -> Row {
     let mut anomalies: Vec<&str> =
         profile.may_show.iter().map(|predicted| predicted.anomaly.as_str()).collect();
@@ -314,7 +314,7 @@ fn bug_row(bug: &catalog::Bug) -> Row {
 mod tests {
     use super::*;
 
-    /// Returns the output of `list CATEGORY [STORE]` on a screen of 100 columns, or its error.
+    /// Returns what `list CATEGORY [STORE]` prints on a 100-column screen, or its error.
     fn list(category: Category, store: Option<&str>) -> Result<String, String> {
         let args = Args { category: Some(category), store: store.map(String::from) };
         text::with_width(Some(100), || render(&args)).map_err(|failure| {
@@ -323,7 +323,7 @@ mod tests {
         })
     }
 
-    /// Returns the first column of a list.
+    /// Returns a list's first column.
     fn names(list: &str) -> Vec<String> {
         let rows = list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         rows.filter(|name| !name.is_empty()).map(String::from).collect()

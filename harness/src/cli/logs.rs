@@ -1,4 +1,8 @@
-//! `splitbrain logs`: merges the logs of a run's nodes, services and commands, with its faults and anomalies in between.
+//! `splitbrain logs`: merges the logs from a run's nodes, services and commands by time, and
+//! interleaves the run's faults and anomalies.
+//!
+//! For example, if n1 is killed at 3 s, you see n1's last lines, then a `>>>` line for the kill,
+//! and then whatever n2 and n3 logged as they noticed.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -25,7 +29,7 @@ use super::{CommandResult, Failure, report};
 Times are seconds since the start of the run. Each line is timed when Splitbrain receives it, so a \
 node that buffers its output appears late. Lines marked >>> are Splitbrain's own.")]
 pub(super) struct Args {
-    /// Directory of a run, or of a suite to take its first failed run
+    /// Run directory, or a suite directory to use its first failed run
     #[arg(default_value = report::LATEST)]
     run: PathBuf,
     /// Show only these processes, such as n1, commands, sentinel-2, or sentinel for all of them
@@ -66,7 +70,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Names each node, spare, sidecar and service.
+/// Returns a name for each node, spare, sidecar and service.
 fn names(run: &RunRecord, directory: &RunDirectory) -> BTreeMap<NodeId, String> {
     let all = NodeId::first(u16::MAX).take_while(|node| directory.node(*node).is_dir());
     all.map(|node| (node, run.target.sidecars.get(&node).cloned().unwrap_or(node.to_string())))
@@ -116,7 +120,8 @@ fn window(margin: Option<Time>, milestones: &[Milestone]) -> Result<Window, Fail
 struct Listing {
     title: String,
     names: BTreeMap<NodeId, String>,
-    /// Limits the log lines. The milestones are few, so they are all shown for context.
+    /// The time range to show log lines for. There are few milestones, so we show them all for
+    /// context.
     window: Window,
     milestones: Vec<Milestone>,
     color: bool,
@@ -129,7 +134,8 @@ impl Listing {
         let width = self.names.values().map(String::len).max().unwrap_or(0);
         let nodes = Vec::from_iter(self.names.keys().copied());
         let mut milestones = self.milestones.iter().peekable();
-        // Thousands of lines can share a time and a node, and formatting those costs more than the rest.
+        // Cache the prefix. Thousands of lines can share a time and a node, and formatting the
+        // prefix is the most expensive part.
         let mut prefix = (None, String::new());
         log_index::merge(run, &nodes, self.window.from..=self.window.to, |at, node, line| {
             if prefix.0 != Some((at, node)) {
@@ -177,13 +183,15 @@ fn write_printable(line: &[u8], out: &mut impl Write) -> io::Result<()> {
     }
 }
 
-/// Removes colors, and replaces all other control characters, with which a log could control the terminal.
+/// Removes colors and replaces all other control characters, so that a log can't take control of
+/// the terminal.
 fn printable(line: &[u8]) -> String {
     let text = String::from_utf8_lossy(line);
     let mut pieces = text.split('\x1b');
     let mut shown = pieces.next().unwrap_or_default().to_string();
     for piece in pieces {
-        // Only `ESC [ ... LETTER` is removed. Other sequences have no reliable end, and may be raw data.
+        // We only remove `ESC [ ... LETTER`. Other sequences have no reliable end, and may be raw
+        // data.
         let is_parameter = |c: char| c.is_ascii_digit() || ";:?".contains(c);
         let rest = piece.strip_prefix('[').map(|rest| rest.trim_start_matches(is_parameter));
         match rest.and_then(|rest| rest.strip_prefix(|c: char| c.is_ascii_alphabetic())) {

@@ -1,4 +1,4 @@
-//! `splitbrain merge`: combines the parts of a suite or a search into one report with one exit code.
+//! `splitbrain merge`: combines a suite's or search's parts into one report with one exit code.
 
 use std::path::PathBuf;
 

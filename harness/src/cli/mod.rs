@@ -1,7 +1,11 @@
-//! The command line: parses arguments and prints.
+//! The command-line interface, which parses arguments and prints results.
 //!
-//! Each command has a module with its `Args` and its `main`, which returns an [`ExitCode`]. No other
-//! layer prints. Reports go to stdout, progress and errors to stderr.
+//! Each command has a module with an `Args` struct and a `main` function that returns an
+//! [`ExitCode`]. For example, for `splitbrain plan suite.yaml`, clap fills in `plan::Args` and we
+//! call `plan::main`. If the suite is invalid, that function returns a `Failure`, so we print its
+//! message and exit with its code.
+//!
+//! No other layer prints. Reports go to stdout, while progress and errors go to stderr.
 
 mod check;
 mod cluster;
@@ -91,7 +95,7 @@ Exit codes:
    70  a bug in Splitbrain
   130  interrupted; no violation was found (143: terminated)";
 
-/// The sections of `--help`. Each command that is not hidden must be in exactly one.
+/// The sections in `--help`. Every visible command must be in exactly one section.
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
@@ -115,17 +119,17 @@ enum Action {
     Init(init::Args),
     /// Check suite files for errors without running them
     Validate(validate::Args),
-    /// Print the fault schedule of a suite without running it
+    /// Print a suite's fault schedule without running it
     Plan(plan::Args),
-    /// Print the JSON Schema of suites, for completion in an editor
+    /// Print the JSON Schema for suites, for completion in an editor
     ///
-    /// Save it to a file, and name that file in the first line of a suite:
+    /// Save it to a file, and name that file in a suite's first line:
     /// `# yaml-language-server: $schema=suite.schema.json`
     Schema,
     /// Test a driver, the client program for a store without HTTP
     #[command(subcommand)]
     Driver(driver::DriverAction),
-    /// Print the report of an earlier run
+    /// Print an earlier run's report
     Report(report::Args),
     /// Merge a run's logs by time, with its faults and anomalies
     Logs(logs::Args),
@@ -157,15 +161,15 @@ enum Action {
     Disk(ForwardedArgs),
 }
 
-/// The arguments of a command that `main.rs` handles.
+/// The arguments for a command that `main.rs` handles.
 #[derive(clap::Args)]
 struct ForwardedArgs {
-    /// Arguments of the command; --help lists them
+    /// Arguments for the command; --help lists them
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<String>,
 }
 
-/// The option of the commands that can run several clusters at once.
+/// The `--jobs` option, for commands that can run several clusters at once.
 #[derive(Clone, Copy, clap::Args)]
 struct JobsArg {
     /// Number of clusters to run in parallel; with too few CPUs they slow each other down
@@ -173,7 +177,8 @@ struct JobsArg {
     jobs: u32,
 }
 
-/// Returns a parser for a number in `range`. The messages of clap's parser use Rust's terms.
+/// Returns a parser for a number in `range`. We don't use clap's parser, because its messages use
+/// Rust jargon.
 fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
     move |text| {
         let number = text.parse().ok().filter(|number| range.contains(number));
@@ -183,7 +188,7 @@ fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + 
     }
 }
 
-/// The error of a command: a message for stderr and an exit code.
+/// A command's error: a message for stderr and an exit code.
 struct Failure {
     code: ExitCode,
     text: String,
@@ -194,7 +199,7 @@ impl Failure {
         Failure { code, text: text.into() }
     }
 
-    /// Creates a failure whose text is `problem` after `error: `.
+    /// Creates a failure with the text `error: {problem}`.
     fn error(code: ExitCode, problem: impl Display) -> Failure {
         Failure::new(code, format!("error: {problem}"))
     }
@@ -203,7 +208,7 @@ impl Failure {
         Failure::error(ExitCode::Usage, problem)
     }
 
-    /// Creates the failure for a suite or a description with mistakes.
+    /// Creates the failure for an invalid suite or target file.
     fn invalid_document(error: &DocumentError) -> Failure {
         Failure::new(ExitCode::Usage, error.render(style::stderr_color()))
     }
@@ -216,7 +221,7 @@ impl From<anyhow::Error> for Failure {
         } else if error.is::<UsageError>() {
             Failure::usage(error)
         } else if error.is::<Aborted>() {
-            // `with_pool` replaces this code with that of the signal.
+            // `with_pool` replaces this code with the signal's exit code.
             Failure::new(ExitCode::Interrupted, error.to_string())
         } else {
             Failure::new(ExitCode::Environment, format!("error: {error:#}"))
@@ -237,7 +242,7 @@ fn with_pool(workers: u32, command: &dyn Fn(&Pool) -> CommandResult) -> CommandR
     with_notifying_pool(workers, eprint, command)
 }
 
-/// Like [`with_pool`]. `notify` gets the notice that a signal has arrived.
+/// Like [`with_pool`], but calls `notify` with a message when a signal arrives.
 fn with_notifying_pool(
     workers: u32,
     notify: fn(&str),
@@ -254,9 +259,9 @@ fn with_notifying_pool(
     result.map(|code| signals.exit_code(code))
 }
 
-/// Returns the definition of the command line.
+/// Returns the clap command definition.
 pub fn command() -> clap::Command {
-    // clap cannot group subcommands, so their list is part of the template.
+    // clap cannot group subcommands, so we put the grouped list into the help template ourselves.
     let command = Cli::command();
     let header = command.get_styles().get_header();
     let literal = command.get_styles().get_literal();
@@ -279,7 +284,7 @@ pub fn command() -> clap::Command {
 pub fn main() -> std::process::ExitCode {
     panic::install_hook();
 
-    // Arguments end up in plans, reports and commands for replays, all of which are text.
+    // Arguments end up in plans, reports and replay commands, which are all text.
     if let Some(argument) = std::env::args_os().find(|argument| argument.to_str().is_none()) {
         eprint(&format!("error: the argument `{}` is not valid UTF-8", argument.display()));
         return std::process::ExitCode::from(ExitCode::Usage as u8);
@@ -289,7 +294,7 @@ pub fn main() -> std::process::ExitCode {
     let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {
-            // clap also returns --help and --version as errors, for stdout.
+            // clap also returns --help and --version as errors, but those go to stdout.
             let code = if error.use_stderr() { ExitCode::Usage } else { ExitCode::Pass };
             error.print().ok();
             return std::process::ExitCode::from(code as u8);
@@ -317,7 +322,7 @@ fn start_logging(verbosity: u8) {
         .init();
 }
 
-/// Runs the command with the width of the screen, and prints its error if it fails.
+/// Runs the command with output fitted to the screen width, and prints its error if it fails.
 fn execute(cli: Cli) -> ExitCode {
     match std::panic::catch_unwind(|| text::with_width(style::columns(), || dispatch(cli))) {
         Ok(Ok(code)) => code,
@@ -325,15 +330,15 @@ fn execute(cli: Cli) -> ExitCode {
             eprint(&failure.text);
             failure.code
         }
-        // The panic hook has printed the message.
+        // The panic hook already printed the message.
         Err(_) => ExitCode::HarnessBug,
     }
 }
 
-/// Replaces a pass or an undecided result if any thread has panicked, or if printing has failed.
+/// Turns a pass or an undecided result into an error if any thread panicked or printing failed.
 fn account_for_own_errors(code: ExitCode) -> ExitCode {
     match code {
-        // A panic masks neither a proven violation nor an error of the environment.
+        // A panic must not mask a proven violation or an environment error.
         ExitCode::Pass | ExitCode::Undecided if panics::count() > 0 => ExitCode::HarnessBug,
         ExitCode::Pass | ExitCode::Undecided if STDOUT_FAILED.load(Ordering::Relaxed) => {
             ExitCode::Environment
@@ -373,7 +378,7 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
     }
 }
 
-/// Whether a write to stdout failed although it still had a reader.
+/// Whether a write to stdout failed even though someone was still reading it.
 static STDOUT_FAILED: AtomicBool = AtomicBool::new(false);
 
 /// Prints on stdout. A closed pipe or terminal does not change the exit code, but a full disk does.

@@ -1,4 +1,4 @@
-//! The output of commands that produce results: their directory, progress and reports.
+//! Output handling for commands that produce results: the results directory, progress and reports.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,8 +31,8 @@ pub(super) struct Output {
 }
 
 impl Output {
-    /// Starts a batch: the runs of one command, which share a results directory and a summary. The
-    /// directory is a new one, or that of the search to `resume`.
+    /// Starts a batch, which is a group of runs from one command that share a results directory and
+    /// a summary. We create a new directory, unless `resume` names an earlier search's directory.
     pub(super) fn batch<'a>(
         &self,
         pool: &'a Pool,
@@ -45,7 +45,7 @@ impl Output {
             super::eprint(&pods);
         }
 
-        // From here on there are results to save, so a signal no longer ends the process at once.
+        // From here on we have results to save, so a signal no longer ends the process immediately.
         pool.signals.make_graceful();
         let started = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Secs, false);
 
@@ -54,8 +54,8 @@ impl Output {
                 .with_context(|| format!("cannot write to {}", path.display()))?,
             None => self.create_directory(&name)?,
         };
-        // Remember the directory, so that its summary can be corrected if the process ends with another
-        // exit code than the summary says.
+        // Remember the directory, so that we can correct its summary if the process ends up with a
+        // different exit code.
         super::final_code::track(directory.path());
 
         let origin = Origin {
@@ -73,7 +73,7 @@ impl Output {
         Ok(Batch { pool, targets, directory, origin, keep_data: false, began: Instant::now() })
     }
 
-    /// Creates a directory whose name is the current time and `name`.
+    /// Creates a directory named after the current time and `name`.
     pub(super) fn create_directory(&self, name: &str) -> anyhow::Result<SuiteDirectory> {
         self.clean_abandoned();
         let stamp = chrono::Local::now().format("%Y%m%d-%H%M%S").to_string();
@@ -83,7 +83,8 @@ impl Output {
         })
     }
 
-    /// Removes the data that killed harnesses left behind. An error does not stop the command.
+    /// Removes data left behind by harness processes that were killed. An error here doesn't stop
+    /// the command.
     fn clean_abandoned(&self) {
         if !self.out.is_dir() {
             return;
@@ -111,7 +112,7 @@ impl Output {
         progress::display(self.quiet, style::file(self.style), Some(style::stdout(self.style)))
     }
 
-    /// Like [`Output::progress`], for runs that get no line.
+    /// Like [`Output::progress`], but without a result line for each run.
     pub(super) fn progress_without_results(&self) -> Arc<dyn Progress> {
         progress::display(self.quiet, style::file(self.style), None)
     }
@@ -134,7 +135,7 @@ impl Output {
         Ok(())
     }
 
-    /// Writes a command's report, and the plots of each failed run in its summary.
+    /// Writes a command's report, and the plots for each failed run in its summary.
     pub(super) fn save(
         &self,
         directory: &SuiteDirectory,
@@ -144,7 +145,7 @@ impl Output {
 
         let runs = directory.read_summary().map(|summary| summary.runs).unwrap_or_default();
         for run in runs.iter().filter(|run| run.result == RunResult::Fail) {
-            // A search keeps the files of only some runs.
+            // A search only keeps the files for some of its runs.
             if let Some(detail) = report::detail(directory, run) {
                 directory::write(
                     &directory.run(&run.directory).timeline(),
@@ -155,7 +156,7 @@ impl Output {
         Ok(())
     }
 
-    /// Writes a report without colors and independent of the terminal's width.
+    /// Writes a report to a file, without colors and regardless of terminal width.
     pub(super) fn write(
         &self,
         path: &Path,
@@ -164,8 +165,8 @@ impl Output {
         directory::write(path, text::with_width(None, || render(&style::file(self.style))))
     }
 
-    /// Writes the report of a suite and the counterexample of each run. Prints the report in full if
-    /// `verbose`, else one screen of it.
+    /// Writes a suite's report and each run's counterexample. Prints the full report if `verbose`,
+    /// and a one-screen digest otherwise.
     pub(super) fn publish_suite(
         &self,
         directory: &SuiteDirectory,
@@ -184,7 +185,7 @@ impl Output {
         Ok(())
     }
 
-    /// Writes the counterexample into the directory of a run, if the run has one.
+    /// Writes a run's counterexample into its directory, if it has one.
     fn write_counterexample(&self, suite: &SuiteDirectory, run: &RunRecord) -> anyhow::Result<()> {
         if run.judgements.iter().all(|judgement| judgement.anomalies.is_empty()) {
             return Ok(());
@@ -199,8 +200,8 @@ impl Output {
     }
 }
 
-/// Returns the shell command that calls Splitbrain with `arguments`. It has only the name of the
-/// program, because its path would be meaningless on another machine.
+/// Returns the shell command that calls Splitbrain with `arguments`. We use the bare program name,
+/// because its path would be meaningless on another machine.
 pub(super) fn command_line(arguments: impl IntoIterator<Item = String>) -> anyhow::Result<String> {
     let mut words = vec!["splitbrain".to_string()];
     words.extend(arguments);

@@ -1,4 +1,4 @@
-//! Reports a panic of any thread as a bug of Splitbrain, and remembers that one happened.
+//! Reports a panic in any thread as a Splitbrain bug, and remembers that it happened.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Display;
@@ -13,8 +13,8 @@ pub(super) fn install_hook() {
     }));
 }
 
-/// The backtrace does not depend on `RUST_BACKTRACE`: the timing of a run cannot be repeated, so
-/// there may be no second chance to get it.
+/// Formats a panic with its backtrace, regardless of `RUST_BACKTRACE`. A run's timing can't be
+/// reproduced, so we may not get a second chance.
 fn report(panic: &dyn Display) -> String {
     let backtrace = Backtrace::force_capture();
     match backtrace.status() {

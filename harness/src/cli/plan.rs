@@ -1,4 +1,4 @@
-//! `splitbrain plan`: prints the plans of a suite without running them.
+//! `splitbrain plan`: prints a suite's plans without running them.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

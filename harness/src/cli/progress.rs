@@ -1,4 +1,5 @@
-//! Shows the progress of runs: each test's result on stdout, and on stderr a bar or, with `-v`, a line per fault.
+//! Shows progress while tests run. Each test's result goes to stdout. On stderr we show a progress
+//! bar or, with `-v`, one line per fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -41,7 +42,7 @@ pub(super) fn display(quiet: bool, style: Style, results: Option<Style>) -> Arc<
     }
 }
 
-/// Prints a line on stdout when a test finishes, and passes everything else on.
+/// Prints a line on stdout when a test finishes, and forwards everything else to the live display.
 struct Results {
     style: Style,
     name_width: Mutex<usize>,
@@ -79,17 +80,17 @@ impl Progress for Results {
     }
 }
 
-/// What the events so far have told about a fault.
+/// What we know about a fault from the events so far.
 struct ShownFault {
     kind: String,
-    /// Only the first event of a fault names them.
+    /// We remember the victims, because only a fault's first event names them.
     victims: Vec<String>,
-    /// Only the bar tracks this.
+    /// Whether the fault is active. Only the progress bar tracks this.
     is_in_force: bool,
 }
 
 impl ShownFault {
-    /// Returns the faults of a run before it begins.
+    /// Returns a run's planned faults, in their state before the run starts.
     fn planned_in(run: &PlannedRun) -> BTreeMap<FaultId, ShownFault> {
         let mut faults = BTreeMap::new();
         for planned in &run.faults {
@@ -100,29 +101,29 @@ impl ShownFault {
     }
 }
 
-/// The typical time of a run outside of its load: start, settling and judging.
+/// The time that a run typically needs besides its workload, for startup, settling and judging.
 const OVERHEAD: Duration = Duration::from_millis(1700);
 
-/// A progress bar for the whole batch, with the state of the current run.
+/// A progress bar for the whole batch, which also shows the current run's state.
 struct Bar {
     style: Style,
     bar: ProgressBar,
     current: Mutex<CurrentRun>,
 }
 
-/// The state of the current run.
+/// What the progress bar knows about the current run.
 #[derive(Default)]
 struct CurrentRun {
-    /// The name of the run.
+    /// The run's name.
     run: String,
     is_test: bool,
-    /// The time in the run.
+    /// The time since the run started.
     at: Micros,
     /// The expected duration of all earlier runs.
     before: Duration,
-    /// The expected duration of this run.
+    /// This run's expected duration.
     length: Duration,
-    /// The names of the sidecars.
+    /// Sidecar names, by node ID.
     sidecars: BTreeMap<NodeId, String>,
     leaders: BTreeSet<NodeId>,
     faults: BTreeMap<FaultId, ShownFault>,
@@ -134,14 +135,14 @@ struct CurrentRun {
 #[derive(Default)]
 struct OperationRate {
     per_second: u64,
-    /// The time of the last update.
+    /// When we last updated the rate.
     updated_at: Micros,
-    /// The number of operations up to the last update.
+    /// The operation count at the last update.
     operations: u64,
 }
 
 impl OperationRate {
-    /// Updates the rate about once a second. `operations` counts from the start of the run.
+    /// Updates the rate about once a second. `operations` is the total since the run started.
     fn update(&mut self, at: Micros, operations: u64) {
         let elapsed = at.0.saturating_sub(self.updated_at.0);
         if elapsed >= 1_000_000 {
@@ -249,21 +250,21 @@ impl fmt::Display for CurrentRun {
     }
 }
 
-/// Returns the expected duration of a run.
+/// Returns a run's expected duration.
 fn length(run: &PlannedRun) -> Duration {
     run.duration.duration() + OVERHEAD
 }
 
-/// Prints one line when a run begins, and when a fault begins or ends.
+/// Prints one line when a run starts, and when a fault starts or ends.
 struct Lines {
     style: Style,
     faults: Mutex<BTreeMap<FaultId, ShownFault>>,
-    /// The names of the sidecars.
+    /// Sidecar names, by node ID.
     sidecars: Mutex<BTreeMap<NodeId, String>>,
 }
 
 impl Lines {
-    /// Prints the line for a step of a fault, and remembers the victims for its later steps.
+    /// Prints the line for one step in a fault, and remembers the victims for later steps.
     fn print_fault(&self, at: Micros, id: FaultId, step: &FaultStep, operations_ok: u64) {
         let mut faults = self.faults.lock();
         let Some(fault) = faults.get_mut(&id) else { return };
@@ -272,7 +273,7 @@ impl Lines {
             let sidecars = self.sidecars.lock();
             fault.victims = victims.iter().map(|node| process_name(&sidecars, *node)).collect();
         }
-        // The confirmation follows at once, and gets the line.
+        // The confirmation follows right away, so we print that instead.
         if matches!(step, FaultStep::Requested { .. } | FaultStep::HealRequested) {
             return;
         }
@@ -316,7 +317,8 @@ impl Progress for Lines {
     }
 }
 
-/// Prints a line for the terminal's width, which the threads of a run do not inherit.
+/// Prints a line fitted to the terminal width. A run's threads don't inherit the width, so we set
+/// it again here.
 fn print_fitted(line: impl FnOnce() -> String) {
     eprint(&text::with_width(style::columns(), line));
 }

@@ -34,7 +34,8 @@ pub(super) struct Args {
     dry_run: bool,
 }
 
-/// Removes the results that no `--keep-*` option keeps. Continues if one of them cannot be removed.
+/// Removes the results that no `--keep-*` option protects. Carries on if a result cannot be
+/// removed.
 pub(super) fn main(args: &Args) -> CommandResult {
     let runs = stored::list(&args.out)?;
     let retention = Retention {

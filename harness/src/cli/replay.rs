@@ -1,6 +1,8 @@
 //! `splitbrain replay`: repeats a recorded run.
 //!
-//! A single replay is compared with the recorded run. Of several, only the failure rate is printed.
+//! We compare a single replay with the recorded run. For several replays, we only print the failure
+//! rate. For example, `replay RUN -n 20` might show that 7 of 20 replays lose a write, as the
+//! recorded run did.
 
 use std::path::PathBuf;
 
@@ -57,7 +59,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 /// Replays one recorded run, and reports the outcome.
 struct Replayer<'a> {
     args: &'a Args,
-    /// The number of clusters at a time.
+    /// How many clusters to run at once.
     jobs: u32,
     recorded: RecordedRun,
     replay: ReplayPlan,
@@ -115,7 +117,7 @@ impl Replayer<'_> {
         output.publish_suite(directory, summary, false)
     }
 
-    /// Reports how many of several replays have failed.
+    /// Reports how many replays failed, when there are several.
     fn publish_failure_rate(
         &self,
         directory: &SuiteDirectory,
@@ -146,7 +148,7 @@ impl Replayer<'_> {
     }
 }
 
-/// Prints a line for the last of the finished replays, with the failure rate so far.
+/// Prints a line for the replay that just finished, with the failure rate so far.
 fn print_rate(args: &Args, symptom: &Symptom, finished: &[RunRecord], took: Micros) {
     let run = finished.last().expect("a replay has ended");
     let line = Repetition {

@@ -1,4 +1,4 @@
-//! `splitbrain report`: prints the report of a suite or a run from its directory.
+//! `splitbrain report`: prints a suite's or run's report from its results directory.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub(super) const LATEST: &str = "runs/latest";
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a suite, or of one of its runs
+    /// Suite directory, or one of its run directories
     #[arg(default_value = LATEST)]
     run: PathBuf,
     /// List the operations on this key, in the given run or in the suite's first failed run
@@ -42,7 +42,7 @@ enum Format {
     Json,
     /// JUnit XML for CI systems
     Junit,
-    /// A Markdown table with the expected and the actual result of each run
+    /// A Markdown table with each run's expected and actual result
     Markdown,
     /// Plots of one run's latency, throughput and roles
     Svg,
@@ -80,7 +80,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
-/// Renders the report as text. Without `is_suite`, the summary has only the run that was asked for.
+/// Renders the report as text. If `is_suite` is false, the summary contains only the requested run.
 fn text_report(
     directory: &SuiteDirectory,
     summary: SuiteRecord,
@@ -92,7 +92,7 @@ fn text_report(
     let style = style::stdout(style_args);
 
     match abandoned::writer(directory.path()) {
-        // A single run in the summary has ended, even if its suite has not.
+        // If the user asked for a single run, that run has finished even if its suite has not.
         Some(Writer { process, alive }) if is_suite => {
             let begun = unfinished_runs(directory, &summary);
             let unfinished = UnfinishedSuite { process, alive, begun };
@@ -151,7 +151,7 @@ fn required_detail(suite: &SuiteDirectory, run: &RunRecord) -> Result<RunDetail,
     })
 }
 
-/// Returns the only run of a summary or, of several, the first with the worst result.
+/// Returns a summary's only run or, if there are several, the first run with the worst result.
 pub(super) fn one_run(summary: &SuiteRecord) -> Result<&RunRecord, Failure> {
     let SuiteRecord { runs, directory, .. } = summary;
     match runs.iter().rev().max_by_key(|run| run.result) {
@@ -164,7 +164,7 @@ pub(super) fn one_run(summary: &SuiteRecord) -> Result<&RunRecord, Failure> {
     }
 }
 
-/// Opens the directory of a suite, or of one of its runs.
+/// Opens a suite directory, or one of its run directories.
 pub(super) fn open(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     let (directory, mut summary) =
         if SuiteDirectory::open(path).is_some() { summary::open(path)? } else { open_run(path)? };
@@ -192,8 +192,8 @@ fn open_run(path: &Path) -> anyhow::Result<(SuiteDirectory, SuiteRecord)> {
     Ok((directory, single))
 }
 
-/// Returns the path for the commands that the report suggests: the recorded one if it still leads to
-/// this directory, so that the report equals `report.txt`.
+/// Returns the path to use in the commands that the report suggests. We prefer the recorded path if
+/// it still leads to this directory, so that the report matches `report.txt`.
 fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
     let canonical = |path: &Path| path.canonicalize().ok();
     if canonical(Path::new(&summary.directory)) == canonical(directory.path()) {
@@ -203,7 +203,7 @@ fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
     }
 }
 
-/// Reads the history and the events of a run. The report mentions it if they are missing.
+/// Reads a run's history and events. If they are missing, the report says so.
 pub(super) fn detail(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
     let directory = suite.run(&run.directory).for_workload(run);
     let history = read_history(&directory.history()).ok()?;

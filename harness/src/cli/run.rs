@@ -1,4 +1,8 @@
 //! `splitbrain run`: runs suites and prints their reports.
+//!
+//! For example, `splitbrain run a.yaml b.yaml` first plans both suites, so a typo in b.yaml is
+//! reported before any cluster starts. It then runs each suite in its own results directory, and
+//! exits with the worse result.
 
 use std::path::PathBuf;
 
@@ -24,8 +28,8 @@ use super::output::Output;
 use super::sources::{self, HashedSuite};
 use super::{CommandResult, Failure, database, eprint, number, print, style, with_pool};
 
-/// The size in bytes of `--out` above which the command suggests `prune`. It never removes results
-/// itself, because they may be the only evidence of a rare failure.
+/// We suggest `prune` once `--out` grows beyond this many bytes. We never remove results ourselves,
+/// because they may be the only evidence for a rare failure.
 const LARGE: u64 = 1 << 30;
 
 #[derive(clap::Args)]
@@ -68,7 +72,7 @@ pub(super) struct Args {
     database: database::Args,
 }
 
-/// A suite that is planned and whose targets are usable.
+/// A planned suite whose targets are known to be usable.
 struct PlannedSuite {
     name: String,
     sha256: String,
@@ -76,9 +80,10 @@ struct PlannedSuite {
     part: Option<PartRecord>,
     runs: Vec<PlannedRun>,
     targets: Targets,
-    /// The settings to try if a run fails; `None` if the report has no answer.
+    /// Other settings to try if a run fails, or `None` if the report has no "answer" table (see
+    /// `prepare`).
     alternatives: Option<Alternatives>,
-    /// The shipped scenarios of the store, for the answer.
+    /// The store's shipped scenarios, for the "answer" table.
     scenarios: Vec<Scenario>,
 }
 
@@ -90,8 +95,9 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     with_pool(jobs(args), &|pool| run_suites(args, verbose, pool))
 }
 
-/// Returns the most runs at a time; on a busy machine there are fewer. The built-in gate's runs mostly wait. Any
-/// other suite may have heavy nodes or gates on latency, and interleaved logs would be unreadable.
+/// Returns how many runs may execute at once; a busy machine gets fewer. We only run the built-in
+/// release suite in parallel, because its runs mostly wait. Other suites may have heavy nodes or
+/// latency gates. With `-v`, interleaved logs would be unreadable.
 fn jobs(args: &Args) -> u32 {
     if !args.suite.is_empty() || !args.hosts.is_empty() || tracing::enabled!(tracing::Level::INFO) {
         return 1;
@@ -100,9 +106,9 @@ fn jobs(args: &Args) -> u32 {
     processors.min(4) as u32 + 2
 }
 
-/// Runs the suites one after the other, and returns the exit code of the worst result.
+/// Runs the suites one after another, and returns the exit code for the worst result.
 fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
-    // Report the errors of all suites before the first cluster starts.
+    // Report errors in all suites before the first cluster starts.
     let kinds = splitbrain_targets::kinds()?;
     let mut suites = Vec::new();
     for loaded in sources::load(&args.suite)? {
@@ -127,7 +133,7 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
         }
     }
 
-    // The last line must be the verdict of the whole command, not of its last suite.
+    // The last line must give the verdict for the whole command, not just for its last suite.
     let code = ExitCode::from_result(judge::worst(results.iter().copied()));
     if planned > 1 {
         let passed = results.iter().filter(|result| **result == RunResult::Pass).count();
@@ -141,7 +147,7 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     Ok(code)
 }
 
-/// Prints a note if the directory of results has grown large.
+/// Prints a note if the results directory has grown large.
 fn suggest_pruning(output: &Output) {
     let bytes = on_disk(&output.out);
     if bytes > LARGE {
@@ -151,9 +157,9 @@ fn suggest_pruning(output: &Output) {
     }
 }
 
-/// Applies the options of `splitbrain run` to a suite, and plans its runs. In this order, `--set` changes
-/// the store's settings, `--only` selects runs, `--part` takes this machine's share of them, and `--repeat`
-/// copies them.
+/// Applies the `splitbrain run` options to a suite, and plans its runs. First `--set` changes the
+/// store's settings, then `--only` selects tests, `--part` takes this machine's share of them, and
+/// finally `--repeat` copies them.
 fn prepare(
     args: &Args,
     loaded: HashedSuite,
@@ -166,25 +172,28 @@ fn prepare(
     let fixed_seed = args.seed.or(suite.seed);
     let seed = fixed_seed.unwrap_or_else(sources::random_seed);
 
-    // The alternatives are other settings with which a failed run can be repeated.
+    // The alternatives are other settings that we can try if a run fails.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
     if let Some(glob) = &args.only {
         selection::retain_matching(&mut suite, kinds, glob)?;
     }
-    // Only now check the settings, because they need not suit the runs that `--only` has removed.
+    // Check the settings only now, because they don't have to be valid for the tests that `--only`
+    // removed.
     if !args.set.is_empty() {
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
 
-    // If the user names a suite and gives `--set`, the report begins with an "answer": a table of what the
-    // store lost with these settings. Only that table needs the scenarios and the alternatives. The default
-    // suite keeps its ordinary report, which the checks before a release use to show an explained failure.
+    // If the user names a suite and gives `--set`, the report begins with an "answer": a table of
+    // what the store lost with these settings. Only that table needs the scenarios and the
+    // alternatives. The default suite keeps its ordinary report, which our pre-release checks use
+    // to show an explained failure.
     let has_answer = !args.set.is_empty() && !args.suite.is_empty();
     let scenarios = if has_answer { scenarios::list(&suite, kinds) } else { Vec::new() };
     let alternatives = has_answer.then_some(alternatives);
 
-    // `--part` keeps only its share of the runs, but records the runs of all parts, which `merge` needs.
+    // `--part` keeps only its own share of the runs, but records the runs in all parts, because
+    // `merge` needs that list.
     let mut part_record = None;
     if let Some(part) = args.part {
         let selected = part.select(&suite);
@@ -213,7 +222,7 @@ fn prepare(
     })
 }
 
-/// Plans each run of a suite `repeat` times.
+/// Plans each test in a suite `repeat` times.
 fn plan_runs(
     suite: &Suite,
     repeat: u32,
@@ -231,7 +240,7 @@ fn part_needs_seed(part: Part) -> Failure {
     ))
 }
 
-/// Applies `--stop-on-violation` to the runs that would otherwise go on to their end.
+/// Applies `--stop-on-violation` to the tests that would otherwise run to the end.
 fn stop_runs_on_violation(suite: &mut Suite) {
     for run in &mut suite.tests {
         if run.stop == Stop::AtEnd {
@@ -241,7 +250,8 @@ fn stop_runs_on_violation(suite: &mut Suite) {
 }
 
 /// Runs one suite in a new directory, prints its report, and returns its result. If the suite has
-/// `alternatives` to the settings of `--set`, runs that show an anomaly are repeated with those.
+/// `alternatives` to the `--set` settings, we repeat any run that shows an anomaly with those
+/// alternatives.
 fn run_suite(
     args: &Args,
     verbose: bool,
@@ -260,7 +270,7 @@ fn run_suite(
     batch.origin.scenarios = scenarios;
     batch.origin.given_settings = args.set.iter().map(|given| given.name().to_string()).collect();
 
-    // Without the link, `splitbrain report runs/latest` would show other results than these.
+    // Without the link, `splitbrain report runs/latest` would show the wrong results.
     if let Err(error) = batch.directory.link_as_latest() {
         batch.directory.remove()?;
         let link = args.output.out.join("latest");
@@ -272,12 +282,12 @@ fn run_suite(
 
     let mut summary = batch.run(&runs, args.output.progress())?;
 
-    // The repetitions are unplanned runs. `splitbrain merge` expects none in the results of `--part`, and
-    // `--stop-on-violation` asks for a quick end.
+    // Trying alternatives adds unplanned runs. `splitbrain merge` doesn't expect any in `--part`
+    // results, and `--stop-on-violation` asks us to finish quickly.
     let may_add_runs = args.part.is_none() && !args.stop_on_violation;
     if may_add_runs && let Some(alternatives) = &alternatives {
         let tried = try_alternatives(args, &mut batch, &runs, alternatives, kinds, &mut summary);
-        // An error must not hide the violation that is proven already.
+        // An error must not hide the violation that we already proved.
         if let Err(error) = tried {
             eprint(&format!("error: {error:#}"));
         }
@@ -340,7 +350,8 @@ fn needs_alternative(run: &PlannedRun, summary: &SuiteRecord) -> bool {
     showed_anomaly && !has_passing_alternative
 }
 
-/// The settings of an alternative can name a program that is not installed.
+/// Returns whether a plan's target can start. An alternative's settings may name a program that is
+/// not installed.
 fn has_usable_target(plan: &PlannedRun) -> bool {
     Targets::open(std::slice::from_ref(plan), 1).is_ok()
 }

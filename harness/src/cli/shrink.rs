@@ -18,7 +18,8 @@ use crate::search::shrink::{Outcome, Progress, RecordedFailure};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// Directory of a failed run, such as runs/latest/leader-killed, or a suite directory with --only
+    /// A failed run's directory, such as runs/latest/leader-killed, or a suite directory with
+    /// --only
     run: PathBuf,
     /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]
@@ -28,7 +29,7 @@ pub(super) struct Args {
     budget: Time,
     #[command(flatten)]
     parallel: JobsArg,
-    /// Continue the earlier search of the same run whose results are in DIR
+    /// Continue an earlier search on the same run, whose results are in DIR
     #[arg(long, value_name = "DIR")]
     resume: Option<PathBuf>,
     #[command(flatten)]
@@ -51,8 +52,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// Searches for a smaller plan that fails like the `recorded` run, and prints the report. If this is the
-/// last step of `splitbrain explore`, `explore_code` is the exit code with which that command will end.
+/// Searches for a smaller plan that fails like the `recorded` run, and prints the report. When
+/// `splitbrain explore` calls this as its last step, `explore_code` is that command's exit code.
 pub(super) fn shrink(
     pool: &Pool,
     parallelism: Parallelism,
@@ -83,7 +84,7 @@ pub(super) fn shrink(
             Ok(ExitCode::Undecided)
         }
         Outcome::Finished(mut report, code) => {
-            // The last line of the report must show the exit code of the whole command.
+            // The report's last line must show the exit code for the whole command.
             if let Some(explore_code) = explore_code {
                 let (_, own_reason) = &report.exit;
                 let reason = format!("{}; {own_reason}", explore_code.meaning());

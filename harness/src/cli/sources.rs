@@ -19,7 +19,7 @@ use super::Failure;
 /// A suite and the SHA-256 of its file.
 pub(super) struct HashedSuite {
     pub(super) suite: Suite,
-    /// In hexadecimal digits.
+    /// The hash, in hexadecimal.
     pub(super) sha256: String,
 }
 
@@ -27,20 +27,20 @@ pub(super) struct HashedSuite {
 #[derive(Default)]
 pub(super) struct LoadedSuites {
     pub(super) valid: Vec<HashedSuite>,
-    /// The message for each of the others, ready to print.
+    /// A ready-to-print message for each invalid suite.
     pub(super) errors: Vec<String>,
 }
 
 /// A suite that is not parsed yet.
 struct SuiteText {
-    /// The name of its file in error messages.
+    /// The file name to show in error messages.
     name: String,
     text: String,
-    /// The version of the store, if the suite was given as `NAME@VERSION`.
+    /// The store version, if the suite was given as `NAME@VERSION`.
     version: Option<String>,
 }
 
-/// Loads and validates suites, by default the built-in release suite. Reports the errors of all
+/// Loads and validates suites, by default the built-in release suite. Reports the errors in all
 /// files together.
 pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<HashedSuite>, Failure> {
     let LoadedSuites { valid, errors } = load_valid(paths)?;
@@ -50,7 +50,8 @@ pub(super) fn load(paths: &[PathBuf]) -> Result<Vec<HashedSuite>, Failure> {
     Ok(valid)
 }
 
-/// Loads one suite and chooses its seed: `seed`, else the suite's own, else a random one.
+/// Loads one suite and chooses its seed. We use `seed` if given, then the suite's own seed, and
+/// otherwise a random one.
 pub(super) fn load_one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite, Seed), Failure> {
     let paths: Vec<PathBuf> = path.map(Path::to_path_buf).into_iter().collect();
     let suite = load(&paths)?.swap_remove(0).suite;
@@ -58,13 +59,13 @@ pub(super) fn load_one(path: Option<&Path>, seed: Option<Seed>) -> Result<(Suite
     Ok((suite, seed))
 }
 
-/// Returns a seed from the current time, short enough to be typed again.
+/// Returns a seed based on the current time, short enough to type in again.
 pub(super) fn random_seed() -> Seed {
     let now = chrono::Local::now();
     Seed(u64::from(now.timestamp_subsec_nanos()) ^ (now.timestamp() as u64 & 0xffff_ffff))
 }
 
-/// Plans the run with exactly the name `only`, or the first run.
+/// Plans the test whose name is exactly `only`, or by default the first test.
 pub(super) fn plan_one(
     suite: &Suite,
     seed: Seed,
@@ -83,7 +84,8 @@ pub(super) fn plan_one(
     )))
 }
 
-/// Returns the valid suites, and the errors of the others. Without any path, it loads the built-in suite.
+/// Returns the valid suites, and the errors for the invalid ones. Loads the built-in suite if
+/// `paths` is empty.
 pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
     let kinds = splitbrain_targets::kinds()?;
     let mut loaded = LoadedSuites::default();
@@ -108,7 +110,8 @@ fn parse(source: SuiteText, kinds: &KnownTargets) -> Result<HashedSuite, Failure
     Ok(HashedSuite { suite, sha256: hexadecimal(&sha256(&text)) })
 }
 
-/// Reads the shipped suite `NAME` or `NAME@VERSION`, else stdin for `-`, else a file.
+/// Reads a suite's text. `path` is a shipped suite (`NAME` or `NAME@VERSION`), `-` for stdin, or
+/// otherwise a file.
 fn read(path: &Path) -> Result<SuiteText, Failure> {
     let Package { name, version } = Package::parse(&path.to_string_lossy());
     if let Some((file, text)) = suite::named(&name) {

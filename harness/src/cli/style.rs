@@ -7,7 +7,7 @@ use clap::ColorChoice;
 use rustix::termios::tcgetwinsize;
 use splitbrain_reports::text::{Charset, Style};
 
-/// The options for the appearance of reports.
+/// Options that control how reports look.
 #[derive(Clone, Copy, clap::Args)]
 pub(super) struct StyleArgs {
     /// Character set of the report; `auto` uses Unicode if the locale and the terminal support it
@@ -43,7 +43,7 @@ pub(super) fn stderr_color() -> bool {
     color(ColorChoice::Auto, std::io::stderr().is_terminal())
 }
 
-/// Returns the width of the screen: `COLUMNS`, or that of the terminal on stdout.
+/// Returns the screen width, from `COLUMNS` or else from the terminal on stdout.
 pub(super) fn columns() -> Option<usize> {
     let requested = variable("COLUMNS").and_then(|columns| columns.parse().ok());
     let terminal = || tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
@@ -51,7 +51,7 @@ pub(super) fn columns() -> Option<usize> {
 }
 
 fn charset(requested: CharsetChoice) -> Charset {
-    // The first of these that is set and not empty decides, as in locale(7).
+    // The first non-empty variable wins, as in locale(7).
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(variable).unwrap_or_default();
     let utf8 = ["utf-8", "utf8"].iter().any(|name| locale.to_lowercase().contains(name));
     let dumb = is_dumb_terminal();
@@ -69,7 +69,7 @@ fn color(when: ColorChoice, terminal: bool) -> bool {
     match when {
         ColorChoice::Always => true,
         ColorChoice::Never => false,
-        // no-color.org, and the convention of CLICOLOR_FORCE.
+        // See no-color.org and the CLICOLOR_FORCE convention.
         ColorChoice::Auto if variable("NO_COLOR").is_some() => false,
         ColorChoice::Auto if variable("CLICOLOR_FORCE").is_some() => true,
         ColorChoice::Auto => terminal && !is_dumb_terminal(),

@@ -1,4 +1,5 @@
-//! The store that a search tests: a target by its name, a description, or a run of a suite.
+//! Loads the store that a search tests. The user can give a target name, a target file, or a test
+//! in a suite.
 
 use std::path::{Path, PathBuf};
 
@@ -39,7 +40,8 @@ pub(super) struct SubjectArgs {
 }
 
 impl SubjectArgs {
-    /// Loads and validates the store. Also returns `seed`, else that of the suite, else a random one.
+    /// Loads and validates the store. Also returns the seed to use: `seed` if given, then the
+    /// suite's seed, and otherwise a random one.
     pub(super) fn load(
         &self,
         seed: Option<Seed>,
@@ -75,7 +77,7 @@ impl SubjectArgs {
         ))
     }
 
-    /// Returns a suite with one run, whose workload is the first that the target supports.
+    /// Returns a suite with a single test, using the first workload that the target supports.
     fn suite_of_target(&self, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let run = json!({ "target": self.target.display().to_string() });
         suite_with_any_workload("explore", &run, kinds, &|suite| self.adapt(suite, kinds))
@@ -87,7 +89,7 @@ impl SubjectArgs {
         self.adapt(suite_with_workload("explore", &run, workload, kinds)?, kinds)
     }
 
-    /// Applies `--set` and `--consistency` to every run.
+    /// Applies `--set` and `--consistency` to every test.
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
         for run in &mut suite.tests {
@@ -101,8 +103,8 @@ impl SubjectArgs {
     }
 }
 
-/// Returns a suite of one run with the keys of `run`, and with the first workload that its target
-/// supports after `adapt`. Registers come first.
+/// Returns a suite with a single test built from the keys in `run`. We use the first workload that
+/// the target supports after `adapt`, trying registers first.
 pub(super) fn suite_with_any_workload(
     name: &str,
     run: &Json,
@@ -123,7 +125,7 @@ pub(super) fn suite_with_any_workload(
     Err(register_failure)
 }
 
-/// Returns a validated suite of one run with the keys of `run` and this workload.
+/// Returns a validated suite with a single test, built from the keys in `run` and this workload.
 fn suite_with_workload(
     name: &str,
     run: &Json,
@@ -140,7 +142,8 @@ fn suite_with_workload(
         .map_err(|error| Failure::invalid_document(&error))
 }
 
-/// Returns whether `path` names a suite. A target wins over a shipped suite of the same name.
+/// Returns whether `path` names a suite. A target name takes precedence over a shipped suite with
+/// the same name.
 pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     let name = path.display().to_string();
     let without_version = TargetSpec::named_with_version(&name).kind;

@@ -3,7 +3,7 @@
 use splitbrain_record::Metric;
 use splitbrain_runner::suite::manual;
 
-/// Returns each term with its section of the manual.
+/// Returns each term with its section in the manual.
 pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
     manual::sections().filter(|(name, _)| name.parse::<Metric>().is_err())
 }

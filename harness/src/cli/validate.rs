@@ -1,4 +1,4 @@
-//! `splitbrain validate`: prints all errors of suites and descriptions without running them.
+//! `splitbrain validate`: prints all errors in suite and target files without running them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ pub(super) struct Args {
     hosts: Vec<HostName>,
 }
 
-/// What the command prints at its end.
+/// What the command prints when it finishes.
 #[derive(Default)]
 struct ValidationReport {
     /// The lines about valid files, for stdout.
@@ -36,7 +36,7 @@ struct ValidationReport {
     errors: Vec<String>,
 }
 
-/// Validates each file, which is a suite or the description of a store, and reports the errors of all.
+/// Validates each suite or target file, and reports the errors in all of them.
 pub(super) fn main(args: &Args) -> CommandResult {
     let kinds = splitbrain_targets::kinds()?;
     let mut report = ValidationReport::default();
@@ -77,7 +77,8 @@ impl ValidationReport {
         }
     }
 
-    /// Plans a suite that could be parsed, and notes whether its hosts and this machine can run it.
+    /// Plans a suite that parsed successfully, and notes whether its hosts and this machine can run
+    /// it.
     fn add_suite(&mut self, suite: &Suite, kinds: &KnownTargets) -> Result<(), Failure> {
         // The number of runs does not depend on the seed.
         let planned = plan::expand(suite, kinds, Seed(0), None).map_err(Failure::usage)?;
@@ -123,7 +124,7 @@ impl ValidationReport {
     }
 }
 
-/// Returns why a run cannot take place on its hosts, if there is a reason.
+/// Returns why a test cannot run on its hosts, or `None` if it can.
 fn refusal_of_hosts(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     let description = run.target.kind_in(kinds)?.with(&run.target.all_settings()).ok()?;
     run.refusal_of_hosts(&description)

@@ -1,7 +1,8 @@
-//! Unpacks Debian packages into a directory, which needs no root and starts no service.
+//! Unpacks Debian packages into a directory. Unlike a normal installation, this needs no root and
+//! starts no service.
 //!
-//! APT uses the system's sources, but package lists and a cache of our own. It downloads the named packages,
-//! and those of their dependencies that the system lacks.
+//! We run APT with the system's sources, but with our own package lists and cache. It downloads the
+//! named packages, plus any dependencies that the system lacks.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,8 @@ use anyhow::Context as _;
 
 use super::runner::{Invocation, Runner, ToolFailure};
 
-/// Unpacks `packages` into `root`. The downloads are kept under the name `store` until that has succeeded.
+/// Unpacks `packages` into `root`. We keep the downloads under the name `store` until unpacking
+/// succeeds.
 pub(super) fn unpack(
     store: &str,
     packages: &[String],
@@ -24,13 +26,13 @@ pub(super) fn unpack(
         .with_context(|| format!("cannot write to {}", state.display()))?;
     let apt_get = || Invocation::new("apt-get", &state).arg("--config-file").path(&configuration);
 
-    // One unreachable source fails the update, although the others may have all that we need.
+    // One unreachable source fails the update, even though the others may have everything we need.
     let update_failure = match runner.run(apt_get().arg("update")) {
         Ok(_) => None,
         Err(error) => Some(error.downcast::<ToolFailure>()?),
     };
 
-    // `autoclean` removes versions that an earlier attempt has downloaded, and that are now outdated.
+    // `autoclean` removes outdated versions that an earlier attempt downloaded.
     runner.run(apt_get().arg("autoclean"))?;
     let options = ["--download-only", "--reinstall", "--no-install-recommends", "--yes"];
     if let Err(error) = runner.run(apt_get().arg("install").args(options).args(packages)) {

@@ -1,4 +1,4 @@
-//! Builds drivers from the sources that the program carries.
+//! Builds drivers from the sources embedded in the binary.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,15 +10,16 @@ use splitbrain_targets::installed::{self, DRIVER_PREFIX};
 
 use super::runner::{Invocation, Runner};
 
-/// Builds the drivers of the stores with these names, and puts them into the data directory `data`.
+/// Builds the drivers for the named stores, and puts them into the data directory `data`.
 pub(super) fn build(
     stores: &BTreeSet<String>,
     runner: &Runner<'_>,
     data: &Path,
 ) -> anyhow::Result<()> {
-    // The build directory stays, so that an interrupted build continues, and drivers share their libraries.
+    // We keep the build directory, so that an interrupted build can resume and drivers can share
+    // compiled libraries.
     let sources = runner.cache().join("drivers");
-    // Cargo would compile the leftover sources of another version too.
+    // Start clean, or Cargo would also compile sources left over from another version.
     super::create_empty(&sources.join("src"))?;
     embedded::unpack("drivers", &sources)
         .with_context(|| format!("cannot write to {}", sources.display()))?;
@@ -43,7 +44,7 @@ pub(super) fn build(
     Ok(())
 }
 
-/// Copies a file, which gets its name only when it is complete.
+/// Copies a file under a temporary name, and renames it once it is complete.
 fn copy_whole(from: &Path, to: &Path) -> std::io::Result<()> {
     let partial = to.with_extension("partial");
     fs::create_dir_all(to.parent().expect("the path has a file name"))?;

@@ -1,9 +1,12 @@
 //! Installs stores and their drivers into the user's data directory, without root.
 //!
-//! A shipped suite names what it needs: the `package` and the `driver` of its targets. [`Plan::new`] turns
-//! that into [`Step`]s without changing anything, and an [`Installer`] executes them. The last step for each
-//! store starts it, and only then does the store count as installed
-//! (see [`installed`](splitbrain_targets::installed)).
+//! A shipped suite says what it needs through its targets' `package` and `driver`. [`Plan::new`]
+//! turns that into [`Step`]s without changing anything, and an [`Installer`] executes them. The
+//! last step for each store starts it, and only then does the store count as installed (see
+//! [`installed`](splitbrain_targets::installed)).
+//!
+//! For example, `splitbrain install etcd@3.6` looks up the newest 3.6.x release, unpacks it, and
+//! starts and stops an etcd cluster. If the cluster doesn't come up, we remove the directory again.
 //!
 //! - `recipe` reads each store's `install.yaml`, which says where its programs come from.
 //! - `debian` and `registry` download them, and `unpack` puts a package together.
@@ -37,23 +40,23 @@ use splitbrain_targets::installed::Installation;
 
 use self::runner::Runner;
 
-/// Executes the steps of a plan. When dropped, it removes a store that has not passed its check.
+/// Executes a plan's steps. When dropped, it removes any store that has not passed its check.
 pub struct Installer<'a> {
     pool: &'a Pool,
     runner: Runner<'a>,
     data: PathBuf,
-    /// The store that is unpacked, and waits for the check in the next step.
+    /// The store that we just unpacked, which the next step will check.
     on_trial: Option<Installation>,
     _lock: File,
 }
 
 impl<'a> Installer<'a> {
-    /// Creates and locks the data directory. If another installation holds the lock, it calls `on_wait` and
-    /// waits. `on_output` gets the newest line that a running tool has printed.
+    /// Creates and locks the data directory. If another installation holds the lock, we call
+    /// `on_wait` and wait. `on_output` receives the running tool's latest output line.
     ///
     /// # Errors
     ///
-    /// If the directory cannot be written, or [`Interrupted`] after a signal.
+    /// Fails if the directory cannot be written, or with [`Interrupted`] after a signal.
     pub fn new(
         pool: &'a Pool,
         data: &Path,
@@ -65,16 +68,18 @@ impl<'a> Installer<'a> {
         Ok(Installer { pool, runner, data: data.into(), on_trial: None, _lock: lock })
     }
 
-    /// Returns the file with the output of the running tool.
+    /// Returns the file that holds the running tool's output.
     pub fn log(&self) -> PathBuf {
         self.runner.log()
     }
 
-    /// Executes one step. Returns the store's name and version if the step has completed its installation.
+    /// Executes one step. Returns the store's name and version if this step completed its
+    /// installation.
     ///
     /// # Errors
     ///
-    /// [`Interrupted`] after a signal, a usage error for an unknown version, or the reason why the step failed.
+    /// [`Interrupted`] after a signal, a usage error for an unknown version, or the reason why the
+    /// step failed.
     pub fn execute(&mut self, step: &Step) -> anyhow::Result<Option<String>> {
         if self.pool.signals.is_interrupted() {
             bail!(Interrupted);
@@ -95,7 +100,7 @@ impl<'a> Installer<'a> {
         Ok(None)
     }
 
-    /// Starts and stops a cluster, and then commits the store that it ran.
+    /// Starts and stops a cluster to check that the store works, and then commits the installation.
     fn check(&mut self, run: &PlannedRun) -> anyhow::Result<String> {
         let started = cluster::with_running(self.pool, run, async |target, _| {
             Ok(format!("{} {}", target.name(), target.version()).trim_end().to_string())
@@ -123,7 +128,8 @@ impl Drop for Installer<'_> {
     }
 }
 
-/// Keeps a second installer from removing the files that this one is unpacking.
+/// Locks the data directory, so that a second installer can't remove the files that we are
+/// unpacking.
 fn lock(data: &Path, pool: &Pool, on_wait: &dyn Fn()) -> anyhow::Result<File> {
     let unwritable = |error| {
         let help = "set XDG_DATA_HOME to a directory that you can write to";
@@ -145,7 +151,7 @@ fn lock(data: &Path, pool: &Pool, on_wait: &dyn Fn()) -> anyhow::Result<File> {
     bail!(Interrupted)
 }
 
-/// Creates an empty directory, in place of what an earlier attempt has left there.
+/// Creates an empty directory, replacing anything that an earlier attempt left there.
 fn create_empty(directory: &Path) -> anyhow::Result<()> {
     if directory.exists() {
         fs::remove_dir_all(directory)

@@ -1,4 +1,7 @@
-//! Decides which steps an installation needs. It changes nothing, and uses no network.
+//! Decides which steps an installation needs, without changing anything or using the network.
+//!
+//! For example, if a store's driver and package are both missing, the plan installs any missing
+//! tools, builds the driver, unpacks the package, and finally starts a cluster to check it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,19 +26,19 @@ use super::unpack::Request;
 pub enum Scope {
     /// The store, and the drivers that its suite needs.
     Everything,
-    /// Its drivers, including the one for `run --url`.
+    /// Only the store's drivers, including the driver for `run --url`.
     DriverOnly,
 }
 
-/// One step of an installation.
+/// One installation step.
 pub enum Step {
     /// Installs a missing tool from conda-forge.
     Tool(Tool),
-    /// Builds the drivers of the stores with these names.
+    /// Builds the drivers for the named stores.
     Drivers(BTreeSet<String>),
     /// Downloads and unpacks a package.
     Unpack(Box<Request>),
-    /// Starts the cluster of a run without faults.
+    /// Starts a test's cluster, without faults, to check that the store works.
     Check(Box<PlannedRun>),
 }
 
@@ -61,7 +64,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// The steps that install what some suites need.
+/// The steps needed to install everything that a set of suites requires.
 pub struct Plan {
     /// The data directory.
     pub directory: PathBuf,
@@ -72,7 +75,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Plans to install what `suites` need and this machine lacks.
+    /// Plans to install whatever `suites` need that this machine lacks.
     pub fn new(suites: &[Suite], scope: Scope, kinds: &KnownTargets) -> anyhow::Result<Plan> {
         let directory = installed::data_directory()?;
         let mut planner = Planner { data: &directory, kinds, needs: Needs::default() };
@@ -94,7 +97,7 @@ impl Plan {
             }
         }
 
-        // A recipe's script and the checks can need the drivers.
+        // Build the drivers first, because recipe scripts and checks may need them.
         if !drivers.is_empty() {
             steps.push(Step::Drivers(drivers));
         }
@@ -103,11 +106,11 @@ impl Plan {
     }
 }
 
-/// What the suites so far need.
+/// What the suites that we have seen so far need.
 #[derive(Default)]
 struct Needs {
     tools: BTreeSet<Tool>,
-    /// The drivers that are missing, by the name of their store.
+    /// The missing drivers, by store name.
     drivers: BTreeSet<String>,
     /// The packages for which `store_steps` has a step.
     packages: Vec<Package>,
@@ -125,7 +128,7 @@ impl Planner<'_> {
     fn add_suite(&mut self, suite: &Suite, scope: Scope) -> anyhow::Result<()> {
         let runs = plan::expand(suite, self.kinds, Seed(1), None).map_err(usage)?;
 
-        // One run for each package is enough to see that it starts.
+        // One run per package is enough to see that it starts.
         let mut seen = Vec::new();
         for run in runs {
             let description = run.target.kind_in(self.kinds).expect("the suite is valid").clone();
@@ -152,7 +155,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Adds the description's driver if it is a shipped one, and missing.
+    /// Adds the target's driver if we ship it and it is not installed yet.
     fn add_driver(&mut self, description: &Description) {
         let line = description.client.driver.as_deref().unwrap_or_default();
         let program = line.split_whitespace().next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The recipes in each store's `install.yaml`, which say where the programs of a package come from.
+//! The recipes in each store's `install.yaml`, which say where a package's programs come from.
 
 use std::collections::BTreeMap;
 
@@ -13,24 +13,26 @@ use super::tools::Tool;
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub(super) struct Recipe {
-    /// The Debian packages of the default version: names, or APT patterns, which begin with `?`.
+    /// The Debian packages for the default version. Each is a name or an APT pattern, which begins
+    /// with `?`.
     pub(super) debian: Vec<String>,
-    /// Glob patterns for the program directories in those packages, besides the standard ones.
+    /// Glob patterns for any nonstandard program directories in the Debian packages.
     pub(super) debian_path: Vec<String>,
-    /// The source of `NAME@VERSION`, and of the default version where Debian's packages are not available.
+    /// Where to get `NAME@VERSION`, and also the default version if Debian's packages are not
+    /// available.
     pub(super) registry: Option<Registry>,
-    /// The source of the versions that `registry` lacks.
+    /// Where to get the versions that `registry` lacks.
     pub(super) fallback: Option<Registry>,
     /// The default version in the registry; by default the newest.
     pub(super) version: Option<String>,
-    /// The name of the server if it is a single program, for the fault `upgrade`.
+    /// The server's program name, if it is a single program. The `upgrade` fault needs this.
     pub(super) program: Option<String>,
     /// The tools that `script` or the store's own scripts run.
     pub(super) needs: Vec<Tool>,
-    /// A script that completes the installation. It runs in a copy of the store's directory, and its argument
-    /// is the directory of the installation.
+    /// A script that completes the installation. It runs in a copy of the store's directory, and
+    /// gets the installation directory as its argument.
     pub(super) script: Option<String>,
-    /// The directory of `workloads/stores/` that has the recipe.
+    /// The directory in `workloads/stores/` that contains the recipe.
     #[serde(skip)]
     pub(super) store: &'static str,
 }

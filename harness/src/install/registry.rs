@@ -1,4 +1,8 @@
-//! The package registries that have several versions of a store.
+//! Downloads specific store versions from package registries: conda-forge, the Go module proxy,
+//! Maven Central and PyPI.
+//!
+//! For example, for version `3.6` we list the registry's releases, pick the newest 3.6.x, and
+//! download or build it with the registry's own client.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +19,7 @@ use splitbrain_targets::installed::{Package, newest_matching, version_numbers};
 use super::runner::{Invocation, Runner};
 use super::tools::Tool;
 
-/// The number of release series that the error for an unknown version lists.
+/// How many release series we list in the error for an unknown version.
 const LISTED_MAX: usize = 8;
 
 const DEPENDENCY_PLUGIN: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1";
@@ -24,13 +28,14 @@ const DEPENDENCY_PLUGIN: &str = "org.apache.maven.plugins:maven-dependency-plugi
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) enum Registry {
-    /// A package of conda-forge.
+    /// A conda-forge package.
     Conda(String),
-    /// Go modules with a `main` package at their root and the same versions, by program name.
+    /// Go modules, by program name. Each has a `main` package at its root, and all share the same
+    /// versions.
     Go(BTreeMap<String, String>),
-    /// The store's `group:artifact`, followed by further libraries as `group:artifact:version`.
+    /// The store's `group:artifact`, followed by any extra libraries as `group:artifact:version`.
     Maven(Vec<String>),
-    /// A package of PyPI.
+    /// A PyPI package.
     Pypi(String),
 }
 
@@ -56,7 +61,8 @@ impl Registry {
         }
     }
 
-    /// Returns the newest release that matches the version of `package`, or the newest of all.
+    /// Returns the newest release that matches the version in `package`, or the newest release
+    /// overall if no version is given.
     pub(super) fn find_release(
         &self,
         package: &Package,
@@ -107,7 +113,7 @@ impl Registry {
         }
     }
 
-    /// Downloads or builds one release into the `directory` of an installation.
+    /// Downloads or builds one release into the installation `directory`.
     pub(super) fn download(
         &self,
         release: &str,
@@ -137,7 +143,8 @@ impl Registry {
     }
 }
 
-/// Returns the last release of each of the newest series, such as `3.5.21` and `3.6.5`. `releases` are sorted.
+/// Returns the last release in each of the newest series, such as `3.5.21` and `3.6.5`. `releases`
+/// must be sorted.
 fn newest_of_series(releases: &[String]) -> Vec<&str> {
     let series = |release: &str| release.rsplit_once('.').map(|(series, _)| series.to_string());
 
@@ -156,7 +163,7 @@ fn conda_forge(command: &str, cwd: &Path) -> Invocation {
     ])
 }
 
-/// Installs a package of conda-forge, such as `name==1.2`, and its dependencies into `prefix`.
+/// Installs a conda-forge package, such as `name==1.2`, and its dependencies into `prefix`.
 pub(super) fn create_conda_environment(
     spec: &str,
     prefix: &Path,
@@ -170,7 +177,7 @@ fn go(cwd: &Path) -> Invocation {
     Invocation::new("go", cwd).env("CGO_ENABLED", "0").env("GOWORK", "off")
 }
 
-/// Builds the programs as dependencies of an empty module, because `go install` refuses a module that has
+/// Builds Go programs as dependencies of an empty module, because `go install` rejects modules with
 /// `replace` directives.
 fn build_go_programs(
     modules: &BTreeMap<String, String>,
@@ -197,7 +204,8 @@ fn maven(goal: &str, cwd: &Path, runner: &Runner<'_>) -> Invocation {
         .arg(format!("{DEPENDENCY_PLUGIN}:{goal}"))
 }
 
-/// Maven has no command that lists versions, but it saves their list when it resolves `RELEASE`.
+/// Lists an artifact's versions. Maven has no command for this, but it saves the version list when
+/// it resolves `RELEASE`.
 fn list_maven_versions(
     artifact: &str,
     scratch: &Path,
@@ -222,7 +230,7 @@ fn list_maven_versions(
     Ok(elements.filter_map(|element| Some(element.split_once('<')?.0.to_string())).collect())
 }
 
-/// Copies the artifacts, and all that they need at run time, into `lib`.
+/// Copies the artifacts and their runtime dependencies into `lib`.
 fn download_jars(
     artifacts: &[String],
     release: &str,

@@ -1,4 +1,5 @@
-//! Runs package managers and compilers under the reaper, so that none outlives an interrupted installation.
+//! Runs package managers and compilers under the reaper, so that they can't outlive an interrupted
+//! installation.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,18 +14,18 @@ use splitbrain_testbed::process::{Process, ProcessSpec, Purpose};
 
 use super::{create_empty, tools};
 
-/// How often the output of a running tool is shown.
+/// How often we show a running tool's output.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The number of output lines that the error of a tool quotes.
+/// How many lines of output we quote when a tool fails.
 const QUOTED_LINES: usize = 20;
 
-/// The error with which a step ends after a signal.
+/// The error that a step returns when a signal interrupts it.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted;
 
-/// The error that a tool did not exit with 0. It quotes the end of the tool's output.
+/// The error for a tool that didn't exit with 0. It quotes the last lines that the tool printed.
 #[derive(Debug, thiserror::Error)]
 #[error("{program} failed ({status}){quoted}")]
 pub(super) struct ToolFailure {
@@ -33,7 +34,7 @@ pub(super) struct ToolFailure {
     quoted: String,
 }
 
-/// The command line of a tool, with its working directory and environment.
+/// A tool's command line, working directory and environment.
 pub(super) struct Invocation {
     program: &'static str,
     args: Vec<String>,
@@ -96,7 +97,7 @@ impl<'a> Runner<'a> {
         Ok(scratch)
     }
 
-    /// Runs a tool to its end. It has no time limit, because downloads can take any time.
+    /// Runs a tool to completion. There is no timeout, because downloads can take arbitrarily long.
     pub(super) fn run(&self, invocation: Invocation) -> anyhow::Result<()> {
         self.execute(invocation, &self.log())
     }
@@ -108,7 +109,7 @@ impl<'a> Runner<'a> {
         Ok(read_lossy(&stdout))
     }
 
-    /// Returns the file with the output of the last tool.
+    /// Returns the file that holds the last tool's output.
     pub(super) fn log(&self) -> PathBuf {
         self.cache.join("install.log")
     }
@@ -163,7 +164,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Returns the user's `PATH`, followed by the tools that we have installed, and by the drivers.
+    /// Returns the user's `PATH`, followed by the tools that we installed and then the drivers.
     fn search_path(&self) -> anyhow::Result<String> {
         let mut directories =
             Vec::from_iter(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
@@ -181,12 +182,12 @@ fn read_lossy(file: &Path) -> String {
     String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
 }
 
-/// Returns the lines that are not blank. Progress meters end theirs with a carriage return.
+/// Returns the non-blank lines. We also split at carriage returns, which progress meters use.
 fn lines(output: &str) -> impl DoubleEndedIterator<Item = &str> {
     output.split(['\n', '\r']).map(str::trim_end).filter(|line| !line.is_empty())
 }
 
-/// Returns the last lines of a tool's output, each on a new line behind a bar.
+/// Returns a tool's last output lines, each on its own line and prefixed with `|`.
 fn quote_end(output: &str) -> String {
     let last: Vec<&str> = lines(output).rev().take(QUOTED_LINES).collect();
     last.iter().rev().map(|line| format!("\n  | {line}")).collect()

@@ -1,6 +1,7 @@
 //! The programs that an installation needs, such as package managers and Java.
 //!
-//! A tool on `PATH` is used as it is. Most others can come from conda-forge, into `tools/NAME`.
+//! If a tool is on `PATH`, we use it as is. Otherwise we can install most tools from conda-forge,
+//! into `tools/NAME`.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
@@ -35,9 +36,9 @@ pub enum Tool {
 /// What we know about a tool.
 struct Facts {
     program: &'static str,
-    /// Its package in conda-forge, if we can install it from there.
+    /// The tool's conda-forge package, if we can install it from there.
     conda: Option<&'static str>,
-    /// How the user can install it.
+    /// How the user can install the tool.
     help: &'static str,
 }
 
@@ -90,7 +91,7 @@ impl Tool {
         )
     }
 
-    /// Returns the directory with the tool's program, if we have installed it.
+    /// Returns the directory that contains the tool's program, if we installed it ourselves.
     pub(super) fn own_directory(self, data: &Path) -> Option<PathBuf> {
         program_directory(&self.directory(data))
     }
@@ -116,7 +117,7 @@ impl fmt::Display for Tool {
     }
 }
 
-/// Returns the program directories of all tools that we have installed.
+/// Returns the program directories for all tools that we installed.
 pub(super) fn own_directories(data: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(data.join("tools")).into_iter().flatten().flatten();
     entries.filter_map(|entry| program_directory(&entry.path())).collect()

@@ -1,9 +1,9 @@
-//! Puts one package together in its directory:
+//! Assembles one package in its installation directory:
 //!
 //! ```text
-//! bin/       programs that were built
+//! bin/       programs that we built
 //! conda/     a conda environment
-//! debian/    the files of Debian packages
+//! debian/    files from Debian packages
 //! lib/       Java archives
 //! python/    Python packages
 //! ```
@@ -24,7 +24,7 @@ use super::runner::{Invocation, Runner};
 use super::tools::Tool;
 use super::{create_empty, debian};
 
-/// A package, with the source from which this machine can get it.
+/// A package, and the source that this machine can get it from.
 pub struct Request {
     package: Package,
     recipe: Recipe,
@@ -39,7 +39,7 @@ enum Source {
 }
 
 impl Request {
-    /// Chooses the source. Debian's packages are the default, because they need no further tools.
+    /// Chooses the source. We prefer Debian's packages, because they need no extra tools.
     pub(super) fn new(
         package: &Package,
         recipe: &Recipe,
@@ -96,7 +96,8 @@ impl fmt::Display for Request {
 }
 
 /// Downloads and unpacks a package. The caller commits the installation once the store has started.
-/// Returns `None` if an earlier step has installed the same release under another spelling.
+/// Returns `None` if an earlier step already installed the same release under another spelling,
+/// such as `NAME@3.6` and `NAME@3.6.5`.
 pub(super) fn unpack(
     request: &Request,
     runner: &Runner<'_>,
@@ -104,7 +105,7 @@ pub(super) fn unpack(
 ) -> anyhow::Result<Option<Installation>> {
     let Request { package, recipe, source } = request;
 
-    // The directory of `NAME@3.6` is named after the release that it got, such as `NAME@3.6.5`.
+    // For `NAME@3.6`, we name the directory after the actual release, such as `NAME@3.6.5`.
     let release = match source {
         Source::Registry(registry) => Some(choose_release(request, registry, runner, data)?),
         Source::Debian | Source::Script => None,
@@ -163,7 +164,8 @@ fn choose_release<'a>(
     }
 }
 
-/// Downloads the files into `directory`, and runs the recipe's script. A registry needs a `release`.
+/// Downloads the files into `directory`, and runs the recipe's script. If the source is a registry,
+/// `release` must be set.
 fn fill(
     request: &Request,
     release: Option<&(&Registry, String)>,
@@ -190,7 +192,7 @@ fn fill(
     Ok(())
 }
 
-/// Returns the directories of an installation that belong in each search path.
+/// Returns the installation's directories that belong in each search path.
 fn search_paths(recipe: &Recipe, directory: &Path, data: &Path) -> BTreeMap<String, Vec<PathBuf>> {
     let of_recipe: Vec<String> =
         recipe.debian_path.iter().map(|path| format!("debian/{path}")).collect();
@@ -213,7 +215,7 @@ fn search_paths(recipe: &Recipe, directory: &Path, data: &Path) -> BTreeMap<Stri
     paths
 }
 
-/// Returns the existing paths below `directory` that match the glob patterns, in the order of the patterns.
+/// Returns the existing paths below `directory` that match the glob patterns, in pattern order.
 fn matching(directory: &Path, patterns: &[impl AsRef<str>]) -> Vec<PathBuf> {
     let root = glob::Pattern::escape(&directory.to_string_lossy());
     let expand = |pattern| glob::glob(&format!("{root}/{pattern}")).expect("the pattern is valid");

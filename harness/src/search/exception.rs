@@ -1,10 +1,14 @@
-//! The faults under which a guarantee does not hold, and which a search therefore leaves out.
+//! Exceptions name the faults under which a guarantee doesn't hold, so that a search can leave them
+//! out.
+//!
+//! For example, with `wipe of majority`, a plan may wipe one follower. We reject a plan that wipes
+//! all nodes, or one that wipes twice, since the second wipe could hit another node.
 
 use glob::Pattern;
 use splitbrain_faults::{AnyFault, KINDS, Selector};
 use splitbrain_record::Diagnostic;
 
-/// One entry of `except`.
+/// One entry in `except`.
 #[derive(Clone, Debug)]
 pub(super) struct Exception {
     kinds: Pattern,
@@ -55,7 +59,8 @@ impl Exception {
     }
 }
 
-/// Returns the kinds of fault under which a target can rule this one out. A failed system call is a disk error.
+/// Returns the fault kinds that a target can use to rule out this fault. A failed system call also
+/// counts as a disk error.
 pub(super) fn kinds_of(fault: &AnyFault) -> Vec<&'static str> {
     if fault.needs().fails_call {
         vec![fault.kind().name(), "disk-error"]
@@ -70,7 +75,8 @@ pub(super) fn check(
     faults: &[&AnyFault],
     nodes: u16,
 ) -> Result<(), String> {
-    // Whether an earlier fault has already used up the minority. A single node has none.
+    // Whether an earlier fault already hit a minority, so that one more victim could make a
+    // majority. In a single-node cluster, any victim is a majority.
     let mut has_hit_minority = nodes == 1;
 
     for fault in faults {

@@ -1,7 +1,11 @@
-//! Commands that decide which plans to run from the results of earlier runs.
+//! Commands that use earlier results to decide which plans to run next.
 //!
-//! [`explore`] searches for a plan that fails, [`shrink`] minimizes one, and [`replay`] repeats a
-//! recorded run. Each is a strategy of one [`campaign`] loop.
+//! [`explore`] searches for a plan that fails, [`shrink`] minimizes a failing plan, and [`replay`]
+//! repeats a recorded run. Each is a strategy for the shared [`campaign`] loop.
+//!
+//! For example, `explore` may find that a plan with five faults loses a write. `shrink` then
+//! reduces it to the two faults that matter, and `replay -n 10` measures how often those two
+//! reproduce the loss.
 
 pub mod campaign;
 mod exception;
@@ -25,12 +29,12 @@ fn fingerprint(data: &impl serde::Serialize) -> String {
     hexadecimal(&sha256(json)[..6])
 }
 
-/// Serializes a plan as a suite with one run.
+/// Serializes a plan as a suite with a single test.
 fn to_yaml(plan: &PlannedRun) -> String {
     suite::write(&plan.to_suite(&plan.name), &[])
 }
 
-/// Parses the output of [`to_yaml`]. `file` names the source in error messages.
+/// Parses what [`to_yaml`] wrote. `file` names the source in error messages.
 fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
     let suite = suite::parse(file, yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.

@@ -1,4 +1,8 @@
-//! The store that a search tests: each of its guarantees, with the settings that the guarantee needs.
+//! The store that a search tests, with one variant for each of its guarantees.
+//!
+//! For example, a target may guarantee durability with `sync: always`, and make an exception for
+//! power failures with periodic syncs. That gives us two variants, each with its own settings and
+//! exceptions, which the search tests in turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,46 +23,47 @@ use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;
 
-/// What the user has decided, and a search must not vary.
+/// What the user fixed, and a search must not vary.
 #[derive(Clone, Debug, Default)]
 pub struct Given {
-    /// Whether the plan is from a suite, which fixes the settings, the guarantee, the size and the workload.
+    /// Whether the plan comes from a suite, which fixes the settings, the guarantee, the size and
+    /// the workload.
     pub is_suite: bool,
-    /// The names that `--set` gave.
+    /// The settings that the user gave with `--set`, by name.
     pub settings: BTreeSet<String>,
 }
 
 /// A store under test.
 pub struct Subject {
-    /// One for each guarantee; at least one.
+    /// One variant per guarantee. There is at least one.
     pub(super) variants: Vec<Variant>,
     pub(super) given: Given,
     pub(super) kinds: KnownTargets,
 }
 
-/// The store with the settings of one guarantee.
+/// The store, configured for one guarantee.
 pub(super) struct Variant {
     pub name: String,
-    /// The plan without faults from which all plans derive.
+    /// The fault-free plan that all plans derive from.
     pub base: PlannedRun,
-    /// The description with the settings applied.
+    /// The target description, with the settings applied.
     pub description: Description,
-    /// The sizes of the cluster, first that of `base`.
+    /// The cluster sizes to try, starting with the size in `base`.
     pub sizes: Vec<u16>,
     pub exceptions: Vec<Exception>,
-    /// The guarantee, as the description states it.
+    /// The guarantee, as the target states it.
     pub guarantee: Guarantee,
 }
 
 impl Subject {
-    /// Prepares the target of `plan` for a search. Under `explore`, its description lists guarantees:
-    /// settings, and the level of consistency that the store keeps with them. Each guarantee becomes a
-    /// variant, a copy of `plan` with these settings and without faults. A plan from a suite keeps its own
-    /// settings, and is the only variant.
+    /// Prepares the plan's target for a search. The target's `explore` key lists guarantees, each
+    /// with settings and the consistency level that the store provides with them. Each guarantee
+    /// becomes a variant, which is a copy of `plan` with those settings and without faults. A plan
+    /// from a suite keeps its own settings, and is the only variant.
     ///
     /// # Errors
     ///
-    /// If the key `explore` of the description is wrong.
+    /// Fails if the target's `explore` key is invalid.
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let description = describe(&plan.target, kinds)?;
         let has_no_target = description.runs_commands();
@@ -79,8 +84,9 @@ impl Subject {
             guarantees = exploration.guarantees;
         }
 
-        // If the user chose a level of consistency, it replaces the level of every guarantee. Only the first
-        // guarantee is then tested, because the later ones would test the same level with weaker settings.
+        // If the user chose a consistency level, it overrides every guarantee's level. We then only
+        // test the first guarantee, because the later ones would test the same level with weaker
+        // settings.
         if base.consistency.is_some() {
             guarantees.truncate(1);
         }
@@ -100,8 +106,8 @@ impl Subject {
         description.has_own_processes() && base.hosts.is_empty()
     }
 
-    /// Returns a hash of the descriptions, the settings, the levels, the known bugs and the user's workloads
-    /// and checks.
+    /// Returns a hash over the target descriptions, settings, levels and known bugs, and the user's
+    /// workloads and checks.
     pub(super) fn fingerprint(&self, options: &str) -> String {
         let mut variants = Vec::new();
         for Variant { base, description, sizes, .. } in &self.variants {
@@ -114,7 +120,7 @@ impl Subject {
         super::fingerprint(&(variants, options))
     }
 
-    /// Returns the target of a variant with the settings that make snapshots frequent.
+    /// Returns a variant's target with the settings that make snapshots frequent.
     pub(super) fn with_snapshots(&self, variant: &Variant) -> TargetSpec {
         let mut snapshots = variant.description.launch.snapshots.clone().unwrap_or_default();
         let guaranteed = [&variant.guarantee.set, &variant.description.general.explore.set];
@@ -122,7 +128,8 @@ impl Subject {
         self.with_settings(&variant.base.target, &snapshots.set)
     }
 
-    /// Applies the settings that the user has not chosen. In a suite, a default counts as not chosen.
+    /// Applies `set` to a target, skipping any setting that the user chose. In a suite, a default
+    /// value doesn't count as chosen.
     pub(super) fn with_settings(
         &self,
         target: &TargetSpec,
@@ -142,9 +149,9 @@ impl Subject {
         self.given.settings.contains(name) || (self.given.is_suite && is_changed)
     }
 
-    /// Returns the variant that tests one `guarantee` of the description: `base` with the guarantee's settings,
-    /// the first of its cluster sizes, and its level of consistency unless the user chose one. `number`
-    /// names a guarantee that has no name.
+    /// Returns the variant that tests one of the target's guarantees. It is `base` with the
+    /// guarantee's settings, first cluster size and consistency level (unless the user chose a
+    /// level). If the guarantee has no name, we name it after `number`.
     fn variant(
         &self,
         mut base: PlannedRun,
@@ -159,7 +166,7 @@ impl Subject {
         base.target.nodes = sizes[0];
 
         base.consistency = base.consistency.or(guarantee.consistency);
-        // A store without a single leader is assumed to guarantee only eventual consistency.
+        // We assume that a store without a single leader only guarantees eventual consistency.
         let defaults_to_eventual = !self.given.is_suite && !description.general.leaders.is_one();
         if defaults_to_eventual && base.consistency.is_none() {
             base.consistency = Some("eventual".parse().expect("this is a level"));
@@ -175,7 +182,8 @@ impl Subject {
         Ok(Variant { name, base, description, sizes, exceptions, guarantee })
     }
 
-    /// Returns the sizes of the cluster to try, first the usual one. `own` is the size that the target has.
+    /// Returns the cluster sizes to try, starting with the usual size. `own` is the target's own
+    /// size.
     fn sizes(&self, own: u16, guarantee: &Guarantee, description: &Description) -> Vec<u16> {
         let is_fixed = self.given.is_suite
             || self.given.settings.contains("nodes")
@@ -189,7 +197,7 @@ impl Subject {
             return guarantee.nodes.clone();
         }
 
-        // A description that names its size may assume a quorum that is too small for more nodes.
+        // A target that specifies its size may assume a quorum that is too small for more nodes.
         let largest = description.size().unwrap_or(u16::MAX);
         let others =
             [DEFAULT_NODES, 1, 4, 5].into_iter().filter(|size| *size <= largest && *size != own);
@@ -198,7 +206,7 @@ impl Subject {
 }
 
 impl Variant {
-    /// Checks that the target can run a workload, and that its guarantee can be judged with it.
+    /// Checks that the target can run a workload, and that the workload can test this guarantee.
     pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
         let capabilities = self.description.capabilities();
         let adapted = workload.adapted(&capabilities);
@@ -228,8 +236,8 @@ impl Variant {
         choices.into_iter().find(|workload| self.check_workload(workload).is_ok())
     }
 
-    /// Returns the number of clients for a plan that would like `wanted`. Each client of the user's commands
-    /// is a process, so their number stays.
+    /// Returns how many clients to use in a plan that asks for `wanted`. With the user's commands,
+    /// each client is a process, so we keep their original number.
     pub(super) fn clients(&self, wanted: u16) -> u16 {
         if self.base.workload.is_commands() { self.base.clients } else { wanted }
     }
@@ -243,7 +251,7 @@ impl Variant {
     }
 }
 
-/// Checks the names and numbers whose mistakes would silently change what is tested.
+/// Checks the names and numbers where a mistake would silently change what we test.
 fn check(exploration: &Exploration) -> Result<(), String> {
     for guarantee in &exploration.guarantees {
         for name in &guarantee.workloads {
@@ -262,7 +270,7 @@ fn describe(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Descrip
     kind.with(&target.all_settings()).map_err(usage)
 }
 
-/// Removes the faults of a plan, and all limits and expectations that were chosen for them.
+/// Removes a plan's faults, along with all limits and expectations that were chosen for them.
 fn without_schedule(plan: PlannedRun) -> PlannedRun {
     PlannedRun {
         purpose: Purpose::Test,

@@ -1,7 +1,8 @@
-//! The target whose only node is the parent of the user's commands (`local/command_host.rs`).
+//! The pseudo-target that runs the user's commands. Its only node is their parent process
+//! (`process/command_host.rs` in the testbed).
 //!
-//! Beside another target it is a service. In a suite without a target it is the system under test, and the commands
-//! keep an embedded database in its data directory.
+//! Alongside another target, it acts as a service. In a suite without a target it is the system
+//! under test, and the commands keep an embedded database in its data directory.
 
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ const ON_THE_PROGRAM: [&str; 3] = ["upgrade", "stall", "rolling-restart"];
 /// The faults that need a network.
 const ON_LINKS: [&str; 6] = ["partition", "delay", "bandwidth", "reset", "half-open", "packet"];
 
-/// The faults that a suite must ask for, because correct commands need not pass under them.
+/// Faults that only run if a suite asks for them, because even correct commands may fail under
+/// them.
 const NOT_EXPLORED: [(&str, &str); 3] = [
     ("disk-error", "a command that exits on a disk error would fail the test"),
     ("disk-full", "a command that exits on a disk error would fail the test"),
@@ -33,19 +35,19 @@ fn command_line() -> String {
 }
 
 impl Description {
-    /// Returns whether this is the target of the user's commands.
+    /// Returns whether this is the pseudo-target that runs the user's commands.
     pub fn runs_commands(&self) -> bool {
         self.launch.run == Some(command_line())
     }
 }
 
 impl TargetSpec {
-    /// Returns the commands as a service of another target.
+    /// Returns the pseudo-target for commands that run alongside another target.
     pub fn commands() -> TargetSpec {
         TargetSpec::commands_refusing(&[])
     }
 
-    /// Returns the target of a suite that has none.
+    /// Returns the pseudo-target for a suite that has no target.
     pub fn embedded() -> TargetSpec {
         let mut spec = TargetSpec::commands_refusing(&ON_LINKS);
         let description = Arc::make_mut(spec.own.as_mut().expect("it is described here"));

@@ -1,5 +1,6 @@
-//! The harness's own requests to a node: probes and administrative requests. They go directly to the
-//! node, not through the proxies.
+//! The harness's own requests to a node: probes and administrative requests. They bypass the
+//! proxies, so we can still read n1's status while a partition cuts it off from its peers and
+//! clients.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,8 +21,8 @@ use super::{Question, Target, Topology, template};
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
 
 impl Target {
-    /// Sends a probe or an administrative request directly to a node. The error quotes an unexpected
-    /// answer.
+    /// Sends a probe or an administrative request directly to a node. If the response is
+    /// unexpected, the error quotes it.
     pub(super) async fn ask(
         &self,
         request: &Request,
@@ -44,7 +45,7 @@ impl Target {
         member: Option<NodeId>,
         limit: Duration,
     ) -> Result<Response, RequestError> {
-        // If the node is on another machine, commands, logs and tests of ports are handled there.
+        // If the node is on another machine, we must run commands, read logs and test ports there.
         if let Some(remote) = &topology.remote
             && request.needs_host()
         {
@@ -69,7 +70,7 @@ impl Target {
     }
 }
 
-/// A request to one node, with the values of its placeholders.
+/// A request to one node, with its placeholder values.
 struct DirectRequest<'a> {
     target: &'a Target,
     request: &'a Request,
@@ -149,7 +150,7 @@ impl DirectRequest<'_> {
         })
     }
 
-    /// Returns the value of a placeholder in an HTTP request.
+    /// Returns a placeholder's value in an HTTP request.
     fn http_value(&self, name: &str) -> Option<Json> {
         match name {
             "key" => self.key.map(|key| key.as_str().into()),
@@ -158,8 +159,8 @@ impl DirectRequest<'_> {
         }
     }
 
-    /// Returns whether an answer passes `ok`. Unless that has a condition on the status, a command must
-    /// also exit with 0, and any other answer must have a status of 2xx.
+    /// Returns whether a response satisfies `ok`. Unless `ok` has its own condition on the status,
+    /// a command must also exit with 0, and any other response must have a 2xx status.
     fn is_success(&self, answer: &Response) -> bool {
         let Request { ok, command, .. } = self.request;
         let has_good_status = if command.is_some() {
@@ -170,7 +171,7 @@ impl DirectRequest<'_> {
         (ok.0.contains_key("status") || has_good_status) && ok.holds(answer)
     }
 
-    /// Returns the error that quotes an unsuccessful answer.
+    /// Builds an error that quotes an unsuccessful response.
     fn error_for(&self, answer: &Response) -> RequestError {
         let status = answer.status;
         let text = answer.excerpt();
@@ -191,7 +192,8 @@ impl DirectRequest<'_> {
 async fn is_listening(address: SocketAddr, limit: Duration) -> bool {
     let Ok(Ok(stream)) = timeout(limit, TcpStream::connect(address)).await else { return false };
 
-    // A proxy may listen at this address. It closes the connection if the node is down.
+    // We may have reached a proxy rather than the node. It closes the connection if the node is
+    // down.
     let mut first_byte = [0];
     let peeked = timeout(PROXY_CLOSE_DELAY, stream.peek(&mut first_byte)).await;
     match peeked {

@@ -1,8 +1,11 @@
-//! The control protocol of a node's disk fault layer: two JSON files in a control directory
+//! The protocol for controlling a node's disk fault layer: two JSON files in a control directory
 //! (docs/internals/store-on-disk.md).
 //!
-//! The built-in store has its own layer. Any other store is started on splitbrain's FUSE file
-//! system, which uses the same protocol.
+//! We write a `DiskControl` to give orders, and read a `DiskReport` to see their effect. For
+//! example, we order syncs to fail, and later find that `failed_syncs` went up.
+//!
+//! The built-in store has its own layer. We start any other store on splitbrain's FUSE file system,
+//! which uses the same protocol.
 
 use std::path::Path;
 use std::process::Command;
@@ -46,7 +49,7 @@ fn find_mount_obstacle() -> Option<String> {
 
 /// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
 /// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
-/// the calls that FUSE does not get. The layer appends all changes to `recording`, if that is given.
+/// the calls that never reach FUSE. If `recording` is given, the layer appends all changes to it.
 pub fn wrap_command(
     data: &Path,
     orders: &Path,
@@ -77,8 +80,8 @@ pub fn wrap_command(
     Ok(line)
 }
 
-/// Waits until the layer of a killed node has exited, and marks all its data as synced. The undo
-/// log becomes invalid once another process changes the files.
+/// Waits for a killed node's layer to exit, and marks all its data as synced. Call this before
+/// another process changes the files, which would invalidate the undo log.
 pub fn settle(data: &Path) -> io::Result<()> {
     let opened = Dir::open(data).and_then(|dir| Ok((dir.file(JOURNAL_FILE, Access::Update)?, dir)));
     let (undo_log, dir) = match opened {
@@ -92,20 +95,21 @@ pub fn settle(data: &Path) -> io::Result<()> {
     dir.remove(KEPT_DIRECTORY)
 }
 
-/// The faults that the layer injects, from the next file system call on. The default is none.
+/// The faults that the layer should inject, starting with the next file system call. The default is
+/// none.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
-    /// A power cut: unsynced changes are undone at the next start.
+    /// A power failure: unsynced changes are undone at the next start.
     pub power_failure: Option<PowerCut>,
     /// The writes that fail with `ENOSPC`.
     pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
     pub fail: Option<FailingCall>,
-    /// The delay of every sync, in milliseconds.
+    /// How long to delay every sync, in milliseconds.
     pub sync_delay_ms: u64,
     /// Whether syncs block.
     pub stall_syncs: bool,
@@ -114,15 +118,15 @@ pub struct DiskControl {
     pub sync_all: bool,
 }
 
-/// A loss of power.
+/// An order to simulate a power failure.
 #[skip_serializing_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct PowerCut {
-    /// One more than [`DiskReport::power_cuts`] says.
+    /// This power failure's sequence number: [`DiskReport::power_cuts`] plus one.
     pub number: u64,
     /// For a torn write, the seed that selects which unsynced sectors survive.
     pub torn: Option<u64>,
-    /// For a torn write, whether all names and lengths survive.
+    /// For a torn write, whether all file names and lengths survive.
     #[serde(rename = "only-contents", skip_serializing_if = "std::ops::Not::not")]
     pub only_contents: bool,
 }
@@ -163,17 +167,18 @@ impl Default for DiskControl {
     }
 }
 
-/// Counters of the faults that a layer has injected, across all restarts of its node.
+/// Counts the faults that a layer has injected, across all restarts of its node.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default, rename_all = "kebab-case")]
 pub struct DiskReport {
-    /// Power cuts that were applied.
+    /// Power failures that were simulated.
     pub power_cuts: u64,
-    /// Bytes that power cuts reverted.
+    /// Bytes that power failures reverted.
     pub lost_bytes: u64,
-    /// The files that lost bytes or their name in the last power cut, relative to the data directory.
+    /// The files that lost bytes or their name in the last power failure, relative to the data
+    /// directory.
     pub lost_files: Vec<String>,
-    /// File creations, renames and removals that power cuts reverted.
+    /// File creations, renames and removals that power failures reverted.
     pub lost_names: u64,
     /// Unsynced sectors that survived a torn write.
     pub kept_sectors: u64,
@@ -185,6 +190,6 @@ pub struct DiskReport {
     pub failed_syncs: u64,
     /// Syncs that were delayed.
     pub late_syncs: u64,
-    /// The total delay of those syncs, in milliseconds.
+    /// The total delay added to syncs, in milliseconds.
     pub late_ms: u64,
 }

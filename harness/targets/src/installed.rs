@@ -1,12 +1,15 @@
-//! Finds the stores and drivers that `splitbrain install` has put into the data directory.
+//! Finds the stores and drivers that `splitbrain install` put into the data directory.
 //!
 //! ```text
-//! stores/NAME/            the default version of a package
+//! stores/NAME/            a package's default version
 //! stores/NAME@VERSION/    another version
-//! drivers/HASH/           the drivers that were built from this program's sources
+//! drivers/HASH/           the drivers built from this program's sources
 //! ```
 //!
-//! A store counts as installed once its directory has a [`Manifest`], which the installer writes last.
+//! For example, if `etcd@3.6.9` and `etcd@3.6.12` are installed, `etcd@3.6` selects 3.6.12.
+//!
+//! A store counts as installed once its directory has a [`Manifest`], which the installer writes
+//! last.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,28 +23,29 @@ use splitbrain_results::hash::{hexadecimal, sha256};
 
 use crate::embedded;
 
-/// The setting that selects a version of a description's `package`.
+/// The setting that selects which version of a target's `package` to use.
 pub const VERSION: &str = "version";
 
-/// What the program name of each shipped driver begins with.
+/// The prefix of every shipped driver's program name.
 pub const DRIVER_PREFIX: &str = "splitbrain-";
 
 const MANIFEST_FILE: &str = "installed.json";
 
-/// The installations that this process has unpacked, but not yet seen start. No other process finds them.
+/// Installations that this process has unpacked, but hasn't yet seen start successfully. Other
+/// processes can't find them.
 static ON_TRIAL: Mutex<Vec<Installation>> = Mutex::new(Vec::new());
 
 /// A store that `splitbrain install` knows, written `NAME` or `NAME@VERSION`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Package {
-    /// The name of its recipe.
+    /// The name of the package's install recipe.
     pub name: String,
-    /// A version such as `3.6.5`, or its first numbers; `None` for the default version.
+    /// A version such as `3.6.5`, or a prefix such as `3.6`; `None` for the default version.
     pub version: Option<String>,
 }
 
 impl Package {
-    /// Splits `NAME@VERSION`. Any other text is a name.
+    /// Parses `NAME@VERSION`. Text without an `@` is just a name.
     pub fn parse(text: &str) -> Package {
         match text.split_once('@') {
             Some((name, version)) => Package { name: name.into(), version: Some(version.into()) },
@@ -49,17 +53,17 @@ impl Package {
         }
     }
 
-    /// Returns the directory of this exact version in the data directory `data`.
+    /// Returns this exact version's directory within the data directory `data`.
     pub fn directory_in(&self, data: &Path) -> PathBuf {
         data.join("stores").join(self.to_string())
     }
 
-    /// Returns the installation of this package; of several matching versions, the newest.
+    /// Finds this package's installation. If several versions match, returns the newest.
     pub fn find(&self) -> Option<Installation> {
         data_directories().iter().find_map(|data| self.find_in(data))
     }
 
-    /// Returns the path of the installed server, if it is a single program.
+    /// Returns the installed server's path, if it is a single program.
     pub fn program(&self) -> Option<PathBuf> {
         self.find()?.program()
     }
@@ -102,13 +106,13 @@ impl fmt::Display for Package {
     }
 }
 
-/// Returns the numbers of a version such as `3.6.5`; `None` for a pre-release or any other text.
+/// Splits a version such as `3.6.5` into its numbers; `None` for a pre-release or any other text.
 pub fn version_numbers(version: &str) -> Option<Vec<u64>> {
     version.split('.').map(|number| number.parse().ok()).collect()
 }
 
-/// Returns the newest of `versions` that begins with the numbers of `wanted`: `3.6` matches `3.6.5`, but
-/// not `3.60.1`.
+/// Returns the newest version in `versions` that starts with `wanted`'s numbers: `3.6` matches
+/// `3.6.5`, but not `3.60.1`.
 pub fn newest_matching(wanted: &str, versions: &[String]) -> Option<String> {
     let wanted = version_numbers(wanted)?;
     let is_match = |version: &&String| {
@@ -117,23 +121,24 @@ pub fn newest_matching(wanted: &str, versions: &[String]) -> Option<String> {
     versions.iter().filter(is_match).max_by_key(|version| version_numbers(version)).cloned()
 }
 
-/// How to run the programs of an installation.
+/// How to run an installation's programs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The version of this format, [`Manifest::FORMAT`].
+    /// The manifest format version, [`Manifest::FORMAT`].
     pub format: u32,
-    /// The name of the server, if it is a single program.
+    /// The server's name, if it is a single program.
     pub program: Option<String>,
-    /// The directories to put in front of each search path, such as `PATH`.
+    /// The directories to prepend to each search path, such as `PATH`.
     pub search_paths: BTreeMap<String, Vec<PathBuf>>,
 }
 
 impl Manifest {
-    /// An installation with another format counts as absent, so `splitbrain install` replaces it.
+    /// The current format version. We ignore installations in any other format, so `splitbrain
+    /// install` replaces them.
     pub const FORMAT: u32 = 1;
 }
 
-/// One version of a store in the data directory.
+/// One installed version of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installation {
     /// Where the package is unpacked.
@@ -168,7 +173,7 @@ impl Installation {
         fs::rename(partial, self.directory.join(MANIFEST_FILE))
     }
 
-    /// Returns the search paths of this process, with the installation's directories in front.
+    /// Returns this process's search paths, with the installation's directories prepended.
     pub fn environment(&self) -> BTreeMap<String, String> {
         let mut variables = BTreeMap::new();
         for (name, directories) in &self.manifest.search_paths {
@@ -180,7 +185,7 @@ impl Installation {
         variables
     }
 
-    /// Returns the path of the server, if it is a single program.
+    /// Returns the server's path, if it is a single program.
     fn program(&self) -> Option<PathBuf> {
         let name = self.manifest.program.as_ref()?;
         let directories = self.manifest.search_paths.get("PATH")?;
@@ -188,9 +193,10 @@ impl Installation {
     }
 }
 
-/// Returns the directories to search, as in the XDG Base Directory Specification.
+/// Returns the directories to search, following the XDG Base Directory Specification.
 ///
-/// Root has no directory in its home, because servers that refuse to run as root could not read it there.
+/// We skip the home directory for root, because servers that refuse to run as root couldn't read
+/// it.
 fn data_directories() -> Vec<PathBuf> {
     let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
 
@@ -206,15 +212,15 @@ fn data_directories() -> Vec<PathBuf> {
     directories.into_iter().map(|directory| directory.join("splitbrain")).collect()
 }
 
-/// Returns the directory into which `splitbrain install` writes.
+/// Returns the directory that `splitbrain install` writes to.
 pub fn data_directory() -> Result<PathBuf, Diagnostic> {
     data_directories().into_iter().next().ok_or_else(|| {
         Diagnostic::new("there is no directory to install into", "set HOME or XDG_DATA_HOME")
     })
 }
 
-/// Returns the directory for built drivers in the data directory `data`. Its name depends on their sources,
-/// so that a new Splitbrain never runs an old driver.
+/// Returns the directory for built drivers within the data directory `data`. Its name is a hash of
+/// their sources, so that a new Splitbrain never runs an old driver.
 pub fn drivers_in(data: &Path) -> PathBuf {
     static HASH: LazyLock<String> = LazyLock::new(|| {
         let sources: String = embedded::below("drivers").map(|(_, text)| text).collect();
@@ -229,7 +235,7 @@ pub fn shipped_driver(program: &str) -> Option<&str> {
     embedded::text(&format!("drivers/src/bin/{name}/main.rs")).map(|_| name)
 }
 
-/// Returns the path of a shipped driver that `splitbrain install` has built.
+/// Returns a shipped driver's path, if `splitbrain install` has built it.
 pub(crate) fn built_driver(program: &str) -> Option<PathBuf> {
     shipped_driver(program)?;
     data_directories().iter().map(|data| drivers_in(data).join(program)).find(|path| path.is_file())

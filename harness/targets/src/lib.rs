@@ -1,17 +1,22 @@
 //! The system under test: how to start it, probe it and send it operations.
 //!
-//! A [`Description`](description::Description) is a store as data. A
-//! [`TargetSpec`](loading::spec::TargetSpec) is a suite's choice of a description and its settings.
-//! [`open`] turns that into a [`Target`], which expands command lines, probes nodes and creates
-//! [`Client`]s. Nodes are started by the testbed, which gives the target their [`Topology`].
+//! A [`Description`](description::Description) is a parsed target file, which describes a store as
+//! data. A [`TargetSpec`](loading::spec::TargetSpec) is a suite's choice of a description and its
+//! settings. [`open`] turns the spec into a [`Target`], which expands command lines, probes nodes
+//! and creates [`Client`]s. The testbed starts the nodes, and gives the target their [`Topology`].
 //!
-//! - [`description`] has the keys of a description.
+//! For example, `target: { etcd: { nodes: 5 } }` is a spec for the embedded etcd description.
+//! Opening it finds the etcd program and asks for its version. The testbed then assigns addresses,
+//! asks the target for each node's command line, and starts the five nodes.
+//!
+//! - [`description`] defines the keys in a target file.
 //! - [`loading`] finds, resolves and validates descriptions.
-//! - `template` has the syntax of their placeholders, and `names` the values for one node.
-//! - [`installed`] finds what `splitbrain install` has unpacked, and `programs` a target's programs.
-//! - [`client`] sends the operations of a workload, over HTTP or through a driver.
+//! - `template` defines the placeholder syntax, and `names` supplies the values for one node.
+//! - [`installed`] finds what `splitbrain install` unpacked, and `programs` finds a target's
+//!   programs.
+//! - [`client`] sends a workload's operations, over HTTP or through a driver.
 //! - `direct` sends the harness's own requests, and `status_probe` interprets a node's status.
-//! - [`disk`] is the protocol of a node's disk fault layer.
+//! - [`disk`] is the protocol for a node's disk fault layer.
 
 pub mod client;
 mod commands;
@@ -54,7 +59,7 @@ pub use resolved::Target;
 pub use status::{NodeStatus, Position, Replica};
 pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Routes, Sidecar, Topology, ipv6_of};
 
-/// The failure of a probe or an administrative request.
+/// Why a probe or an administrative request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestError {
     /// A retry may succeed.
@@ -69,14 +74,14 @@ impl From<RequestError> for String {
     }
 }
 
-/// Tells clients when the store's processes end.
+/// Tells clients when the store's processes exit.
 #[async_trait]
 pub trait ExitWatch: Send + Sync {
     /// Returns whether any process has exited, or was being killed or stopped, since this time.
     async fn has_exit_since(&self, since: std::time::Instant) -> bool;
 }
 
-/// A connection of one logical client to one node.
+/// One logical client's connection to one node.
 #[async_trait]
 pub trait Client: Send {
     /// Executes one operation, without retries. Every uncertain result is [`Outcome::Info`].
@@ -88,13 +93,13 @@ pub trait Client: Send {
         self.call(op).await
     }
 
-    /// Returns the node that the last operation was finally sent to, if the client followed a redirect.
-    /// It is one of the `routes` of [`Target::client`].
+    /// Returns the node that the last operation ended up at, if the client followed a redirect.
+    /// This is one of the `routes` passed to [`Target::client`].
     fn redirected_to(&self) -> Option<NodeId> {
         None
     }
 
-    /// Returns the store's last answer, for messages.
+    /// Returns the store's last response, for error messages.
     fn last_answer(&self) -> String {
         "no text".to_string()
     }
@@ -104,7 +109,7 @@ pub trait Client: Send {
         None
     }
 
-    /// Returns the position of this client's session, in the store's own format.
+    /// Returns this client's session position, in the store's own format.
     fn session_position(&self) -> Option<String> {
         None
     }

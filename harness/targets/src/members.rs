@@ -1,4 +1,4 @@
-//! The members of a cluster as one node lists them, and the changes that an operator can request.
+//! A cluster's members as one node lists them, and the changes that an operator can request.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use super::description::Description;
 use super::description::request::{Request, Response};
 use super::{Topology, template};
 
-/// The members of a cluster.
+/// A cluster's members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     /// The members that vote.
@@ -23,7 +23,8 @@ impl Members {
     ///
     /// # Errors
     ///
-    /// If there is no voter, or a member is not a node. Such a list proves no change.
+    /// If there are no voters, or a member isn't one of our nodes. We couldn't prove a change with
+    /// such a list.
     pub(super) fn parse(
         answer: &Response,
         description: &Description,
@@ -38,7 +39,8 @@ impl Members {
     }
 }
 
-/// Returns the nodes in the list at `pointer`; none if there is no pointer or no such list.
+/// Returns the nodes in the list at `pointer`. The result is empty if there is no pointer or no
+/// such list.
 fn listed_nodes(
     answer: &Response,
     pointer: Option<&str>,
@@ -72,7 +74,7 @@ impl MemberChange {
         node
     }
 
-    /// Returns the key of the description for this change, and its request.
+    /// Returns the target key for this change, such as `add`, and its request.
     pub fn request(self, description: &Description) -> (&'static str, Option<&Request>) {
         match self {
             Self::Add(_) => ("add", description.admin.add.as_ref()),

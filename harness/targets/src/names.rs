@@ -1,16 +1,17 @@
-//! Expands the templates of a description for one node: command lines, files and scripts.
+//! Expands a target's templates for one node: command lines, files and scripts. For example, on n1
+//! with no `bug` set:
 //!
 //! ```text
 //! kv --http {client} --peers {others.node}={others.dial} [--bug {bug}]
 //! kv --http 127.1.2.3:7001 --peers n2=127.1.2.3:7005,n3=127.1.2.3:7006
 //! ```
 //!
-//! A group in brackets is omitted if a value in it is empty. Names that begin with `all`, `others`,
-//! `spares` or a kind of node are lists. They are joined with commas, or become separate arguments
-//! if the word ends in `...`. `[--peer {others.dial}]...` repeats the option too.
+//! A group in brackets is omitted if a value in it is empty. Names that start with `all`, `others`,
+//! `spares` or a node kind are lists. We join them with commas, or make them separate arguments if
+//! the word ends in `...`. `[--peer {others.dial}]...` repeats the option too.
 //!
-//! A command line is split before values are inserted, so a value is never more than one argument.
-//! [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
+//! We split a command line before inserting values, so a value never becomes more than one
+//! argument. [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -24,22 +25,22 @@ use super::loading::spec::TargetSpec;
 use super::template::{self, Placeholder, shell};
 use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
 
-/// The values of placeholders, from the point of view of one node.
+/// The placeholder values from one node's point of view.
 pub(super) struct Names<'a> {
     pub(super) topology: &'a Topology,
     pub(super) node: NodeId,
     pub(super) spec: &'a TargetSpec,
     /// The node that joins or leaves.
     pub(super) member: Option<NodeId>,
-    /// The proxies that stand for real addresses; by default those of `node`.
+    /// The proxies to use in place of real addresses. Defaults to `node`'s own routes.
     pub(super) routes: Option<&'a Routes>,
 }
 
-/// The suffix of a word that expands to several arguments.
+/// The suffix that makes a word expand to several arguments.
 const SEVERAL: &str = "...";
 
 impl Names<'_> {
-    /// Returns the value of a name, if it has one. A list is joined with commas.
+    /// Returns a name's value, if it has one. A list is joined with commas.
     pub(super) fn value(&self, name: &str) -> Option<String> {
         if let Some(setting) = self.setting(name) {
             return Some(setting);
@@ -65,13 +66,13 @@ impl Names<'_> {
         }
     }
 
-    /// Returns the value of a name such as `db.client` or `db.n2.client.port`, which begins with a service that
-    /// is a target. Without a node, it refers to the service's first one.
+    /// Looks up a name such as `db.client` or `db.n2.client.port`, where `db` is a service that is
+    /// a target. If the name gives no node, we use the service's first node.
     fn service_value(&self, name: &str) -> Option<String> {
         let (service, rest) = name.split_once('.')?;
         let topology = self.topology.services.get(service)?;
 
-        // Only its own nodes may use the service's peer port.
+        // Only the service's own nodes may use its peer port, so `dial` means the client port here.
         let words = rest.split('.').map(|word| if word == "dial" { "client" } else { word });
         let names = Names { topology, node: topology.first(), routes: self.routes(), ..*self };
         names.process_value(&Vec::from_iter(words).join("."))
@@ -81,14 +82,14 @@ impl Names<'_> {
         self.routes.or_else(|| Some(&self.topology.nodes.get(&self.node)?.routes))
     }
 
-    /// Formats a part of the address at which a real one is reached.
+    /// Formats `part` of the address through which we reach `real`: its proxy, if it has one.
     fn address(&self, real: SocketAddr, part: &str) -> String {
         let proxy = self.routes().and_then(|routes| routes.get(&real));
         format_address(proxy.copied().unwrap_or(real), part)
     }
 
-    /// Returns the value of a name such as `n2.client.port`, which begins with a process, or of one such
-    /// as `client.port`, which refers to this node.
+    /// Looks up a process property. The name either starts with a process, as in `n2.client.port`,
+    /// or refers to this node, as in `client.port`.
     fn process_value(&self, name: &str) -> Option<String> {
         let own = self.topology.nodes.get(&self.node);
         let is_port = |word: &str| own.is_some_and(|own| own.ports.contains_key(word));
@@ -101,7 +102,7 @@ impl Names<'_> {
         }
     }
 
-    /// Returns the process that a word such as `n2`, `next` or the name of a sidecar refers to.
+    /// Returns the process that a word refers to, such as `n2`, `next` or a sidecar's name.
     fn process_named(&self, word: &str) -> Option<NodeId> {
         let nodes = self.spec.nodes;
         let NodeId(own) = self.topology.own_name(self.node);
@@ -121,7 +122,7 @@ impl Names<'_> {
         Some(self.topology.in_run(named))
     }
 
-    /// Returns a property of a process, such as `id`, `peer.host` or `agent.client`.
+    /// Returns a process's property, such as `id`, `peer.host` or `agent.client`.
     fn property(&self, process: NodeId, name: &str) -> Option<String> {
         let endpoints = self.topology.nodes.get(&process)?;
         let (head, rest) = name.split_once('.').unwrap_or((name, ""));
@@ -148,9 +149,9 @@ impl Names<'_> {
         })
     }
 
-    /// Returns a property of an additional port, such as `host`, `dial` or `advertised.port`.
+    /// Returns an additional port's property, such as `host`, `dial` or `advertised.port`.
     fn port_property(&self, port: &Port, name: &str) -> String {
-        // A single word selects either the address or its part.
+        // A single word either picks an address (`dial`) or a part of the listen address (`host`).
         let (which, part) = name.split_once('.').unwrap_or((name, name));
         let address = match which {
             "dial" => port.dialled_by.get(&self.node).copied().unwrap_or(port.listen),
@@ -165,8 +166,8 @@ impl Names<'_> {
         Some(template::setting(value))
     }
 
-    /// Returns the items of a list such as `others.dial`, as names such as `n2.dial`; `None` for
-    /// other names.
+    /// Expands a list name such as `others.dial` into item names such as `n2.dial`. Returns `None`
+    /// if the name isn't a list.
     fn list(&self, name: &str) -> Option<Vec<String>> {
         if name == "set" {
             return Some(self.spec.set.keys().map(|switch| format!("set.{switch}")).collect());
@@ -189,7 +190,7 @@ impl Names<'_> {
         Some(nodes.map(|node| format!("{}.{property}", self.topology.own_name(*node))).collect())
     }
 
-    /// Returns whether a process belongs to `all`, `others`, `spares` or the nodes of a kind.
+    /// Returns whether a process is in `list`, which is `all`, `others`, `spares` or a node kind.
     fn is_in_list(&self, process: NodeId, list: &str) -> bool {
         let is_member = self.topology.own_name(process).0 <= self.spec.nodes;
         let is_spare = !is_member && !self.topology.sidecars.contains_key(&process);
@@ -201,14 +202,14 @@ impl Names<'_> {
         }
     }
 
-    /// Returns one copy of a template per list item, with the list's name replaced by the item's.
+    /// Returns one copy of `text` per list item, with the list's name replaced by the item's.
     fn copies(&self, text: &str) -> Vec<String> {
         let first_list = template::names(text).into_iter().find_map(|name| self.list(name));
         let count = first_list.map_or(1, |items| items.len());
         (0..count).map(|index| self.copy_for_item(text, index)).collect()
     }
 
-    /// Replaces the name of each list in a template by that of its item at `index`.
+    /// Replaces each list name in a template with the name of its item at `index`.
     fn copy_for_item(&self, text: &str, index: usize) -> String {
         template::replace(text, |placeholder| match self.list(placeholder.name) {
             Some(items) if placeholder.filter != Some("literal") => {
@@ -232,14 +233,14 @@ impl Names<'_> {
         self.text(&self.with_lists_in_words(text, true))
     }
 
-    /// Expands a template once per item of the lists in it.
+    /// Expands a template once per list item.
     pub(super) fn expand(&self, text: &str) -> Vec<String> {
         self.copies(text).iter().map(|copy| self.text(copy)).collect()
     }
 
-    /// Expands the contents of a file. A line with a list is repeated for each item, unless the
-    /// word with the list ends in `...` or `,...`. Fails if a value cannot be inserted into a
-    /// script safely.
+    /// Expands a file's contents. A line with a list is repeated for each item, unless the word
+    /// with the list ends in `...` or `,...`. Fails if a value cannot be inserted into a script
+    /// safely.
     pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, String> {
         let line =
             |line: &str| self.copies(&self.with_lists_in_words(line, false)).join("\n") + "\n";
@@ -249,7 +250,8 @@ impl Names<'_> {
 
     /// Returns a script that assigns the expanded templates to shell variables.
     pub(super) fn assignments(&self, vars: &BTreeMap<String, String>) -> Result<String, String> {
-        // `sudo` removes variables. The script must then fail instead of using an empty string.
+        // `sudo` clears environment variables. If it did, the script must fail rather than use an
+        // empty string.
         let inherited = |_: &str, variable: &str| Ok(format!("'\"${{{variable}?}}\"'"));
 
         let mut script = String::new();
@@ -262,8 +264,9 @@ impl Names<'_> {
         Ok(script)
     }
 
-    /// Repeats each word that has a list: with spaces if it ends in `...`, and with commas if it
-    /// ends in `,...` or if `commas_by_default`. With commas, a prefix `name=` is not repeated.
+    /// Repeats each word that contains a list, once per item. The copies are separated by spaces if
+    /// the word ends in `...`, and by commas if it ends in `,...` or `commas_by_default` is set.
+    /// With commas, a `name=` prefix is not repeated.
     fn with_lists_in_words(&self, text: &str, commas_by_default: bool) -> String {
         let ends_word = |c: char| c.is_whitespace() || "\"'`;&|()<>[]".contains(c);
 
@@ -277,7 +280,7 @@ impl Names<'_> {
         out
     }
 
-    /// Does [`Names::with_lists_in_words`] for a single word.
+    /// Like [`Names::with_lists_in_words`], for a single word.
     fn repeat_word(&self, word: &str, commas_by_default: bool) -> String {
         let has_list = template::names(word).iter().any(|name| self.list(name).is_some());
         if !has_list {
@@ -300,13 +303,14 @@ impl Names<'_> {
         format!("{prefix}{}", self.copies(unit).join(","))
     }
 
-    /// Expands a shell script. Fails for a value that would need quoting, and for a secret.
+    /// Expands a shell script. Fails if a value is secret or would need quoting.
     fn script(&self, text: &str) -> Result<String, String> {
         self.for_shell(text, shell::plain, |name, variable| Err(format!("`{{{name}}}` is secret, so it cannot be inserted into a script. Write \"${variable}\" instead")))
     }
 
-    /// Expands a text for a shell. `value` formats a placeholder's value, and `inherited` the environment variable
-    /// that holds a secret. `{options}...` becomes the separate arguments of a setting.
+    /// Expands text that a shell will read. `value` formats an ordinary placeholder's value, and
+    /// `inherited` formats a reference to the environment variable that holds a secret.
+    /// `{options}...` splits a setting into separate arguments.
     fn for_shell(
         &self,
         mut text: &str,
@@ -334,13 +338,13 @@ impl Names<'_> {
         Ok(script + text)
     }
 
-    /// Returns whether a name is a setting. Settings without a value are absent, so an unknown name
-    /// counts.
+    /// Returns whether a name is a setting. We don't store settings that have no value, so we
+    /// assume that an unknown name is one.
     fn is_setting(&self, name: &str) -> bool {
         self.setting(name).is_some() || (self.value(name).is_none() && !name.contains('.'))
     }
 
-    /// Splits the value of a setting into arguments, as a shell would.
+    /// Splits a setting's value into arguments, as a shell would.
     fn words_of_setting(&self, name: &str) -> Result<Vec<String>, String> {
         let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
         let words = shlex::split(line.map_or("", String::as_str));
@@ -352,8 +356,8 @@ impl Names<'_> {
     ///
     /// # Errors
     ///
-    /// For an unterminated quote, an empty result, an unset environment variable, or a value that
-    /// cannot be inserted into a script safely.
+    /// If a quote is unterminated, the result is empty, an environment variable is unset, or a
+    /// value cannot be inserted into a script safely.
     pub(super) fn words(&self, line: &str) -> Result<Vec<String>, String> {
         template::require_environment(line)?;
         let split = shlex::split(line).ok_or_else(|| format!("unclosed quote in `{line}`"))?;
@@ -378,7 +382,8 @@ impl Names<'_> {
         Ok(words)
     }
 
-    /// Expands a bracketed group. One that is not repeated is omitted if a value in it is empty.
+    /// Expands a bracketed group. Unless the group is repeated, we omit it if any value in it is
+    /// empty.
     fn add_group(&self, group: &BracketGroup<'_>, words: &mut Vec<String>) -> Result<(), String> {
         if group.is_repeated {
             words.extend(self.repeat_group(&group.words));
@@ -390,7 +395,7 @@ impl Names<'_> {
         Ok(())
     }
 
-    /// Expands the words of a bracketed group once per item of the lists in it.
+    /// Expands a bracketed group's words once per list item.
     fn repeat_group(&self, group: &[&str]) -> Vec<String> {
         let expanded: Vec<Vec<String>> = group.iter().map(|word| self.expand(word)).collect();
         if expanded.iter().any(Vec::is_empty) {
@@ -412,8 +417,8 @@ impl Names<'_> {
         template::names(word).into_iter().any(|name| self.text(&format!("{{{name}}}")).is_empty())
     }
 
-    /// Expands one word of a command line: a script, a comma-separated list, or several arguments
-    /// if it ends in `...`.
+    /// Expands one command line word. It becomes a script, a comma-separated list, or several
+    /// arguments if it ends in `...`.
     fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), String> {
         if shell::is_script_after(words, word) {
             words.push(self.script(&self.with_lists_in_words(word, true))?);
@@ -438,8 +443,8 @@ impl Names<'_> {
         format!("{option}{}", self.expand(unit).join(","))
     }
 
-    /// Expands what precedes `...`. A lone setting is split into words, and a list gives one argument
-    /// per item.
+    /// Expands the text before `...` into arguments. A lone setting is split into words, and a list
+    /// gives one argument per item.
     fn expand_to_arguments(&self, unit: &str) -> Result<Vec<String>, String> {
         match unit.strip_prefix('{').and_then(|unit| unit.strip_suffix('}')) {
             Some(name) if template::names(unit) == [name] && self.is_setting(name) => {
@@ -450,7 +455,7 @@ impl Names<'_> {
     }
 }
 
-/// Formats the part `port`, `host` or `ipv6` of an address. Any other word selects the whole address.
+/// Formats an address's `port`, `host` or `ipv6` part. Any other word selects the whole address.
 fn format_address(address: SocketAddr, part: &str) -> String {
     match (part, address.ip()) {
         ("port", _) => address.port().to_string(),
@@ -460,12 +465,13 @@ fn format_address(address: SocketAddr, part: &str) -> String {
     }
 }
 
-/// Returns the length of a word's prefix `name=`, if that has no placeholder.
+/// Returns the length of a word's `name=` prefix, or 0 if it has none or the prefix contains a
+/// placeholder.
 fn prefix_length(word: &str) -> usize {
     word.find('=').filter(|end| template::names(&word[..*end]).is_empty()).map_or(0, |end| end + 1)
 }
 
-/// Words of a command line in brackets, such as `[--bug {bug}]`.
+/// A bracketed group of command line words, such as `[--bug {bug}]`.
 struct BracketGroup<'w> {
     /// The words, without the brackets.
     words: Vec<&'w str>,
@@ -474,8 +480,8 @@ struct BracketGroup<'w> {
 }
 
 impl<'w> BracketGroup<'w> {
-    /// Parses a group at the start of `line`. Brackets without a placeholder, and those of `test` or
-    /// JSON, are not a group.
+    /// Parses a group at the start of `line`. Brackets don't form a group if they contain no
+    /// placeholder, or belong to JSON or the shell's `test`.
     fn parse(line: &'w [String]) -> Option<BracketGroup<'w>> {
         let first = line.first()?.strip_prefix('[')?;
         if first.is_empty() || first.starts_with([' ', '"', '[']) || first.starts_with("{\"") {
@@ -493,16 +499,16 @@ impl<'w> BracketGroup<'w> {
     }
 }
 
-/// Returns the name of the current user. Falls back to `USER` and then to the numeric ID, because
-/// some containers have no account for it.
+/// Returns the current user's name. Falls back to `USER` and then to the numeric ID, because some
+/// containers have no account for the user.
 fn user() -> String {
     let account = User::from_uid(geteuid()).ok().flatten().map(|user| user.name);
     let name = account.or_else(|| std::env::var("USER").ok().filter(|name| !name.is_empty()));
     name.unwrap_or_else(|| geteuid().to_string())
 }
 
-/// Returns the environment variable from which a script can read a placeholder, so that the value is not
-/// part of the script.
+/// Returns the environment variable that a script can read instead of this placeholder, so that a
+/// secret value doesn't end up in the script.
 fn inherited_variable(placeholder: &str) -> Option<&str> {
     if placeholder == "cluster.password" {
         return Some(PASSWORD_VARIABLE);

@@ -1,4 +1,4 @@
-//! Finds a program by its name, and runs the commands that precede the cluster.
+//! Finds a program by name, and runs the commands that come before the cluster starts.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -13,12 +13,11 @@ use splitbrain_results::secret;
 
 use super::installed;
 
-/// The time limit for `version` and `check`. A Java program on a busy machine takes several
-/// seconds.
+/// The timeout for `version` and `check`. A Java program takes several seconds on a busy machine.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// Finds a program by its path, on `PATH`, in splitbrain's own directory, where a release has its drivers,
-/// or among the drivers that `splitbrain install` has built.
+/// Finds a program by path or by name. For a name, we search `PATH`, splitbrain's own directory
+/// (where a release keeps its drivers), and the drivers that `splitbrain install` built.
 pub fn find_program(word: &str) -> Result<PathBuf, Diagnostic> {
     find_program_in(word, &BTreeMap::new())
 }
@@ -57,7 +56,8 @@ fn by_name(program: &str, environment: &BTreeMap<String, String>) -> Option<Path
         .or_else(|| installed::built_driver(program))
 }
 
-/// Runs a command and returns its standard output. The error quotes the output of a failed command.
+/// Runs a command and returns its standard output. If the command fails, the error quotes its
+/// output.
 pub(super) fn output(
     words: &[String],
     environment: &BTreeMap<String, String>,
@@ -88,7 +88,7 @@ fn run(
     arguments: &[String],
     environment: &BTreeMap<String, String>,
 ) -> io::Result<Finished> {
-    // Files instead of pipes, which a surviving grandchild would keep open.
+    // Use files instead of pipes, which a surviving grandchild would keep open.
     let stdout = tempfile::tempfile()?;
     let stderr = tempfile::tempfile()?;
     let mut child = Command::new(program)

@@ -1,4 +1,4 @@
-//! Finds the programs of one target, and says how to install those that are missing.
+//! Finds a target's programs, and tells the user how to install missing ones.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,13 +13,13 @@ use super::program::{find_program_in, output};
 use super::template;
 use crate::embedded;
 
-/// The placeholder for the directory of a target's installation.
+/// The placeholder for a target's installation directory.
 const INSTALLED: &str = "installed";
 
-/// The place of a target's programs: its installation if it has one, and then `PATH`.
+/// Where we look for a target's programs: in its installation if it has one, and then on `PATH`.
 pub(super) struct Programs {
     installation: Option<Installation>,
-    /// The variables that make a process find the installed programs and libraries.
+    /// The environment variables that let a process find the installed programs and libraries.
     environment: BTreeMap<String, String>,
     remedy: Remedy,
 }
@@ -28,18 +28,18 @@ pub(super) struct Programs {
 enum Remedy {
     /// Run `splitbrain install` with this argument.
     Install(Package),
-    /// Follow the description's `install`.
+    /// Follow the target's `install` instructions.
     Instructions(String),
     Unknown,
 }
 
 impl Programs {
-    /// Looks for the installation of a target's `package`.
+    /// Looks for an installation of the target's `package`.
     ///
     /// # Errors
     ///
-    /// If it is not installed, and programs on `PATH` cannot replace it: the target asks for a version, or
-    /// uses `{installed}`.
+    /// If the package isn't installed and programs on `PATH` won't do, because the target asks for
+    /// a version or uses `{installed}`.
     pub(super) fn locate(
         spec: &TargetSpec,
         description: &Description,
@@ -71,12 +71,13 @@ impl Programs {
         Ok(Programs { installation, environment, remedy })
     }
 
-    /// Returns the variables with which the target's processes find the installed programs.
+    /// Returns the environment variables that let the target's processes find the installed
+    /// programs.
     pub(super) fn environment(&self) -> &BTreeMap<String, String> {
         &self.environment
     }
 
-    /// Replaces `{installed}` in a description by the directory of the installation.
+    /// Replaces `{installed}` in a description with the installation directory.
     pub(super) fn expand(&self, description: Description) -> Result<Description, String> {
         let Some(installation) = &self.installation else { return Ok(description) };
         let placeholder = format!("{{{INSTALLED}}}");
@@ -105,12 +106,12 @@ impl Programs {
         output(words, &self.environment)
     }
 
-    /// Adds the way to install the store to an error that a missing program can explain.
+    /// Adds installation advice to an error that a missing program could have caused.
     pub(super) fn with_remedy(&self, error: Diagnostic) -> Diagnostic {
         match &self.remedy {
             Remedy::Install(package) if self.installation.is_none() => {
                 let Diagnostic { message, help } = not_installed(package);
-                // Of a stack trace, only the last line says what is missing.
+                // In a stack trace, only the last line says what is missing.
                 let cause = error.message.lines().next_back().unwrap_or_default();
                 Diagnostic::new(format!("{message}: {cause}"), help)
             }
@@ -120,7 +121,7 @@ impl Programs {
     }
 }
 
-/// Returns the error for a package that is missing.
+/// Returns the error for a missing package.
 pub fn not_installed(package: &Package) -> Diagnostic {
     Diagnostic::new(
         format!("{package} is not installed"),
@@ -128,7 +129,8 @@ pub fn not_installed(package: &Package) -> Diagnostic {
     )
 }
 
-/// Prefers the name of the target's own suite, which can need another driver than the package's suite.
+/// Returns the argument to suggest for `splitbrain install`. If the target has its own suite, we
+/// use the target's name, because that suite may need a different driver than the package's.
 fn install_argument(spec: &TargetSpec, package: Package) -> Package {
     if embedded::suites_beside(&spec.kind).is_empty() {
         return package;

@@ -1,6 +1,7 @@
-//! The interface through which a target reaches the machines of its nodes, if they are not on this one.
+//! Lets a target reach nodes that run on other machines.
 //!
-//! Templates cross it unexpanded, because paths, programs and users differ between machines.
+//! We send templates unexpanded and expand them on the other side, because paths, programs and
+//! users differ between machines.
 
 use std::time::Duration;
 
@@ -11,18 +12,18 @@ use splitbrain_history::operation::{Key, NodeId};
 use super::description::request::Request;
 use super::{RequestError, Target, Topology};
 
-/// Executes requests on the machine of a node.
+/// Executes requests on a node's machine.
 #[async_trait]
 pub trait RemoteNodes: Send + Sync {
-    /// Returns the result of [`Target::answer`] on that machine.
+    /// Calls [`Target::answer`] on the node's machine, and returns its result.
     async fn ask(&self, question: Question) -> Result<(u16, String), RequestError>;
 
-    /// Expands a command line on that machine, runs it, and returns its exit code and output.
+    /// Expands a command line on the node's machine, runs it, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str, limit: Duration)
     -> anyhow::Result<(u16, String)>;
 }
 
-/// A request with the values of its placeholders.
+/// A request to execute remotely, with its placeholder values.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Question {
     /// The node to ask.
@@ -34,15 +35,16 @@ pub struct Question {
 }
 
 impl Request {
-    /// Returns whether only the node's machine can answer: for a command, a log, or a test whether a port
-    /// is open.
+    /// Returns whether the request must run on the node's machine: a command, a log search, or a
+    /// test for an open port.
     pub(super) fn needs_host(&self) -> bool {
         self.driver.is_none() && self.line().is_none()
     }
 }
 
 impl Target {
-    /// Executes a request from another machine, and returns the status and the text of a successful answer.
+    /// Executes a request that another machine sent us. On success, returns the response's status
+    /// and text.
     pub async fn answer(
         &self,
         topology: &Topology,

@@ -1,8 +1,11 @@
-//! A store that is ready to be tested: its command lines, probes and clients.
+//! A target that is ready to be tested, with its command lines, probes and clients.
+//!
+//! Opening a target applies its settings, finds its programs, and runs its `version` and `check`
+//! commands. For example, a missing store program is reported here, before any node starts.
 //!
 //! The built-in store gets no special treatment. [`names`](super::names) expands the templates,
-//! [`direct`](super::direct) sends requests to nodes, and [`status_probe`](super::status_probe) reads
-//! their status.
+//! [`direct`](super::direct) sends requests to nodes, and [`status_probe`](super::status_probe)
+//! reads their status.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,7 +38,7 @@ use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
 
-/// A description with its settings applied and its programs found.
+/// A target description with its settings applied and its programs found.
 pub struct Target {
     spec: TargetSpec,
     settings: Arc<BTreeMap<String, String>>,
@@ -54,8 +57,8 @@ pub struct Target {
 }
 
 impl Target {
-    /// Makes a description ready for use: applies the settings of `spec`, finds the programs, and runs the
-    /// description's commands `version` and `check`. Its processes are numbered from `offset + 1`.
+    /// Prepares a description for use: applies `spec`'s settings, finds the programs, and runs the
+    /// `version` and `check` commands. The target's processes are numbered from `offset + 1`.
     pub(super) fn open(
         spec: &TargetSpec,
         description: &Description,
@@ -67,7 +70,8 @@ impl Target {
         let located = programs.expand(patched).map_err(unusable)?;
         let description = located.with_constants(&settings).map_err(unusable)?;
 
-        // The driver comes last, because the command that installs a missing store also builds it.
+        // Look for the driver last. If the store is missing too, installing it also builds the
+        // driver.
         let program = find_node_programs(spec, &description, &programs)?;
         let version = if SKIPS_VERSION.load(Ordering::Relaxed) {
             String::new()
@@ -78,9 +82,9 @@ impl Target {
             find_first_word(line, spec, &programs)?;
         }
 
-        // `check` may print what the store guarantees with these settings. `{"progress": true}` adds the
-        // guarantee to keep serving without an operator, and `{"invariants": false}` withdraws those about
-        // its status, such as one leader per epoch.
+        // `check` may print what the store guarantees with these settings. `{"progress": true}`
+        // adds the guarantee to keep serving without an operator, and `{"invariants": false}`
+        // withdraws the status invariants, such as one leader per epoch.
         let guarantees = run_check(spec, &description, &programs)?;
         let has_many_leaders = description.general.leaders == Leaders::Many;
         let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
@@ -125,7 +129,7 @@ impl Target {
         &self.services
     }
 
-    /// Returns the processes with these numbers in the cluster's own numbering.
+    /// Converts a range of this cluster's own process numbers to run-wide IDs.
     fn numbered(&self, numbers: RangeInclusive<u16>) -> impl Iterator<Item = NodeId> + use<> {
         let offset = self.offset;
         numbers.map(move |number| NodeId(offset + number))
@@ -146,7 +150,7 @@ impl Target {
         self.initial_nodes().chain(self.spare_nodes()).any(|node| node == process)
     }
 
-    /// Returns all processes, except those of the [`Target::services`].
+    /// Returns all processes, except those in the [`Target::services`].
     pub fn own_processes(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.numbered(1..=self.nodes() + self.spares() + self.sidecars().len() as u16)
     }
@@ -156,14 +160,14 @@ impl Target {
         self.offset
     }
 
-    /// Returns the processes that each name stands for, except those of the [`Target::services`].
+    /// Maps each name to its processes, leaving out the [`Target::services`].
     pub fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
         let mut named = self.description.named_processes(&self.spec);
         named.values_mut().flatten().for_each(|process| process.0 += self.offset);
         named
     }
 
-    /// Returns the name in reports of each process that is not one of this target's nodes.
+    /// Returns the names that reports use for all processes other than this target's nodes.
     pub fn process_names(&self) -> BTreeMap<NodeId, String> {
         let sidecars = self.sidecars().into_iter().map(|(id, sidecar)| (id, sidecar.to_string()));
         let mut names = BTreeMap::from_iter(sidecars);
@@ -203,7 +207,7 @@ impl Target {
         self.spec.nodes
     }
 
-    /// Returns the initial members with their kinds; none if the description has no `kinds`.
+    /// Returns the initial members with their kinds. Empty if the target has no `kinds`.
     pub fn kinds(&self) -> impl Iterator<Item = (NodeId, &NodeKind)> {
         let kinds = node_kinds::assign(&self.description.launch.kinds, self.spec.nodes);
         self.initial_nodes().zip(kinds.map(|(_, kind)| kind))
@@ -224,13 +228,14 @@ impl Target {
         self.kind(node).is_none_or(|kind| kind.data)
     }
 
-    /// Returns a node's `ready` request, or else its `status`.
+    /// Returns a node's `ready` request, falling back to its `status` request.
     pub(super) fn ready_request(&self, node: NodeId) -> Option<&Request> {
         let own = self.kind(node).and_then(|kind| kind.ready.as_ref().or(kind.status.as_ref()));
         own.or(self.description.status.ready.as_ref()).or(self.description.status.request.as_ref())
     }
 
-    /// Returns a node's `status` request. That of the description is meant for nodes with data.
+    /// Returns a node's `status` request. The top-level `status` only applies to nodes that hold
+    /// data.
     pub(super) fn status_request(&self, node: NodeId) -> Option<&Request> {
         let own = self.kind(node).and_then(|kind| kind.status.as_ref());
         if self.holds_data(node) { own.or(self.description.status.request.as_ref()) } else { own }
@@ -241,7 +246,7 @@ impl Target {
         self.spec.spares()
     }
 
-    /// Returns the number of all processes: members, spares, services and sidecars.
+    /// Returns the total number of processes: members, spares, services and sidecars.
     pub fn processes(&self) -> u16 {
         let of_services: u16 = self.services.values().map(|service| service.processes()).sum();
         self.own_processes().count() as u16 + of_services
@@ -263,7 +268,7 @@ impl Target {
         settings.filter(|(_, value)| !value.is_empty()).collect()
     }
 
-    /// Returns the path of the node program; empty for an external cluster.
+    /// Returns the node program's path; empty for an external cluster.
     pub fn program(&self) -> &Path {
         &self.program
     }
@@ -283,8 +288,8 @@ impl Target {
         self.description.capabilities().contains(&Capability::LocalRead)
     }
 
-    /// Returns whether the store guarantees to serve, without an operator, while a majority is up and
-    /// connected, or with many leaders at every running node.
+    /// Returns whether the store guarantees to keep serving without an operator while a majority is
+    /// up and connected. With many leaders, the guarantee applies to every running node.
     pub fn guarantees_progress(&self) -> bool {
         self.progress
     }
@@ -318,7 +323,7 @@ impl Target {
         Ok(words)
     }
 
-    /// Returns the unexpanded command line of a service, a sidecar, a spare or an initial member.
+    /// Returns the unexpanded command line for a service, sidecar, spare or initial member.
     fn command_template(&self, process: NodeId, topology: &Topology) -> Option<&String> {
         let Launch { run, spare, services, sidecars, .. } = &self.description.launch;
         match topology.sidecars.get(&process) {
@@ -330,7 +335,7 @@ impl Target {
         }
     }
 
-    /// Returns the environment variables of a node, sidecar or service.
+    /// Returns the environment variables for a node, sidecar or service.
     pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
         let names = self.names(topology, topology.parent(node));
         let env = self.description.launch.env.iter();
@@ -338,13 +343,13 @@ impl Target {
         self.command_environment(topology).into_iter().chain(own).collect()
     }
 
-    /// Returns the environment variables of the description's commands and of the driver.
+    /// Returns the environment variables for the target's commands and its driver.
     pub fn command_environment(&self, topology: &Topology) -> BTreeMap<String, String> {
         self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
     }
 
-    /// Expands the value of an environment variable for the user's commands, which connect through `routes`. A
-    /// word with a list is repeated with commas.
+    /// Expands an environment variable's value for the user's commands, which connect through
+    /// `routes`. A word that contains a list is repeated with commas.
     pub fn variable(&self, text: &str, topology: &Topology, routes: &Routes) -> String {
         Names { routes: Some(routes), ..self.names(topology, NodeId(1)) }.variable(text)
     }
@@ -384,7 +389,7 @@ impl Target {
         let names = self.names(topology, node);
         let Launch { files, vars, .. } = &self.description.launch;
 
-        // Any string of the description may pass a file to a shell, which makes that file a script.
+        // A file counts as a script if any string in the description passes it to a shell.
         let mut callers = Vec::new();
         keys::visit(&mut to_json(&self.description), &mut |_, _, text| callers.push(text.clone()));
 
@@ -410,7 +415,7 @@ impl Target {
         Some(disk.split_whitespace().map(|word| word.replace("{folder}", &folder)).collect())
     }
 
-    /// Probes whether a process is ready. The error quotes its answer.
+    /// Probes whether a process is ready. The error quotes its response.
     pub async fn ready(
         &self,
         topology: &Topology,
@@ -419,11 +424,11 @@ impl Target {
     ) -> Result<(), String> {
         let services = &self.description.launch.services;
         let request = match topology.sidecars.get(&node) {
-            // A sidecar need not listen anywhere.
+            // We can't probe a sidecar, because it may not listen anywhere.
             Some(Sidecar { parent: Some(_), .. }) => return Ok(()),
             Some(Sidecar { name, .. }) => match services.get(name) {
                 Some(service) => service.ready.as_ref(),
-                // A container, which has no address on this machine.
+                // This is a container, which has no address on this machine.
                 None => return Ok(()),
             },
             None => self.ready_request(node),
@@ -434,7 +439,7 @@ impl Target {
         answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }
 
-    /// Asks a node directly to become the leader. The error quotes its answer.
+    /// Asks a node directly to become the leader. The error quotes its response.
     pub async fn promote(
         &self,
         topology: &Topology,
@@ -446,7 +451,7 @@ impl Target {
         self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
     }
 
-    /// Asks the node `via` directly to change the membership. The error quotes its answer.
+    /// Asks the node `via` directly to change the membership. The error quotes its response.
     pub async fn change_members(
         &self,
         topology: &Topology,
@@ -467,7 +472,7 @@ impl Target {
         answer.map(drop).map_err(String::from)
     }
 
-    /// Asks a node directly for the members of the cluster. The error quotes its answer.
+    /// Asks a node directly for the cluster's members. The error quotes its response.
     pub async fn members(
         &self,
         topology: &Topology,
@@ -480,8 +485,9 @@ impl Target {
         Members::parse(&answer, &self.description, topology)
     }
 
-    /// Tries one step of `after`, `after-each` or a task for a node. Returns its output, or the part
-    /// that its `value` points to. `ok` applies to an HTTP step that has no check of its own.
+    /// Tries one `after`, `after-each` or task step for a node. Returns the step's output, or the
+    /// part that its `value` points to. `ok` applies to an HTTP step that has no matcher of its
+    /// own.
     pub async fn try_step(
         &self,
         topology: &Topology,
@@ -492,7 +498,7 @@ impl Target {
     ) -> Result<String, RequestError> {
         let answer = self.ask(step, topology, node, None, limit).await?;
 
-        // A full URL names another server, whose answers have another form.
+        // A full URL names another server, whose responses don't look like the store's.
         let is_for_the_store = step.line().is_some_and(|(_, path)| !path.starts_with("http"));
         if is_for_the_store && !step.ok.is_given() && !ok.accepts(&answer) {
             let why =
@@ -522,16 +528,16 @@ impl Target {
         }
     }
 
-    /// Returns the prefix that the keys of a run have in the store, if any.
+    /// Returns the prefix that this run's keys have in the store, if any.
     pub fn key_prefix(&self, topology: &Topology) -> Option<KeyPrefix> {
         let is_wanted =
             self.description.client.key_prefix.unwrap_or(!self.description.has_own_processes());
         is_wanted.then(|| KeyPrefix::for_cluster(&topology.token))
     }
 
-    /// Creates a client that sends requests to `address`, through the driver if there is one and else over
-    /// HTTP. Unlike [`Target::client`], it adds no prefix to keys. `routes` has the address at which it
-    /// reaches each node, for following redirects.
+    /// Creates a client that sends requests to `address`, through the driver if there is one, and
+    /// otherwise over HTTP. Unlike [`Target::client`], it adds no key prefix. `routes` has the
+    /// address at which the client reaches each node, for following redirects.
     fn plain_client(
         &self,
         topology: &Arc<Topology>,
@@ -540,8 +546,8 @@ impl Target {
         limit: Duration,
     ) -> Box<dyn Client> {
         if let Some(driver) = topology.driver.clone() {
-            // A driver follows redirects itself if it gets the table of nodes, so only `redirect` allows
-            // that.
+            // A driver follows redirects whenever it gets the node table, so only send the table if
+            // the target sets `redirect`.
             let redirect = self.description.client.redirect.as_ref();
             let nodes = redirect.map(|_| DriverNode::table(topology, routes));
             return Box::new(DriverClient::new(driver, address, nodes, limit));
@@ -570,7 +576,7 @@ fn unusable(message: String) -> Diagnostic {
     Diagnostic::new(secret::masked(&message), help)
 }
 
-/// Checks that the programs of all nodes exist, and returns the first node's.
+/// Checks that every node's program exists, and returns the first node's.
 fn find_node_programs(
     spec: &TargetSpec,
     description: &Description,
@@ -583,7 +589,7 @@ fn find_node_programs(
     Ok(found.into_iter().next().unwrap_or_default())
 }
 
-/// Finds the program of a command line.
+/// Finds the program that a command line runs.
 fn find_first_word(
     line: &str,
     spec: &TargetSpec,
@@ -593,7 +599,8 @@ fn find_first_word(
     programs.find(&words[0])
 }
 
-/// Runs `version` and returns the version number; it is empty if there is no such command.
+/// Runs the `version` command and returns the version number, or an empty string if the target has
+/// no such command.
 fn read_version(
     spec: &TargetSpec,
     description: &Description,
@@ -605,7 +612,8 @@ fn read_version(
     Ok(version_in(&printed))
 }
 
-/// Runs `check` and returns its output; it is empty if there is no such command.
+/// Runs the `check` command and returns its output, which is empty if the target has no such
+/// command.
 fn run_check(
     spec: &TargetSpec,
     description: &Description,
@@ -620,7 +628,7 @@ fn run_check(
     }
 }
 
-/// Extracts the version number from the output of the `version` command.
+/// Extracts the version number from the `version` command's output.
 fn version_in(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let is_version =
@@ -628,8 +636,8 @@ fn version_in(text: &str) -> String {
     line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
 }
 
-/// Runs the `check` command of a description, if it has one. If a setting comes from the environment, or
-/// the store is not installed, the check is left until the target is opened.
+/// Runs a target's `check` command, if it has one. If a setting comes from the environment, or the
+/// store is not installed, we postpone the check until the target is opened.
 pub fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
     let Some(line) = &description.general.check else { return Ok(()) };
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
@@ -639,8 +647,8 @@ pub fn check(spec: &TargetSpec, description: &Description) -> Result<(), String>
     }
 }
 
-/// Runs `version` or `check`, before any node exists, and returns its output. Here `{folder}` is a
-/// temporary directory with those `files` that have no placeholders.
+/// Runs `version` or `check` before any node exists, and returns its output. Here `{folder}` is a
+/// temporary directory with the `files` that have no placeholders.
 fn run_early(
     line: &str,
     spec: &TargetSpec,
@@ -664,7 +672,7 @@ fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
     names.words(line)
 }
 
-/// Creates a private temporary directory with those `files` that have no placeholders.
+/// Creates a private temporary directory with the `files` that have no placeholders.
 fn write_constant_files(description: &Description) -> io::Result<TempDir> {
     let private = std::fs::Permissions::from_mode(0o700);
     let directory = tempfile::Builder::new().permissions(private).tempdir()?;

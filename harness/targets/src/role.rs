@@ -1,4 +1,5 @@
-//! Parses the role in a node's status.
+//! Parses the role in a node's status. Every store spells roles differently: `StateLeader` and
+//! `PRIMARY` mean the leader, but `standby_leader` and `non-Primary` don't.
 
 use splitbrain_record::Role;
 
@@ -26,8 +27,8 @@ const NOT_LEADER: [&str; 14] = [
     "elect",
 ];
 
-/// Parses a role. If `leader_roles` is not empty, it lists the exact values for a leader. Otherwise
-/// a leader is `true`, or has one of [`LEADER`] as a whole word that is not negated.
+/// Parses a role. If `leader_roles` is not empty, it lists the exact values that mean leader.
+/// Otherwise, we accept `true`, or any [`LEADER`] word that stands alone and isn't negated.
 pub fn parse(text: &str, leader_roles: &[String]) -> Role {
     let text = text.trim();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_".contains(c);
@@ -50,13 +51,13 @@ pub fn parse(text: &str, leader_roles: &[String]) -> Role {
     }
 }
 
-/// Returns whether any name, given as its [`parts`], consists of exactly one of `words`.
+/// Returns whether any name, split into its [`parts`], is exactly one of `words`.
 fn has_whole_word(names: &[Vec<String>], words: &[&str]) -> bool {
     names.iter().any(|name| name.len() == 1 && words.contains(&name[0].as_str()))
 }
 
-/// Splits a name such as `StatePreCandidate` or `standby_leader` into lower-case words, without the
-/// neutral ones.
+/// Splits a name such as `StatePreCandidate` or `standby_leader` into lower-case words, dropping
+/// neutral words such as `state`.
 fn parts(name: &str) -> Vec<String> {
     let mut separated = String::new();
     let mut follows_lower_case = false;

@@ -4,7 +4,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{GroupId, Role};
 
-/// A node's answer to a status request.
+/// A node's response to a status request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
     /// The replicas on the node, at most one per group. A router or a controller has none.
@@ -17,7 +17,7 @@ impl From<Replica> for NodeStatus {
     }
 }
 
-/// The state of one member of a replication group, as its node reports it.
+/// One replication group member's state, as its node reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
     /// The group that the replica belongs to.
@@ -37,7 +37,7 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Returns a replica of the default group of which only the role is known.
+    /// Creates a replica in the default group, with only its role known.
     pub fn new(role: Role) -> Replica {
         Replica {
             group: GroupId::DEFAULT,
@@ -54,11 +54,11 @@ impl Replica {
 /// A replica's progress in the replicated log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// The description names no position, or this status contains none.
+    /// The target has no position pointers, or this status contains no position.
     Unknown,
-    /// The distance to the leader in the store's own unit, rounded up.
+    /// How far the replica is behind the leader, in the store's own unit, rounded up.
     Lag(u64),
-    /// Indices in the log of the group.
+    /// Indices in the group's log.
     Log {
         /// The last index applied to the state machine.
         applied: u64,

@@ -1,5 +1,9 @@
-//! Asks nodes for their status, and reads roles, leaders and positions from the answers with the
-//! pointers of the description.
+//! Asks nodes for their status, and uses the target's pointers to read roles, leaders and positions
+//! from the responses.
+//!
+//! For example, with `leader: /leader` and `epoch: /term`, the response `{"leader": "n2", "term":
+//! 4}` from n1 means that n1 follows n2 in epoch 4. The same response from n2 means that n2 is the
+//! leader.
 
 use std::time::Duration;
 
@@ -16,7 +20,7 @@ use super::{GroupId, NodeStatus, Position, Replica, Target, Topology, role, temp
 const LAST_LEADER: &str = "the last leader";
 
 impl Target {
-    /// Reads the status of a node directly; `None` if it does not answer within `limit`.
+    /// Reads a node's status directly; `None` if it doesn't respond within `limit`.
     pub async fn status(
         &self,
         topology: &Topology,
@@ -28,20 +32,21 @@ impl Target {
         let request = request.cloned().unwrap_or_default();
 
         let answer = self.ask(&request, topology, node, None, limit).await.ok()?;
-        // A node such as a router has no replicas. Its answer shows only that it is up.
+        // A node such as a router has no replicas. Its response only shows that it is up.
         if !self.holds_data(node) {
             return Some(NodeStatus { replicas: Vec::new() });
         }
 
         let pointers = &self.description().status;
-        // Remember the store's own ID of this node, by which a status may name it as the leader.
+        // Remember the store's own ID for this node, because a status may use it to name the
+        // leader.
         if let Some(id) = pointers.id.as_ref().map(|at| answer.find(at))
             && !id.is_null()
         {
             topology.learn(template::plain(&id), node);
         }
 
-        // A node of a sharded store reports one replica for each of its groups.
+        // In a sharded store, a node reports one replica for each of its groups.
         let items = self.replicas_in(&answer);
         let replicas =
             items.iter().filter_map(|item| ReplicaReader { pointers, item }.read(topology, node));
@@ -55,7 +60,7 @@ impl Target {
         self.ask(request, topology, node, None, limit).await.err().map(String::from)
     }
 
-    /// Returns the part of a status for each replica.
+    /// Splits a status response into one part per replica.
     fn replicas_in(&self, status: &Response) -> Vec<Response> {
         let Some(at) = &self.description().status.replicas else { return vec![status.clone()] };
         let item = |json| Response { json, ..Response::default() };
@@ -65,7 +70,7 @@ impl Target {
         }
     }
 
-    /// Asks a node directly which group owns a key. The error quotes its answer.
+    /// Asks a node directly which group owns a key. The error quotes its response.
     pub async fn owner(
         &self,
         topology: &Topology,
@@ -85,11 +90,13 @@ impl Target {
         group_named(&answer.find(at)).ok_or_else(nothing)
     }
 
-    /// Looks for a mistake in how the description reads the status. Asks the nodes, and returns a message
-    /// if none answers, or if a JSON pointer of the description finds nothing in any answer.
+    /// Looks for mistakes in how the target reads the status. We ask the nodes, and return a
+    /// message if none responds, or if one of the target's JSON pointers matches nothing in any
+    /// response.
     ///
-    /// If the start of the cluster has timed out (`is_late`) and no mistake is found, the message quotes
-    /// the last status. Returns `None` if there is nothing to say, or if a node has no `status` request.
+    /// If the cluster's start timed out (`is_late`) and we find no mistake, the message quotes the
+    /// last status. Returns `None` if there is nothing to report, or if a node has no `status`
+    /// request.
     pub async fn diagnose_status(
         &self,
         topology: &Topology,
@@ -122,7 +129,7 @@ impl Target {
         if is_late { Some(format!("the last status was {status}")) } else { None }
     }
 
-    /// Returns the key and the value of the first pointer that finds nothing in any replica's status.
+    /// Returns the first pointer that matches nothing in any replica's status, along with its key.
     fn unmatched_pointer(&self, items: &[Response]) -> Option<(&'static str, &str)> {
         let Status { group, leader, role, epoch, applied, committed, lag, .. } =
             &self.description().status;
@@ -138,7 +145,8 @@ impl Target {
 
         for (key, pointer) in pointers {
             let Some(at) = pointer else { continue };
-            // With `role`, only followers need to name the leader.
+            // With `role`, only followers need to name the leader, and a single node has no
+            // followers.
             let may_lack = key == "leader" && role.is_some() && self.nodes() == 1;
             if !may_lack && items.iter().all(|item| item.find(at).is_null()) {
                 return Some((key, at.as_str()));
@@ -148,15 +156,15 @@ impl Target {
     }
 }
 
-/// Reads the state of one replica from its part of a status.
+/// Reads one replica's state from its part of a status response.
 struct ReplicaReader<'a> {
     pointers: &'a Status,
     item: &'a Response,
 }
 
 impl ReplicaReader<'_> {
-    /// Reads the state of a replica on `node` from its part of the status (`item`), with the JSON pointers
-    /// of the description. Returns `None` if the store is sharded and the status names no group.
+    /// Reads the replica's state on `node`, using the target's JSON pointers. Returns `None` if the
+    /// store is sharded and the status names no group.
     fn read(&self, topology: &Topology, node: NodeId) -> Option<Replica> {
         let pointers = self.pointers;
         let group = match &pointers.group {
@@ -167,7 +175,8 @@ impl ReplicaReader<'_> {
         let named_leader = self.text(&pointers.leader).and_then(|name| topology.node_of(&name));
         let role = self.role(named_leader == Some(node));
 
-        // The topology maps names to nodes. Under this made-up name it keeps the last leader of the group.
+        // The topology maps names to nodes, so we keep the group's last leader there under a
+        // made-up name.
         let last_leader_alias = format!("{LAST_LEADER}{}", group.suffix());
         if role == Role::Leader {
             topology.learn(last_leader_alias.clone(), node);
@@ -177,7 +186,7 @@ impl ReplicaReader<'_> {
             // A leader need not name itself.
             (Some(_), Role::Leader) => named_leader.or(Some(node)),
             (Some(_), _) => named_leader,
-            // The status names no leader, and says of the node only that it is up.
+            // The status names no leader, and only tells us that the node is up.
             (None, Role::Up) => None,
             // If nodes report only their role, assume that they follow the last known leader.
             (None, _) => topology.node_of(&last_leader_alias),
@@ -195,7 +204,8 @@ impl ReplicaReader<'_> {
         })
     }
 
-    /// Returns the reported role, or else the one that follows from the leader that the replica names.
+    /// Returns the reported role. If the store reports none, we infer it from the leader that the
+    /// replica names.
     fn role(&self, names_itself_as_leader: bool) -> Role {
         match self.text(&self.pointers.role) {
             Some(text) => role::parse(&text, &self.pointers.leader_roles),
@@ -205,13 +215,14 @@ impl ReplicaReader<'_> {
         }
     }
 
-    /// Returns the indices in the log, or else the lag.
+    /// Returns the log indices, falling back to the lag.
     fn position(&self, role: Role) -> Position {
         let pointers = self.pointers;
         if pointers.committed.is_some()
             && let Some(applied) = self.integer(&pointers.applied)
         {
-            // In some stores only the leader reports a commit index. Applied entries are committed.
+            // In some stores only the leader reports a commit index. Fall back to the applied
+            // index, since applied entries are committed.
             let committed = self.integer(&pointers.committed).unwrap_or(applied);
             return Position::Log { applied, committed };
         }
@@ -223,7 +234,7 @@ impl ReplicaReader<'_> {
         }
     }
 
-    /// Returns the text at a pointer; `None` only if the description has no such pointer.
+    /// Returns the text at a pointer; `None` only if the target has no such pointer.
     fn text(&self, pointer: &Option<String>) -> Option<String> {
         pointer.as_ref().map(|at| template::plain(&self.item.find(at)))
     }

@@ -1,4 +1,7 @@
-//! The addresses of a running cluster, which the testbed assigns and templates refer to.
+//! A running cluster's addresses, which the testbed assigns and templates refer to.
+//!
+//! For example, n2 listens for peers on its `peer` address. With proxies, n1 doesn't connect there,
+//! but to the proxy that its `dial` map has for n2. That proxy is where we can cut the link.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,33 +18,33 @@ use super::client::driver::Driver;
 use super::{ExitWatch, Launcher, RemoteNodes};
 pub use splitbrain_results::logs::LOGS;
 
-/// The addresses of proxies, by the real addresses behind them.
+/// Maps each real address to the address of its proxy.
 pub type Routes = BTreeMap<SocketAddr, SocketAddr>;
 
-/// The addresses and the directory of one process.
+/// One process's addresses and directory.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Endpoints {
-    /// Its real listen address for clients. Probes connect to it directly.
+    /// The real listen address for clients. Probes connect to it directly.
     pub client: SocketAddr,
-    /// Its real listen address for peers.
+    /// The real listen address for peers.
     pub peer: SocketAddr,
-    /// The proxy through which it must connect to each other node.
+    /// The proxy that this process must use to connect to each other node.
     pub dial: BTreeMap<NodeId, SocketAddr>,
-    /// The address that it advertises to all peers: a proxy that identifies each caller.
+    /// The address that this process advertises to all peers: a proxy that identifies each caller.
     pub advertised: Option<SocketAddr>,
-    /// Its additional ports, by their names in the description.
+    /// The additional ports, by the names that the target gives them.
     pub ports: BTreeMap<String, Port>,
-    /// The proxy through which it must connect to each address of another cluster in the run. It is empty on a
-    /// switch.
+    /// The proxy that this process must use for each address in the run's other clusters. Empty on
+    /// a switch.
     pub routes: Routes,
-    /// The directory with its logs and its data.
+    /// The directory with the process's logs and data.
     pub folder: PathBuf,
-    /// The length of each log at each start of the process.
+    /// Each log's length every time the process started.
     #[serde(skip)]
     pub(super) logged_before: Mutex<Vec<[u64; LOGS.len()]>>,
 }
 
-/// The addresses of one port on which a process listens for other nodes.
+/// The addresses for one port on which a process listens for other nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Port {
     /// The real listen address.
@@ -52,7 +55,8 @@ pub struct Port {
     pub dialled_by: BTreeMap<NodeId, SocketAddr>,
 }
 
-/// Returns the IPv6 address that a node with this address has on the switch (a unique local one, RFC 4193).
+/// Returns the IPv6 address on the switch for the node with this IPv4 address (a unique local
+/// address, RFC 4193).
 pub fn ipv6_of(address: Ipv4Addr) -> Ipv6Addr {
     Ipv6Addr::new(0xfd73, 0x6200, 0, 0, 0, 0, 0, 0) | address.to_ipv6_compatible()
 }
@@ -72,18 +76,18 @@ impl Endpoints {
         }
     }
 
-    /// Records the current ends of the logs, before the process is started.
+    /// Records where the logs currently end. Call this before starting the process.
     pub fn mark_log_start(&self) {
         let length = |log| std::fs::metadata(self.folder.join(log)).map_or(0, |file| file.len());
         self.logged_before.lock().push(LOGS.map(length));
     }
 
-    /// Returns the lengths of the logs at the last start of the process.
+    /// Returns the log lengths from when the process last started.
     pub fn log_offsets(&self) -> [u64; 2] {
         self.logged_before.lock().last().copied().unwrap_or_default()
     }
 
-    /// Returns the starts of the process, numbered from 1, after which it has logged `text`.
+    /// Returns which of the process's starts, numbered from 1, were followed by `text` in its log.
     pub fn starts_that_logged(&self, text: &str) -> BTreeSet<usize> {
         let starts = self.logged_before.lock().clone();
 
@@ -108,24 +112,25 @@ impl Endpoints {
     }
 }
 
-/// The addresses and the identity of a running cluster, and its command launcher and driver.
+/// A running cluster's addresses and identity, and its command launcher and driver.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Topology {
-    /// The nodes whose data comes from a crash image, so that none of their starts is a first one.
+    /// The nodes whose data comes from a crash image. We treat even their first start as a restart.
     #[serde(skip)]
     pub restored: Mutex<BTreeSet<NodeId>>,
-    /// `{cluster}`: unique per run, so that a surviving node of an earlier run cannot join.
+    /// `{cluster}`: unique per run, so that a node left over from an earlier run cannot join.
     pub token: String,
-    /// `{cluster.password}`: random letters and digits, different in every run. `None` if the description
-    /// does not use it, because a store without a password can refuse a client that sends one.
+    /// `{cluster.password}`: random letters and digits, different in every run. `None` if the
+    /// target doesn't use it, because a store without a password may reject a client that sends
+    /// one.
     pub password: Option<String>,
     /// Holds a symbolic link to the run directory, if that path has special characters.
     #[serde(skip)]
     pub link_directory: Option<tempfile::TempDir>,
-    /// The endpoints of the members, spares, services and sidecars, numbered in this order.
+    /// The endpoints for the members, spares, services and sidecars, numbered in that order.
     pub nodes: BTreeMap<NodeId, Endpoints>,
-    /// The number of processes that precede this cluster in its run. It is zero except for a service, whose
-    /// own `n1` is the process `offset + 1`.
+    /// How many processes are numbered before this cluster in its run. This is zero except for a
+    /// service, whose own `n1` is process `offset + 1`.
     pub offset: u16,
     /// The services that are targets, by name.
     #[serde(skip)]
@@ -135,37 +140,37 @@ pub struct Topology {
     pub hosts_file: Option<PathBuf>,
     /// The services and sidecars among `nodes`.
     pub sidecars: BTreeMap<NodeId, Sidecar>,
-    /// The name of each member's kind; empty if the description has no kinds.
+    /// Each member's kind; empty if the target has no kinds.
     pub kinds: BTreeMap<NodeId, String>,
-    /// Runs the description's commands.
+    /// Runs the target's commands.
     #[serde(skip)]
     pub commands: Option<Arc<dyn Launcher>>,
-    /// The way to the nodes' own machines, if they are not on this one.
+    /// The connection to the nodes' machines, if they run remotely.
     #[serde(skip)]
     pub remote: Option<Arc<dyn RemoteNodes>>,
-    /// The exits of the processes, which can cut a response short.
+    /// Reports process exits, which can cut a response short.
     #[serde(skip)]
     pub exits: Option<Arc<dyn ExitWatch>>,
-    /// The running driver, if the description has one.
+    /// The running driver, if the target has one.
     #[serde(skip)]
     pub driver: Option<Arc<Driver>>,
-    /// Other names of nodes, such as generated IDs, learned from their status.
+    /// Aliases for nodes, such as generated IDs, that we learned from their status.
     #[serde(skip)]
     pub learned: Mutex<BTreeMap<String, NodeId>>,
-    /// The nodes that were removed and came back without data. They have the command line of a spare.
+    /// The nodes that were removed and came back without data. They use the `spare` command line.
     #[serde(skip)]
     pub rejoined: Mutex<BTreeSet<NodeId>>,
 }
 
-/// The environment variable in which every process of a run finds [`Topology::password`].
+/// The environment variable that gives [`Topology::password`] to every process in a run.
 pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
 
 /// An auxiliary process: a sidecar of one node, or a service that all nodes share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sidecar {
-    /// Its name in the description.
+    /// The process's name in the target description.
     pub name: String,
-    /// The node that it belongs to; `None` for a service.
+    /// The node that the sidecar belongs to; `None` for a service.
     pub parent: Option<NodeId>,
 }
 
@@ -185,12 +190,12 @@ impl Topology {
         self.password.iter().map(|password| (PASSWORD_VARIABLE.into(), password.clone())).collect()
     }
 
-    /// Returns the process that this cluster itself calls `node`.
+    /// Converts this cluster's own name for a node to its run-wide ID.
     pub fn in_run(&self, node: NodeId) -> NodeId {
         NodeId(node.0.saturating_add(self.offset))
     }
 
-    /// Returns the name by which this cluster itself knows a process.
+    /// Converts a run-wide process ID to this cluster's own name for it.
     pub fn own_name(&self, process: NodeId) -> NodeId {
         NodeId(process.0 - self.offset)
     }
@@ -214,12 +219,12 @@ impl Topology {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)
     }
 
-    /// Returns the processes that have links of their own, which are all but the sidecars.
+    /// Returns the processes that have their own links: all except sidecars.
     pub fn link_ends(&self) -> impl Iterator<Item = NodeId> {
         self.nodes.keys().copied().filter(|process| self.parent(*process) == *process)
     }
 
-    /// Returns the addresses at which a process listens, each with the node that it belongs to.
+    /// Returns the addresses that a process listens on, each paired with the process's node.
     pub fn ports_of(&self, process: NodeId) -> Vec<(NodeId, SocketAddr)> {
         let Endpoints { client, peer, ports, .. } = &self.nodes[&process];
         let all = [*client, *peer].into_iter().chain(ports.values().map(|port| port.listen));
@@ -239,7 +244,7 @@ impl Topology {
         self.rejoined.lock().contains(&node)
     }
 
-    /// Records another name of a node.
+    /// Records an alias for a node.
     pub fn learn(&self, name: String, node: NodeId) {
         self.learned.lock().insert(name, node);
     }
@@ -262,7 +267,7 @@ impl Topology {
         nodes.find(|node| self.addresses_of(*node).any(|address| contains_address(text, address)))
     }
 
-    /// Returns every address that leads to a node: those at which it listens, and all its proxies.
+    /// Returns every address that leads to a node: its listen addresses and all its proxies.
     fn addresses_of(&self, node: NodeId) -> impl Iterator<Item = SocketAddr> {
         let Endpoints { client, peer, advertised, ports, .. } = &self.nodes[&node];
         let own = [*client, *peer].into_iter().chain(*advertised);
@@ -274,7 +279,7 @@ impl Topology {
     }
 }
 
-/// Returns whether a text, such as a URL, has an address. Port 700 does not match in `:7001`.
+/// Returns whether `text`, such as a URL, contains `address`. Port 700 does not match in `:7001`.
 fn contains_address(text: &str, address: SocketAddr) -> bool {
     let rest = text.split_once(&address.to_string()).map(|(_, rest)| rest);
     rest.is_some_and(|rest| !rest.starts_with(|next: char| next.is_ascii_digit()))

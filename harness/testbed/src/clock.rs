@@ -1,10 +1,10 @@
-//! The monotonic clock that timestamps the history and the events of a run.
+//! The monotonic clock that timestamps a run's history and events.
 
 use std::time::{Duration, Instant};
 
 use splitbrain_history::Micros;
 
-/// A monotonic clock whose zero is the start of the run.
+/// A monotonic clock that counts from the start of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     zero: Instant,
@@ -26,13 +26,13 @@ impl Clock {
         micros(self.zero.elapsed())
     }
 
-    /// Converts a time of this clock to an instant.
+    /// Converts a time on this clock to an instant.
     pub fn instant(&self, at: Micros) -> Instant {
         self.zero + Duration::from_micros(at.0)
     }
 }
 
-/// Converts a duration to the unit of the records, saturating.
+/// Converts a duration to microseconds, saturating on overflow.
 pub fn micros(duration: Duration) -> Micros {
     Micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }

@@ -1,9 +1,11 @@
-//! The event stream of a run: phases, processes, roles and faults, in one order.
+//! A run's event stream, which puts phases, processes, roles and faults in a single order.
 //!
-//! Every event is appended to `events.jsonl` and delivered to all subscribers. Client operations are
-//! not events; they are in the history.
+//! Every event is appended to `events.jsonl` and delivered to all subscribers. Client operations
+//! are not events; they are in the history.
 //!
-//! Each further workload of a run has a stream of its own, which gets a copy of what happens to the cluster.
+//! If a run has several workloads, each additional workload has its own stream. For example, when
+//! n1 is killed, every stream gets a copy of that event. An event about a single workload only goes
+//! to that workload's stream.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -19,7 +21,8 @@ use tokio::sync::mpsc;
 
 use super::clock::Clock;
 
-/// All events of a run, in the order of the file. It is unbounded, so a slow subscriber delays nothing.
+/// Receives all of a run's events, in file order. The channel is unbounded, so a slow subscriber
+/// delays nothing.
 pub type Subscription = mpsc::UnboundedReceiver<EventRecord>;
 
 /// The event stream of one run.
@@ -32,7 +35,7 @@ struct LogState {
     file: WriteBehind,
     records: Vec<EventRecord>,
     subscribers: Vec<mpsc::UnboundedSender<EventRecord>>,
-    /// The streams of the further workloads.
+    /// The additional workloads' streams.
     others: Vec<Arc<EventLog>>,
 }
 
@@ -61,7 +64,7 @@ impl EventLog {
         self.state.lock().records.iter().any(|record| record.event == *event)
     }
 
-    /// Returns whether such an event has been emitted.
+    /// Returns whether any event so far satisfies `is_wanted`.
     pub fn any(&self, is_wanted: impl Fn(&Event) -> bool) -> bool {
         self.state.lock().records.iter().any(|record| is_wanted(&record.event))
     }
@@ -71,14 +74,14 @@ impl EventLog {
         self.state.lock().records.clone()
     }
 
-    /// Returns for how long since `from` the harness or a node wanted a processor and got none.
+    /// Returns how long the harness or a node has been starved of CPU since `from`.
     pub fn starved_since(&self, from: Micros) -> Micros {
         Starvation::from_events(&self.state.lock().records, from)
             .within(Window { from, to: self.now() })
     }
 
-    /// Timestamps an event and appends it to the stream, and to those of the further workloads. Waits for
-    /// neither the disk nor a subscriber.
+    /// Timestamps an event, and appends it to this stream and the additional workloads' streams.
+    /// Never waits for the disk or a subscriber.
     pub fn emit(&self, event: Event) {
         let mut state = self.state.lock();
         for other in &state.others {
@@ -87,13 +90,13 @@ impl EventLog {
         self.append(&mut state, self.clock.now(), event);
     }
 
-    /// Appends an event that is only about the workload of this stream.
+    /// Appends an event that only concerns this stream's workload.
     pub fn emit_own(&self, event: Event) {
         let mut state = self.state.lock();
         self.append(&mut state, self.clock.now(), event);
     }
 
-    /// Like [`EventLog::emit_own`], for something that has happened before this log was created.
+    /// Like [`EventLog::emit_own`], for something that happened before this log was created.
     pub fn emit_past(&self, at: Micros, event: Event) {
         let mut state = self.state.lock();
         assert!(state.records.last().is_none_or(|last| last.us <= at), "events are in order");
@@ -112,7 +115,7 @@ impl EventLog {
         state.records.push(record);
     }
 
-    /// Subscribes to the stream from its first event on.
+    /// Subscribes to the stream, starting from its first event.
     pub fn subscribe(&self) -> Subscription {
         let (sender, subscription) = mpsc::unbounded_channel();
         let mut state = self.state.lock();
@@ -123,7 +126,7 @@ impl EventLog {
         subscription
     }
 
-    /// Returns the time on the clock of the run.
+    /// Returns the time on the run's clock.
     pub fn now(&self) -> Micros {
         self.clock.now()
     }
@@ -132,7 +135,7 @@ impl EventLog {
     ///
     /// # Errors
     ///
-    /// The first error of any write to the file, most likely a full disk.
+    /// The first error from writing to the file, most likely a full disk.
     pub fn flush(&self) -> io::Result<Vec<EventRecord>> {
         let (mut file, records) = {
             let state = self.state.lock();

@@ -1,13 +1,15 @@
-//! `splitbrain disk`: starts a program with a fault-injecting FUSE file system over its data
-//! directory.
+//! `splitbrain disk`: starts a program with a fault-injecting FUSE file system mounted over its
+//! data directory.
 //!
-//! The file system is mounted in the program's own mount namespace (mount_namespaces(7)). Tools and
+//! We mount the file system in the program's own mount namespace (mount_namespaces(7)). Tools and
 //! the harness therefore see the real files, and the mount disappears with the program's last
-//! process. A separate server process serves the file system and exits with it.
+//! process. A separate server process serves the file system, and exits when it is unmounted.
 //!
-//! The order of the steps matters: `/dev/fuse` must be opened in the user namespace that mounts it,
-//! the server must see the directory without the mount, and the program must keep this command's
-//! process ID.
+//! For example, given `--data d` and the program `etcd`, we start the server, mount the file system
+//! over `d`, and exec etcd. From then on, etcd's calls on files in `d` go through the server.
+//!
+//! The order matters: `/dev/fuse` must be opened in the user namespace that mounts it, the server
+//! must see the directory without the mount, and the program must keep this command's process ID.
 
 use std::fs;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -50,12 +52,13 @@ pub struct DiskArgs {
     program: Vec<String>,
 }
 
-/// Runs the command. Unless it is the server, it returns only on failure.
+/// Runs the command. This only returns on failure, except in the server process.
 pub fn run(arguments: DiskArgs) -> ExitCode {
     let done = if arguments.serve { serve(&arguments) } else { start(&arguments) };
     let Err(error) = done else { return ExitCode::SUCCESS };
 
-    // Under the harness, standard error is the node's log, and this error is not the node's.
+    // Under the harness, standard error goes to the node's log, and this error is ours rather than
+    // the node's.
     let logged = Log::create(&arguments.orders).and_then(|mut log| writeln!(log.file, "{error:#}"));
     if logged.is_err() || io::stderr().is_terminal() {
         writeln!(io::stderr(), "splitbrain disk: {error:#}").ok();
@@ -84,12 +87,13 @@ fn start(arguments: &DiskArgs) -> Result<()> {
     descriptor::send(&server, fuse.as_fd()).context("the server has exited")?;
     drop(fuse);
 
-    // A response shows that the server is up, and so takes forwarded calls too.
+    // A response shows that the server is up, so it is also ready for forwarded calls.
     rustix::fs::statvfs(&data).context("the server has exited")?;
     Err(Command::new(program).args(rest).exec()).with_context(|| format!("cannot run {program}"))
 }
 
-/// Starts the server, waits until it has detached, and returns the socket that is its standard input.
+/// Starts the server and waits until it has detached. Returns a socket connected to its standard
+/// input.
 fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
     let (ours, theirs) = UnixStream::pair()?;
     let mut server = Command::new(std::env::current_exe()?);
@@ -100,7 +104,8 @@ fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
     }
     server.stdin(OwnedFd::from(theirs)).stdout(Stdio::null()).stderr(Stdio::null());
 
-    // The server gets its own process group and environment, so that signals to the node miss it.
+    // The server gets its own process group and environment, so that signals to the node don't
+    // reach it.
     let status = server.env_clear().current_dir("/").process_group(0).status()?;
     ensure!(status.success(), "{status}");
     Ok(ours)
@@ -109,7 +114,7 @@ fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
 /// Moves this process into a new mount namespace, and mounts the file system over `data` there.
 fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
-    // Otherwise the mount could propagate to the namespace of the harness.
+    // Otherwise the mount could propagate to the harness's namespace.
     let none: Option<&str> = None;
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
 
@@ -127,10 +132,11 @@ fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
 /// The environment variable that marks the server as already detached from its parent.
 const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
 
-/// Serves the FUSE file system whose `/dev/fuse` arrives on standard input, until it is unmounted.
+/// Receives a `/dev/fuse` descriptor on standard input, and serves that file system until it is
+/// unmounted.
 ///
-/// The server must not be a child of the node. So the first process only runs this command again and
-/// returns, and the kernel reparents the second one, which serves.
+/// The server must not be the node's child. So the first process just spawns this command again and
+/// exits. The kernel then reparents the second process, which does the serving.
 fn serve(arguments: &DiskArgs) -> Result<()> {
     let is_detached = std::env::var_os(DETACHED).is_some();
     if !is_detached {
@@ -143,7 +149,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
     let node = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let Ok(fuse) = descriptor::receive(&node) else { return Ok(()) };
 
-    // A panic in one thread would leave its caller waiting, so it ends the whole process.
+    // A panic in one thread would leave its caller waiting forever, so exit the whole process.
     let mut log = Log::create(&arguments.orders)?;
     dup2_stderr(&log.file)?;
     std::panic::set_hook(Box::new(|panic| {
@@ -154,7 +160,8 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
     // The privileges let the journal read write-only files, and restore read-only ones.
     gain_namespace_privileges()?;
 
-    // The device stays open until any error is in the log, because the node fails as soon as it is closed.
+    // Keep the device open until we have logged any error, because the node fails as soon as it is
+    // closed.
     match splitbrain_file_layer::serve(
         fuse.try_clone()?,
         &arguments.data,

@@ -1,7 +1,9 @@
 //! The cluster as faults see it: a few methods that change it, and methods that observe it.
 //!
-//! A fault proves its effect only with the observing methods. The result of a change proves nothing: the
-//! tests also run every fault on a testbed that ignores all changes, where it must report "no effect".
+//! A fault may only use the observing methods to prove its effect. For example, a kill fault calls
+//! `change` with `NodeChange::Kill`, and then looks at `process` and `exit` to confirm that the
+//! node is gone. An `Ok` from `change` proves nothing: our tests also run every fault on a testbed
+//! that ignores all changes, where the fault must report "no effect".
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,13 +29,14 @@ use super::status::ClusterStatus;
 pub enum NodeChange {
     /// Kill all processes, and wait until they are gone.
     Kill,
-    /// Send the stop signal, and wait a bounded time for the exit. A timeout is not an error.
+    /// Send the stop signal, and wait a bounded time for the node to exit. A timeout is not an
+    /// error.
     Terminate,
     /// Stop all processes, and wait until the kernel reports them stopped.
     Pause,
     /// Stop some processes, without waiting for them.
     PauseSome(ProcessSample),
-    /// Continue all processes.
+    /// Resume all processes.
     Resume,
     /// Start the node without waiting for it.
     Start,
@@ -41,31 +44,32 @@ pub enum NodeChange {
     AwaitReady,
     /// Start the node, and wait until it is ready.
     Restart,
-    /// Get a node that is not a member ready to be added: start a spare, and restart a removed member
-    /// without its data if the store requires that.
+    /// Prepare a non-member to be added to the cluster. This starts a spare, or restarts a removed
+    /// member (without its data, if the store requires that).
     Join,
-    /// Blame the fault if the node exits with an error from now on, instead of counting a crash.
+    /// From now on, if the node exits with an error, blame the fault instead of counting a crash.
     ExpectExit,
     /// End [`NodeChange::ExpectExit`], start the node if it has exited, and wait until it is ready.
     Revive,
-    /// Use another program from the next start on; `None` restores the target's own.
+    /// Use another program the next time the node starts. `None` restores the target's own program.
     Install(Option<Replacement>),
     /// Change or copy the data directory.
     Data(DataChange),
-    /// Replace the orders of the file layer.
+    /// Replace the file layer's orders.
     Disk(DiskControl),
     /// Forbid (`true`) or allow all file writes by the main process, if there is one.
     ForbidWrites(bool),
-    /// Make the clocks wrong, or right again.
+    /// Skew the node's clocks, or set them right again.
     Clocks(Skew),
-    /// Wait at most this long until a thread enters the function. Then stop it, and the rest of its process.
+    /// Wait at most this long for a thread to enter the function. Then stop that thread, and the
+    /// rest of its process.
     Stall(FunctionPattern, Duration),
-    /// Resume the rest of that process, and after this time the thread.
+    /// Resume a stalled process's other threads now, and the stalled thread after this delay.
     EndStall(Duration),
 }
 
 /// A running cluster. A [`TargetFailure`](splitbrain_record::TargetFailure) error is a finding
-/// about the store; any other error is a problem of the machine or of a user's command.
+/// about the store. Any other error is a problem with the machine or with a user's command.
 #[async_trait]
 pub trait Testbed: Send + Sync {
     // Changes.
@@ -76,34 +80,36 @@ pub trait Testbed: Send + Sync {
     /// Returns the links, to change and to observe.
     fn links(&self) -> &dyn Links;
 
-    /// Allows the exits that the description declares, because a fault begins.
+    /// Notes that a fault is starting, which allows the exits that the target declares.
     fn begin_fault(&self) {}
 
-    /// Ends [`Testbed::begin_fault`]. TCP may hold back the nodes' messages for another `backoff`.
+    /// Ends a [`Testbed::begin_fault`]. TCP may keep delaying the nodes' messages for another
+    /// `backoff`.
     fn end_fault(&self, _backoff: Duration) {}
 
-    /// Asks a node to become the leader. Returns the store's refusal, if any; a failing command is an error.
+    /// Asks a node to become the leader. Returns the store's reason if it refuses. A failed command
+    /// is an error.
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>>;
 
-    /// Asks a node for a membership change. Returns the store's refusal, if any; a failing command is an
-    /// error. Neither proves that nothing has changed, because an answer can be lost.
+    /// Asks a node for a membership change. Returns the store's reason if it refuses. A failed
+    /// command is an error. Neither proves that nothing changed, because a response can be lost.
     async fn change_members(
         &self,
         via: NodeId,
         change: MemberChange,
     ) -> anyhow::Result<Option<String>>;
 
-    /// Asks a node for the members of the cluster. The error quotes its answer.
+    /// Asks a node for the cluster's members. The error quotes the node's response.
     async fn members(&self, node: NodeId) -> Result<Members, String>;
 
     /// Runs a user's command for a node, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;
 
-    /// Sets or removes a user's command that runs for a node when the run ends, even by SIGKILL of the
-    /// harness. Replaces the node's previous command.
+    /// Sets or removes a node's cleanup command, replacing any previous one. It runs when the run
+    /// ends, even if the harness is killed with SIGKILL.
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
 
-    /// Tries one request of a task for a node, and returns its answer.
+    /// Sends one of a task's requests for a node, without retrying, and returns the response.
     async fn try_request(&self, _node: NodeId, _request: &Request) -> Result<String, RequestError> {
         Err(RequestError::Permanent("this testbed has no tasks".to_string()))
     }
@@ -116,18 +122,19 @@ pub trait Testbed: Send + Sync {
     /// Returns a status in which no sample is older than this call.
     async fn fresh_status(&self) -> ClusterStatus;
 
-    /// Waits until the other nodes have a stable leader and have all applied what is committed.
+    /// Waits until the other nodes have a stable leader, and have all applied everything that is
+    /// committed.
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()>;
 
     /// Returns whether a node passes its readiness check now.
     async fn is_ready(&self, node: NodeId) -> bool;
 
-    /// Returns the error of a node's clocks, and the clocks that its server has read since that was set.
+    /// Returns a node's clock skew, and which clocks its server has read since the skew was set.
     async fn clocks_read(&self, _node: NodeId) -> anyhow::Result<ClocksRead> {
         Ok(ClocksRead::default())
     }
 
-    /// Returns the thread of a node that is stalled now, if there is one.
+    /// Returns a node's currently stalled thread, if there is one.
     async fn stall(&self, _node: NodeId) -> anyhow::Result<Option<Stall>> {
         Ok(None)
     }
@@ -135,10 +142,10 @@ pub trait Testbed: Send + Sync {
     /// Returns a node's main process, if it is alive.
     async fn process(&self, node: NodeId) -> Option<ProcessInfo>;
 
-    /// Returns all live processes of a node and its sidecars.
+    /// Returns all live processes that belong to a node or its sidecars.
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo>;
 
-    /// Returns the exit status of a node's latest main process; `None` while it runs.
+    /// Returns the exit status for a node's latest main process, or `None` while it is running.
     async fn exit(&self, node: NodeId) -> Option<ExitStatus>;
 
     /// Returns the executable that a node's main process runs.
@@ -155,22 +162,23 @@ pub trait Testbed: Send + Sync {
         file: &FileName,
     ) -> anyhow::Result<Option<Vec<u8>>>;
 
-    /// Returns the counters of a node's file layer; `None` if the node has none.
+    /// Returns the counters from a node's file layer, or `None` if the node has no file layer.
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport>;
 
-    /// Returns the complete lines that a node has printed since `position`, and advances that.
+    /// Returns the complete lines that a node has printed since `position`, and advances
+    /// `position`.
     async fn new_log_lines(&self, _node: NodeId, _position: &mut LogPosition) -> String {
         String::new()
     }
 
-    /// Returns the breakpoints on the system calls of the nodes, if they can be intercepted.
+    /// Returns the breakpoints on the nodes' system calls, if those can be intercepted.
     fn breakpoints(&self) -> Option<&Breakpoints> {
         None
     }
 
-    // The layout of the cluster.
+    // The cluster's layout.
 
-    /// Returns the limits for waits on the store.
+    /// Returns the timeouts for waiting on the store.
     fn timeouts(&self) -> Timeouts {
         Timeouts::default()
     }
@@ -188,7 +196,8 @@ pub trait Testbed: Send + Sync {
         Vec::new()
     }
 
-    /// Returns a service that is a cluster of its own, with its status. The user's commands are one.
+    /// Returns a service that is its own cluster, along with its status. The user's commands count
+    /// as such a service.
     fn service(&self, _name: &str) -> Option<(Arc<dyn Testbed>, watch::Receiver<ClusterStatus>)> {
         None
     }
@@ -203,27 +212,28 @@ pub trait Testbed: Send + Sync {
         Vec::new()
     }
 
-    /// For a service, returns the processes outside it with which it communicates.
+    /// If this cluster is a service, returns the outside processes that it communicates with.
     fn neighbors(&self) -> Vec<NodeId> {
         Vec::new()
     }
 
-    /// Returns the time until which the workload has asked for no faults, if it can ask.
+    /// Returns the time until which the workload wants faults suspended, or `None` if it has no way
+    /// to ask.
     fn quiet_until(&self) -> Option<watch::Receiver<Instant>> {
         None
     }
 
-    /// Returns the node of a sidecar, and any other process itself.
+    /// Returns the node that a sidecar belongs to. Any other process is its own parent.
     fn parent(&self, process: NodeId) -> NodeId {
         process
     }
 
-    /// Returns a task of the description.
+    /// Returns the target's task with this name.
     fn task(&self, _name: &str) -> Option<Task> {
         None
     }
 
-    /// Returns the files that have this role, if the description names them.
+    /// Returns the files that have this role, if the target names them.
     fn files_with(&self, _role: FileRole) -> Option<FilePattern> {
         None
     }

@@ -1,11 +1,17 @@
-//! The testbed: a running cluster, with its processes, its network, its status and its events.
+//! The testbed: a running cluster, with its processes, network, status and events.
 //!
-//! [`cluster::Cluster`] owns all of it for one run, and faults see it through the [`Testbed`] trait. It
-//! reaches processes and files through a [`host::Host`], and links through [`network::Links`].
+//! [`cluster::Cluster`] owns all of this for one run, and faults see it through the [`Testbed`]
+//! trait. The cluster reaches processes and files through a [`host::Host`], and the network through
+//! [`network::Links`].
 //!
-//! The hosts are side by side in [`host`]: this machine, SSH, Compose, Kubernetes, and nodes that another program
-//! has started. [`Placement`] chooses among them. They build on [`process`], which starts processes that can't
-//! outlive us, and on the system interfaces in [`linux`]. Start with `cluster/create.rs`.
+//! For example, in a three-node test on this machine, the cluster assigns addresses, starts n1 to
+//! n3, and polls their status. When a fault kills the leader n1, the host sends SIGKILL and the
+//! exit becomes an event. The status poller then sees n2 take over, which becomes an event too.
+//!
+//! [`host`] has all the hosts: this machine, SSH, Compose, Kubernetes, and nodes that another
+//! program started. [`Placement`] chooses among them. They build on [`process`], which starts
+//! processes that can't outlive us, and on the system interfaces in [`linux`]. Start reading at
+//! `cluster/create.rs`.
 
 pub mod assertions;
 pub mod clock;

@@ -1,5 +1,9 @@
-//! Decides how the nodes of a target reach each other. The choice depends on the description, the hosts
-//! and the kernel, and never on the faults, so all runs of a suite test the same network.
+//! Decides where a target's nodes run, and how they reach each other.
+//!
+//! The choice depends on the target, the hosts and the kernel, but never on the faults, so all
+//! tests in a suite use the same network. For example, local nodes normally get network namespaces
+//! and the packet switch. If the kernel won't let us create namespaces, they share the machine's
+//! network and talk through proxies.
 
 use splitbrain_record::{Diagnostic, NetworkPath};
 use splitbrain_targets::description::Description;
@@ -7,21 +11,21 @@ use splitbrain_targets::description::Description;
 use super::host::ssh::HostName;
 use super::linux::namespace;
 
-/// Where the nodes of a run are.
+/// Where a run's nodes are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement(pub(super) Kind);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Processes of this machine, each node in its own network namespace.
+    /// Processes on this machine, each node in its own network namespace.
     Namespaces,
-    /// Processes that share the network of this machine, for this reason.
+    /// Processes that share this machine's network. The string says why they have no namespaces.
     Loopback(String),
-    /// Processes on machines that SSH reaches.
+    /// Processes on machines that we reach over SSH.
     Hosts(Vec<HostName>),
     Containers,
     Pods,
-    /// Another program has started them.
+    /// Nodes that another program started.
     External,
 }
 
@@ -45,7 +49,8 @@ impl Placement {
         })
     }
 
-    /// Returns the path of the traffic between nodes; `None` if it does not pass the harness.
+    /// Returns the path that traffic between nodes takes, or `None` if it doesn't go through the
+    /// harness.
     pub fn path(&self) -> Option<NetworkPath> {
         match &self.0 {
             Kind::Namespaces | Kind::Containers => Some(NetworkPath::Switch),
@@ -58,12 +63,12 @@ impl Placement {
         }
     }
 
-    /// Returns whether faults act through the kernel and the files of this machine.
+    /// Returns whether faults act through this machine's kernel and files.
     pub fn is_on_this_machine(&self) -> bool {
         !matches!(self.0, Kind::Hosts(_))
     }
 
-    /// Returns whether the nodes have the `localhost` of this machine.
+    /// Returns whether the nodes share this machine's `localhost`.
     pub fn shares_localhost(&self) -> bool {
         matches!(self.0, Kind::Loopback(_))
     }
@@ -73,11 +78,12 @@ impl Placement {
         self.0 != Kind::External
     }
 
-    /// Checks that the traffic between nodes passes a packet switch. `subject` is what needs one.
+    /// Checks that traffic between nodes goes through a packet switch. `subject` names the feature
+    /// that needs it.
     ///
     /// # Errors
     ///
-    /// Why there is none, and how to get one.
+    /// If there is no switch. The error says why, and how to get one.
     pub fn require_switch(&self, subject: &str) -> Result<(), Diagnostic> {
         let why = match self.path() {
             Some(NetworkPath::Switch) => return Ok(()),

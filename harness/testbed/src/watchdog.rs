@@ -1,5 +1,9 @@
-//! Watches our own instruments: the file layer, the packet switch, the tracer and the driver. When one fails,
-//! the judge must know from when on it cannot blame the store.
+//! Watches our own instruments: the file layer, the packet switch, the tracer and the driver.
+//!
+//! When an instrument fails, the judge must know from what point on it can't blame the store. For
+//! example, if a check succeeds at 5.0 s and the next fails at 5.2 s, we report that the failure
+//! happened at some point since 4.0 s. The extra second allows for a check that succeeded before
+//! anyone noticed the failure.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,13 +15,14 @@ use splitbrain_results::secret;
 use super::clock::micros;
 use super::events::EventLog;
 
-/// The time between two checks.
+/// How often we run the checks.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a check may still succeed after a failure. Another thread or process often has to notice it first.
+/// How long a check may still succeed after a failure, because another thread or process often has
+/// to notice the failure first.
 const DETECTION_DELAY: Duration = Duration::from_secs(1);
 
-/// Turns the results of periodic checks into [`Event::InstrumentFailed`].
+/// Turns failed periodic checks into [`Event::InstrumentFailed`].
 pub(crate) struct Watchdog {
     last_success: Mutex<Instant>,
     reported: Mutex<BTreeSet<String>>,
@@ -42,7 +47,8 @@ impl Watchdog {
         Ok(())
     }
 
-    /// Reports a failure since the last successful check, unless it is known already.
+    /// Reports a failure that happened since the last successful check, unless we already reported
+    /// it.
     pub(crate) fn report(&self, events: &EventLog, why: &str) {
         if self.reported.lock().insert(why.to_string()) {
             let within = micros(self.last_success.lock().elapsed() + DETECTION_DELAY);

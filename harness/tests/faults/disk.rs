@@ -1,4 +1,5 @@
-//! Disk faults on a real node of the built-in store: each proves its effect, and has none as a no-op.
+//! Tests disk faults on a real built-in store node. Each fault must prove its effect, and must
+//! report no effect if we turn it into a no-op.
 //!
 //! The cluster has a single node, which acknowledges writes by itself.
 
@@ -26,13 +27,13 @@ use splitbrain_testbed::{
 
 const NODE: NodeId = NodeId(1);
 
-/// The number of keys, which are written in turn.
+/// How many keys we cycle through when writing.
 const KEYS: u64 = 16;
 
-/// How long a node may take to answer on a busy machine.
+/// How long a node may take to respond on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A testbed with one node of the built-in store.
+/// A testbed with one built-in store node.
 struct StoreNode {
     processes: Processes,
     running: Mutex<Option<Process>>,
@@ -43,7 +44,7 @@ struct StoreNode {
     client: reqwest::Client,
     /// Whether the node is started with a file layer.
     layered: bool,
-    /// Whether changes are applied. Observations always work.
+    /// Whether the testbed applies the changes that faults ask for. Observations always work.
     applies_changes: bool,
 }
 
@@ -120,7 +121,7 @@ impl StoreNode {
         answer.is_ok_and(|answer| answer.status().is_success())
     }
 
-    /// Returns the value of the key to which `number` was written, or 0 if there is none.
+    /// Returns the current value at the key that `number` was written to, or 0 if there is none.
     async fn get(&self, number: u64) -> u64 {
         let url = format!("http://{}/kv/k{}", self.address, number % KEYS);
         let answer = self.client.get(url).timeout(TIMEOUT).send().await.unwrap();
@@ -284,7 +285,7 @@ impl Testbed for StoreNode {
     }
 }
 
-/// Returns the pattern of the store's snapshot file.
+/// Returns the pattern for the store's snapshot file.
 fn snapshots() -> FilePattern {
     FilePattern::try_from("snapshot".to_string()).unwrap()
 }
@@ -351,8 +352,8 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
     (action.evidence(&ctx).await, acknowledged)
 }
 
-/// Faults, each with its expected evidence, and with the expected reason if it is a no-op. The
-/// number of failed calls varies, because separate threads write the log and the snapshot.
+/// Each fault with its expected evidence, and the expected reason if it is a no-op. The number of
+/// failed calls varies, because separate threads write the log and the snapshot.
 const FAULTS: [(&str, &str, &str); 11] = [
     ("power-failure: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
     ("disk-torn: { node: n1, at: 1s, for: 1s }", "sectors had reached the disk", "still process"),
@@ -393,7 +394,8 @@ const FAULTS: [(&str, &str, &str); 11] = [
         "still process",
     ),
     (
-        // The node notices only if it has made a snapshot since the copy, also on a slow machine.
+        // The node only notices if it has taken a snapshot since the copy, so allow time for that
+        // even on a slow machine.
         "disk-rollback: { node: n1, age: 1s, files: 'log/*', at: 2s, for: 1s }",
         "n1 exited (exit code 1) when restarted on the damaged data",
         "still process",

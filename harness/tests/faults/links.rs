@@ -1,4 +1,5 @@
-//! Network faults, proven by the proxies' counters of the target's own traffic.
+//! Tests network faults, which prove their effect with the proxies' counters for the target's own
+//! traffic.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::sleep_cluster::{SleepCluster, inject, sink};
 
-/// Network faults, each with its expected evidence, and with the expected reason if it is a no-op.
+/// Each network fault with its expected evidence, and the expected reason if it is a no-op.
 const NETWORK_FAULTS: [(&str, &str, &str); 7] = [
     (
         "partition: { isolate: n1, scope: clients, action: stall, flap: { cut: 60ms, healed: 40ms }, \

@@ -1,5 +1,9 @@
-//! Faults on real processes: each one proves its effect, and reports "no effect" if the testbed
-//! ignores its changes.
+//! Tests faults on real processes. Each fault must prove its effect, and must report "no effect" if
+//! the testbed ignores its changes.
+//!
+//! For example, we kill a node and expect evidence that its process exited. We then inject the same
+//! fault on a testbed that silently skips the kill, and expect the fault to notice that the process
+//! is still running.
 
 mod disk;
 mod links;
@@ -30,7 +34,7 @@ fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
     plan::expand(&suite, &TARGETS, Seed(1), None).unwrap().remove(0)
 }
 
-/// Covers every registered fault, including one that has no test of its own yet.
+/// Covers every registered fault, even if it has no test of its own yet.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_example_of_any_fault_has_an_effect_as_a_no_op() {
     let cluster = SleepCluster::start(false).await;

@@ -1,4 +1,4 @@
-//! Several faults on one node at the same time.
+//! Tests several faults on one node at the same time.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Effect, FaultRecord};
@@ -8,7 +8,7 @@ use splitbrain_testbed::Testbed;
 use super::sleep_cluster::{SleepCluster, planned, run_plan, start_traffic};
 use crate::broken_stores::{COMMAND, PASS, Toy};
 
-/// Runs `faults` in their order, and asserts that every node runs afterwards.
+/// Runs `faults` in order, and asserts that every node is running afterwards.
 async fn inject_in_order(faults: &str) -> Vec<FaultRecord> {
     let cluster = SleepCluster::start(true).await;
     let _traffic = start_traffic(&cluster).await;
@@ -71,7 +71,8 @@ async fn a_rolling_restart_begins_with_the_given_nodes() {
     assert!(places.is_sorted(), "{records:?}");
 }
 
-/// The second start of the node never becomes ready, so only the second kill can end the first.
+/// The node never becomes ready after its first restart, so only the second kill can end the first
+/// kill.
 #[test]
 fn a_kill_hits_a_node_that_is_starting() {
     let script =

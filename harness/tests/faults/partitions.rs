@@ -1,4 +1,5 @@
-//! Every form of partition and every selector: each proves its effect, and has none as a no-op.
+//! Tests every form of partition and every selector. Each must prove its effect, and must report no
+//! effect if we turn it into a no-op.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Effect;

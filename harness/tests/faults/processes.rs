@@ -1,4 +1,5 @@
-//! Process and admin faults, proven by the process table and by the status of the nodes.
+//! Tests process and admin faults, which prove their effect with the process table and the nodes'
+//! status.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Effect;
@@ -35,10 +36,10 @@ async fn a_no_op_kill_or_pause_has_no_effect() {
     cluster.processes.shutdown().await.unwrap();
 }
 
-/// The reason that is reported for a no-op membership change.
+/// The reason that we report for a no-op membership change.
 const UNCHANGED: &str = "the voters did not change: n1 n2 n3";
 
-/// Faults, each with its expected evidence, and with the expected reason if it is a no-op.
+/// Each fault with its expected evidence, and the expected reason if it is a no-op.
 const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ("stop: { node: n1, at: 100ms, for: 300ms }", "(signal SIGTERM)", "still process"),
     (
@@ -153,7 +154,7 @@ async fn a_kill_of_all_nodes_replaces_every_process() {
 async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_up() {
     let cluster = SleepCluster::start(true).await;
     let record = inject(&cluster, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;
-    // The time runs out at about the moment when the second node is due to start.
+    // Time runs out just about when the second node is due to start, so either count is possible.
     let cut_short =
         |after| format!("only {after} of 3 nodes were restarted in time; `for` is too short");
     let effect = &record.effect;

@@ -1,4 +1,4 @@
-//! The injector's scheduling: order, waiting, deadlines, and following the leader.
+//! Tests the injector's scheduling: ordering, waiting, deadlines, and following the leader.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::sleep_cluster::{
     status_led_by,
 };
 
-/// How often the test of simultaneous faults is repeated.
+/// How many times we repeat the test for simultaneous faults.
 const ROUNDS: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -27,7 +27,7 @@ async fn a_fault_is_healed_by_its_before_time() {
     cluster.processes.shutdown().await.unwrap();
 }
 
-/// A full disk or a lost host cancels the phases of a run, also during the heal.
+/// A full disk or a lost host can cancel a run's phases, even during the heal.
 #[tokio::test]
 async fn a_cancelled_heal_loses_no_record() {
     let cluster = SleepCluster::start(true).await;
@@ -36,7 +36,7 @@ async fn a_cancelled_heal_loses_no_record() {
     let (_roles, status) = watch::channel(status_led_by(NodeId(1), 1));
     let (mut injection, _events) = start_plan(&cluster, &plan, status);
 
-    // Both faults hit n1, so the first is over when the second is in force.
+    // Both faults hit n1, so the first is over by the time the second is active.
     let events = cluster.directory.path().join("events.jsonl");
     while std::fs::read_to_string(&events).unwrap().matches("\"in-force\"").count() < 2 {
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -1,4 +1,4 @@
-//! The fixture of the fault tests: a cluster of `sleep` processes behind real proxies.
+//! The fixture for the fault tests: a cluster of `sleep` processes behind real proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -37,13 +37,13 @@ pub(crate) struct SleepCluster {
     pub(crate) network: Proxies,
     running: Mutex<BTreeMap<NodeId, Process>>,
     pub(crate) directory: tempfile::TempDir,
-    /// The programs of upgraded nodes.
+    /// The program that each upgraded node runs.
     installed: Mutex<BTreeMap<NodeId, PathBuf>>,
     /// The simulated leader and its epoch.
     leadership: Mutex<(NodeId, u64)>,
     /// The simulated voters.
     pub(crate) voters: Mutex<BTreeSet<NodeId>>,
-    /// Whether changes are applied. Observations always work.
+    /// Whether the testbed applies the changes that faults ask for. Observations always work.
     applies_changes: bool,
 }
 
@@ -95,8 +95,8 @@ impl SleepCluster {
         self.installed.lock().unwrap().get(&node).cloned().unwrap_or_else(|| "sleep".into())
     }
 
-    /// Returns a copy of `sleep` in another directory. It keeps its name, which a multi-call binary
-    /// needs.
+    /// Returns a copy of `sleep` in another directory. The copy keeps its name, in case it is a
+    /// multi-call binary.
     fn copy_of_sleep(&self) -> PathBuf {
         let directory = self.directory.path().join("other");
         std::fs::create_dir_all(&directory).unwrap();
@@ -278,11 +278,11 @@ pub(crate) fn status(node: NodeId, leader: NodeId, epoch: u64) -> Replica {
     Replica { epoch: Some(epoch), leader: Some(leader), ..Replica::new(role) }
 }
 
-/// Runs `faults` to their end, and returns the record of the first.
+/// Runs `faults` to completion, and returns the first fault's record.
 pub(crate) async fn inject(cluster: &Arc<SleepCluster>, faults: &str) -> FaultRecord {
     let (mut records, events) = run_plan(cluster, planned(faults), |_| async {}).await;
     let record = records.remove(0);
-    // A sender that still backs off would offer nothing to the next fault.
+    // Wait out any backoff, or the senders would have no traffic for the next fault to affect.
     tokio::time::sleep(cluster.network.backoff().unwrap()).await;
     assert!(
         events.contains(&expected_note(&record)),
@@ -292,12 +292,13 @@ pub(crate) async fn inject(cluster: &Arc<SleepCluster>, faults: &str) -> FaultRe
     record
 }
 
-/// Runs `faults` to their end, and returns all records.
+/// Runs `faults` to completion, and returns all records.
 pub(crate) async fn inject_all(cluster: &Arc<SleepCluster>, faults: &str) -> Vec<FaultRecord> {
     run_plan(cluster, planned(faults), |_| async {}).await.0
 }
 
-/// Like [`inject`], while `meanwhile` changes the status. Also returns the event log.
+/// Like [`inject`], but runs `meanwhile` alongside to change the status. Also returns the event
+/// log.
 pub(crate) async fn inject_while<F: Future<Output = ()> + Send + 'static>(
     cluster: &Arc<SleepCluster>,
     faults: &str,
@@ -315,11 +316,11 @@ fn expected_note(record: &FaultRecord) -> String {
     }
 }
 
-/// How long the load lasts after the last fault's start. It is generous, so that the end of the
-/// load never cuts a fault short on a busy machine.
+/// How long the workload lasts after the last fault starts. This is generous, so that a busy
+/// machine never cuts a fault short.
 const LOAD_MAX: Duration = Duration::from_secs(60);
 
-/// Starts the faults of `plan`. Their events go to `events.jsonl` in the cluster's directory.
+/// Starts the faults in `plan`. Their events go to `events.jsonl` in the cluster's directory.
 pub(crate) fn start_plan(
     cluster: &Arc<SleepCluster>,
     plan: &PlannedRun,
@@ -378,8 +379,8 @@ pub(crate) async fn sink(address: SocketAddr) -> tokio::task::JoinHandle<()> {
     })
 }
 
-/// Starts writing on the links from the clients to every node, and from every node to every other.
-/// This process plays all parties; the network attributes each connection to the expected one.
+/// Starts sending traffic from the clients to every node, and between all nodes. This process plays
+/// all parties, and the network attributes each connection to the expected sender.
 pub(crate) async fn start_traffic(cluster: &Arc<SleepCluster>) -> Traffic {
     let address = RunAddress::take().unwrap();
     let mut tasks = JoinSet::new();

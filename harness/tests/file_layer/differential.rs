@@ -1,6 +1,11 @@
-//! Runs random operations on the file layer and in a plain directory, and compares the two.
+//! Runs the same random operations on the file layer and in a plain directory, and compares the
+//! results.
 //!
-//! Each test starts itself again with the layer mounted at `data`. `PROPTEST_CASES` sets the number of sequences.
+//! For example, if we create `a`, rename it to `b` and then read `a`, both must give the same error
+//! and end up with the same files.
+//!
+//! Each test re-executes itself with the layer mounted at `data`. `PROPTEST_CASES` sets the number
+//! of sequences.
 
 use std::path::Path;
 use std::process::Command;
@@ -56,7 +61,8 @@ fn a_program_cannot_tell_the_layer_from_a_plain_directory() {
     }
 }
 
-/// Looking at the files refreshes the kernel's caches, so that is done only after every `stride` operations.
+/// Runs the operations in both directories, and compares them. Looking at the files refreshes the
+/// kernel's caches, so we only do that once every `stride` operations.
 fn compare((operations, stride): (Vec<Operation>, usize)) -> Result<(), TestCaseError> {
     let roots = ["data", "."].map(|parent| tempfile::tempdir_in(parent).unwrap());
     let [mut layer, mut plain] = roots.each_ref().map(|root| Program::new(root.path()));
@@ -93,7 +99,8 @@ fn a_power_failure_restores_the_state_of_the_last_sync() {
     assert_eq!(found.len(), expected.len());
 }
 
-/// Fills `data/cases` and `synced` alike, syncs the layer, and then changes only `data/cases`.
+/// Fills `data/cases` and `synced` with the same files, syncs the layer, and then changes only
+/// `data/cases`.
 fn change_after_a_sync() {
     let mut runner = runner();
     let cases = runner.config().cases;

@@ -1,11 +1,13 @@
-//! The store is not blamed when the file layer dies, lacks a call, or misses the data.
+//! Tests that we don't blame the store when the file layer dies, doesn't support a call, or doesn't
+//! cover the store's data.
 
 use std::fs;
 use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};
 
-/// Returns a store that never syncs, and so fails a power cut. Each start first runs a line of shell.
+/// Returns a store that never syncs, and so loses data in a power failure. Each start first runs
+/// the shell command `line`.
 fn unsynced_store(line: &str) -> Toy {
     let script = serde_json::to_string(&format!("mkdir -p data; {line}\nexec \"$@\"")).unwrap();
     Toy::new()

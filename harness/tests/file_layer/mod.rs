@@ -1,4 +1,7 @@
-//! The FUSE file layer under unmodified programs.
+//! Tests the FUSE file layer under unmodified programs.
+//!
+//! For example, a shell script writes two files and syncs only one. After a simulated power
+//! failure, a second script must find the synced data and not the rest.
 //!
 //! The tests are skipped with a notice if `/dev/fuse` cannot be opened.
 

@@ -19,7 +19,7 @@ use rustix::fs::{
     XattrFlags,
 };
 
-/// Few names, so that operations collide.
+/// We use only a few names, so that operations collide.
 const NAMES: [&[u8]; 7] = [b"a", b"b", b"\xff", b"d", b"d/a", b"d/d", b"a/b"];
 
 const ATTRIBUTE: &str = "user.tag";
@@ -127,7 +127,7 @@ impl Program {
         Program { root: root.into(), files: BTreeMap::new() }
     }
 
-    /// Returns the operation's result or error, in words.
+    /// Executes an operation, and returns its result or error as text.
     pub(super) fn execute(&mut self, operation: Operation) -> String {
         format!("{:?}", self.try_execute(operation))
     }
@@ -200,7 +200,8 @@ impl Program {
         Ok(0)
     }
 
-    /// A remount evicts the layer's unused names and inodes. `vm.drop_caches` would hit the whole machine.
+    /// Drops the kernel's caches by remounting, which evicts the layer's unused names and inodes.
+    /// `vm.drop_caches` would affect the whole machine.
     fn drop_caches(&self) {
         let none: Option<&str> = None;
         mount(none, "data", none, MsFlags::MS_REMOUNT, none).expect("the layer can be remounted");
@@ -227,7 +228,7 @@ fn path_to(file: &File) -> PathBuf {
 #[derive(Default)]
 struct View {
     lines: Vec<String>,
-    /// The first label of each inode, which stands for its number.
+    /// The first label that we saw for each inode. We print it instead of the inode number.
     labels: BTreeMap<u64, String>,
 }
 

@@ -1,4 +1,4 @@
-//! Power failures, and the uses of files that the differential tests leave out.
+//! Tests power failures, and the file access patterns that the differential tests leave out.
 
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
@@ -97,7 +97,7 @@ fn a_program_on_the_file_layer_can_listen_on_a_unix_socket() {
     }
 }
 
-/// The environment variable that marks the test process that runs under the layer.
+/// The environment variable that tells a test process that it is running under the layer.
 const UNDER_THE_LAYER: &str = "SPLITBRAIN_TEST_UNDER_THE_LAYER";
 
 #[test]
@@ -118,7 +118,7 @@ fn a_write_is_visible_while_other_threads_open_the_file() {
     assert!(temporary.path().join("data/log").exists(), "it ran: {run:?}");
 }
 
-/// Mimics the log of a database: several processes open the file and read each other's writes.
+/// Mimics a database log, where several processes open the file and read each other's writes.
 fn write_while_others_open_and_read(path: &Path) {
     const WRITES: u64 = 4000;
     fs::write(path, vec![0; 8 * WRITES as usize]).unwrap();

@@ -1,4 +1,4 @@
-//! The fixture of the network tests.
+//! The fixture for the network tests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use tokio::time::timeout;
 /// The timeout for anything that must happen.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long to wait for something that must not happen: many times the latency of a proxy.
+/// How long we wait for something that must not happen. This is many times a proxy's latency.
 pub(crate) const QUIET: Duration = Duration::from_millis(100);
 
 pub(crate) const N1: NodeId = NodeId(1);
 pub(crate) const N2: NodeId = NodeId(2);
 pub(crate) const N3: NodeId = NodeId(3);
 
-/// A network of three nodes, all of which are played by the test process.
+/// A three-node network. The test process plays all the nodes.
 pub(crate) struct Fixture {
     pub(crate) network: Proxies,
     pub(crate) unknown_peers: mpsc::Receiver<UnknownPeer>,

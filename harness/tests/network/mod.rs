@@ -1,4 +1,7 @@
-//! Tests of the proxied network, with real sockets and real processes.
+//! Tests the proxied network with real sockets and real processes.
+//!
+//! For example, we connect n1 to n2 through a proxy, stall the link, and write some bytes. Nothing
+//! may arrive until we heal the link, and then everything must arrive in order.
 
 mod fixture;
 mod slow;
@@ -222,7 +225,8 @@ async fn a_cut_also_holds_back_the_close_of_a_connection() {
     fixture.until(Link::peers(N2, N1), |seen| seen.held == 10).await;
     drop(acceptor);
     expect_nothing(&mut dialler).await;
-    // The second write meets the reset that answers the first; the cut holds that back too.
+    // The first write triggers a reset, which the second write would run into. The cut holds that
+    // back too.
     for _ in 0..2 {
         dialler.write_all(b"to the dead").await.unwrap();
         expect_nothing(&mut dialler).await;
@@ -242,7 +246,7 @@ async fn an_answer_before_the_end_of_the_request_is_not_lost() {
         let answer = noise(round, 2_000);
         acceptor.write_all(&answer).await.unwrap();
         drop(acceptor);
-        // Writing to the closed end causes a reset, which follows the answer.
+        // Writing to the closed end causes a reset, which comes after the response.
         let _ = dialler.write_all(b"request").await;
         let _ = dialler.write_all(b"that goes on").await;
         assert!(rest(&mut dialler).await == answer, "round {round}");
@@ -310,7 +314,7 @@ async fn no_byte_passes_after_a_cut_has_returned() {
         fixture.network.change(&[link], Cut(CutAction::Stall)).await.unwrap();
         let at_cut = fixture.evidence(link);
         fixture.until(link, |seen| seen.since(before).held > 0).await;
-        // Exactly the bytes that the proxy has counted arrive.
+        // We must receive exactly the bytes that the proxy counted.
         within(async {
             while received.load(Ordering::SeqCst) < at_cut.passed {
                 tokio::time::sleep(Duration::from_millis(1)).await;
@@ -424,13 +428,13 @@ async fn a_connection_in_the_accept_queue_is_abandoned_too() {
     let before = proxy.forwarded();
     let sent = proxy.settle(before).await.unwrap();
     assert_eq!(sent, 0);
-    // The clients are still open, so it is the proxy that has dropped them.
+    // The clients are still open, so it must be the proxy that dropped the connections.
     fixture.expect_no_connection(N1).await;
     drop(clients);
 }
 
-/// A reader of `/proc/<pid>/fd` briefly holds a reference to each file. This test holds one
-/// indefinitely, by sending the descriptor through a Unix socket.
+/// Anything that reads `/proc/<pid>/fd` briefly holds a reference to each file. This test holds a
+/// reference indefinitely, by sending the descriptor through a Unix socket.
 #[tokio::test]
 async fn a_client_proxy_listens_again_while_its_socket_is_referenced_elsewhere() {
     let fixture = Fixture::new().await;
@@ -457,7 +461,8 @@ async fn a_client_proxy_listens_again_while_its_socket_is_referenced_elsewhere()
 async fn half_open_resets_one_end_and_keeps_the_other_silent_until_the_heal() {
     let (link, back) = (Link::peers(N1, N2), Link::peers(N2, N1));
     for victim in [N1, N2] {
-        // A proxy may notice late that a connection of the last round was closed, and would count it.
+        // Use a fresh network each round. A proxy may be slow to notice that the previous round's
+        // connection was closed, and would count it.
         let fixture = Fixture::new().await;
         let (mut dialled, mut accepted) = fixture.connect(N1, N2).await;
         dialled.write_all(b"before").await.unwrap();
@@ -599,7 +604,7 @@ async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
     let fixture = Fixture::new().await;
     let at = fixture.network.advertised_port(N3).unwrap();
     let mut one = DialProcess::new(&dial_script(at));
-    // Here the connection comes from a child of the node's process, in a pipeline.
+    // Here the node's process spawns a pipeline, and a child in it makes the connection.
     let mut two = DialProcess::new(&format!("bash -c '{}' <&0 | cat | cat", dial_script(at)));
     fixture.network.set_processes(N1, &[Root::alone(one.pid())]);
     fixture.network.set_processes(N2, &[Root::alone(two.pid())]);
@@ -610,7 +615,8 @@ async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
         let mut acceptor = fixture.accept(N3).await;
         expect(&mut acceptor, b"first").await;
         assert_eq!(fixture.evidence(other), before);
-        // A cut of the other node's link does not affect this connection; a cut of its own does.
+        // Cutting the other node's link doesn't affect this connection, but cutting its own link
+        // does.
         fixture.network.change(&[other], Cut(CutAction::Stall)).await.unwrap();
         acceptor.write_all(b"x").await.unwrap();
         fixture.until(link.reverse(), |seen| seen.passed == 1).await;
@@ -626,7 +632,7 @@ async fn the_source_of_a_connection_to_an_advertised_port_is_identified() {
 #[tokio::test]
 async fn an_unknown_peer_is_dropped_and_reported_at_every_kind_of_listener() {
     let mut fixture = Fixture::new().await;
-    // The dialling processes are children of this one, so it must not count as a node.
+    // The dialling processes are our own children, so this process must not count as a node.
     NodeId::first(3).for_each(|node| fixture.network.set_processes(node, &[]));
     let proxy = fixture.network.client_proxy(N3).unwrap();
     let listeners = [

@@ -1,4 +1,4 @@
-//! Tests of slow links, reset connections and refused dials.
+//! Tests slow links, reset connections and refused dials.
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,8 @@ use super::fixture::{Fixture, N1, N2, N3, QUIET, expect, noise, rest, within, wr
 /// The number of samples per measurement.
 const SAMPLES: usize = 101;
 
-/// Returns the 10th percentile of the latency over a link with `delay`. A low percentile ignores
-/// the load of other tests.
+/// Returns the 10th percentile latency over a link with `delay`. A low percentile filters out the
+/// load from other tests.
 async fn latency(fixture: &Fixture, delay: Duration) -> Duration {
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let profile = LinkProfile { delay, ..LinkProfile::default() };
@@ -108,7 +108,8 @@ async fn a_cut_holds_what_a_delay_had_queued() {
     let fixture = Fixture::new().await;
     let (mut dialler, mut acceptor) = fixture.connect(N1, N2).await;
     let link = [Link::peers(N1, N2)];
-    // Longer than this test can be descheduled between the first write and the cut.
+    // The delay must be longer than this test could be descheduled between the first write and the
+    // cut.
     let delay = Duration::from_secs(1);
     let profile = LinkProfile { delay, ..LinkProfile::default() };
     fixture.network.change(&link, AddProfile(profile)).await.unwrap();

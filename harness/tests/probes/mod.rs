@@ -1,5 +1,7 @@
-//! One table of probes must give the same results on each of our networks as on a Linux bridge with
-//! nftables rules. The table is in `compare.py`. `compose.rs` has the test for containers.
+//! Checks that each of our networks behaves like a real one. A table of probes must give the same
+//! results on our networks as on a Linux bridge with nftables rules.
+//!
+//! The table is in `compare.py`. `compose.rs` has the test for containers.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -10,7 +12,8 @@ use crate::hosts::on_hosts;
 
 const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
 
-/// Writes the programs of the probes into a directory, and lets nodes of any user write there.
+/// Writes the probe programs into a directory, and makes it writable for nodes that run as any
+/// user.
 pub(crate) fn write_to(directory: &Path) {
     fs::set_permissions(directory, fs::Permissions::from_mode(0o777)).unwrap();
     fs::write(directory.join("compare.py"), include_str!("compare.py")).unwrap();
@@ -27,7 +30,8 @@ fn succeeds(command: &mut Command) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&text));
 }
 
-/// Returns a command whose arguments run as root of new namespaces. All its processes end with it.
+/// Returns a command that runs its arguments as root in new namespaces. All its processes end with
+/// it.
 fn in_namespaces() -> Command {
     let mut command = Command::new("unshare");
     command.args(["--user", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]);

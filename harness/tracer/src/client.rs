@@ -1,4 +1,7 @@
-//! The harness's end of the channel to the tracer of one node.
+//! The harness's end of the channel to one node's tracer.
+//!
+//! For example, to stall a thread, we look up the function's addresses, ask the tracer to set
+//! breakpoints there, and poll until a thread hits one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,61 +24,64 @@ use super::message::{Failed, OnHit, StalledThread, TracerCommand};
 use super::{ClockKind, Skew, TRACER, WRAPPER};
 use crate::channel::{Channel, Observer};
 
-/// The limit for a call that usually takes a millisecond.
+/// The timeout for a call, which usually takes a millisecond.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time between two checks whether a thread has hit a breakpoint.
+/// How often we check whether a thread has hit a breakpoint.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The most breakpoints of one call. Stopped threads wait while the tracer sets them.
+/// The maximum number of breakpoints per call. We limit it because stopped threads have to wait
+/// while the tracer sets them.
 const BREAKPOINTS_AT_ONCE: usize = 500;
 
-/// What a host can be asked to do with a traced node. Most calls are about its *server*: the processes that
-/// run the program which listens on the node's client port.
+/// What we can ask a host to do with a traced node. Most calls concern the node's *server*: all
+/// processes running the program that listens on the node's client port.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TraceCall {
-    /// Make the clocks wrong, or right again. The node need not run.
+    /// Skew the clocks, or reset them. The node doesn't have to be running.
     Skew(Skew),
     /// Returns [`ClocksRead`].
     ClocksRead,
-    /// Read the names of the functions now, which can take seconds, so that a stall begins on time.
+    /// Load the function names now, so that a later stall starts on time. This can take seconds.
     ReadFunctions,
     /// Wait at most this long until a thread enters the function, and stall it there.
     Stall(FunctionPattern, Duration),
     /// Returns the current [`Stall`], if there is one.
     CurrentStall,
-    /// Resume the other threads, and after this time the stalled one.
+    /// Resume the other threads now, and the stalled thread after this delay.
     EndStall(Duration),
-    /// Returns the names of the functions that are entered within this time, apart from those of runtimes.
+    /// Returns the names of the functions that run within this time, except for language runtime
+    /// functions.
     RecordFunctions(Duration),
 }
 
-/// The evidence of a clock fault.
+/// The evidence for a clock fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClocksRead {
-    /// The current error of the clocks.
+    /// The current clock skew.
     pub skew: Skew,
-    /// The clocks that the server has read since that was set.
+    /// The clocks that the server has read since the skew was set.
     pub clocks: Vec<ClockKind>,
-    /// A source from which the node has since read the real value of a wrong clock, such as `/proc/uptime`.
+    /// A source such as `/proc/uptime` from which the node has read a skewed clock's real value,
+    /// bypassing the skew.
     pub unshifted: Option<String>,
 }
 
-/// A thread that is stopped at the entry of a function.
+/// A thread that is stopped at a function's entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stall {
-    /// The ID of the thread.
+    /// The thread's ID.
     pub thread: u32,
-    /// The full name of the function.
+    /// The function's full name.
     pub function: String,
-    /// The number of other threads in its process.
+    /// How many other threads the stalled process has.
     pub others: usize,
-    /// The number of those that the kernel has reported as stopped. The rest are blocked in the kernel, and
-    /// stop before they return from there.
+    /// How many of the other threads the kernel reports as stopped. The rest are blocked in the
+    /// kernel, and will stop before they return from it.
     pub stopped: usize,
 }
 
-/// Returns why this machine cannot trace nodes, if it cannot. It is tried only once.
+/// Returns why this machine cannot trace nodes, or `None` if it can. The result is cached.
 pub fn unavailable() -> Option<&'static str> {
     static WHY: OnceLock<Option<String>> = OnceLock::new();
     WHY.get_or_init(|| {
@@ -88,16 +94,16 @@ pub fn unavailable() -> Option<&'static str> {
     .as_deref()
 }
 
-/// A tracer. Dropping it kills the process, and with it all that it traces.
+/// A tracer process. Dropping this kills the tracer, along with everything that it traces.
 pub struct Tracer {
     process: Child,
     channel: Arc<Channel<TracerCommand>>,
-    /// The functions at which the latest stall aims, by their addresses.
+    /// The functions that the latest stall targets, by address.
     aimed_at: Mutex<BTreeMap<u64, String>>,
 }
 
 impl Tracer {
-    /// Starts the tracer of a node.
+    /// Starts a node's tracer.
     pub fn start(node: &str) -> anyhow::Result<Tracer> {
         let (ours, theirs) = UnixStream::pair()?;
         let channel = Channel::open(format!("the tracer of {node}"), ours, None, Failures)?;
@@ -108,7 +114,7 @@ impl Tracer {
             .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // Signals from the terminal must not reach it.
+            // Use a separate process group, so that terminal signals don't reach the tracer.
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot start the tracer of {node}"))?;
@@ -123,23 +129,23 @@ impl Tracer {
         Ok(wrapper.into_iter().chain(argv).collect())
     }
 
-    /// Names the process that is about to run such a command line.
+    /// Tells the tracer which process is about to run a wrapped command line.
     pub async fn expect(&self, pid: u32) -> anyhow::Result<()> {
         self.call(TracerCommand::Expect(pid)).await
     }
 
-    /// Returns whether a signal or a stall has stopped a process. `/proc` also shows a process as stopped
-    /// that only waits for its tracer.
+    /// Returns whether a signal or a stall has stopped a process. We can't use `/proc` for this,
+    /// because it also shows a process as stopped when it is just waiting for its tracer.
     pub async fn is_stopped(&self, pid: u32) -> bool {
         self.call(TracerCommand::IsStopped(pid)).await.unwrap_or(false)
     }
 
-    /// Returns why the tracer has ended, if it has.
+    /// Returns why the tracer exited, if it did.
     pub fn failure(&self) -> Option<String> {
         self.channel.failure()
     }
 
-    /// Executes a call. `server` finds the processes of the node's server, and may take milliseconds.
+    /// Executes a call. `server` finds the node's server processes, which may take milliseconds.
     pub async fn execute(
         &self,
         call: TraceCall,
@@ -149,7 +155,7 @@ impl Tracer {
             TraceCall::Skew(skew) => self.call(TracerCommand::Skew(skew)).await?,
             TraceCall::ClocksRead => to_value(self.clocks_read(server.await?).await?)?,
             TraceCall::ReadFunctions => {
-                // A stall reports any error, if it hits this node.
+                // Ignore errors here. If a stall hits this node, it reports them.
                 locate(server.await?, None).await.ok();
                 Json::Null
             }
@@ -244,13 +250,13 @@ impl Tracer {
 
 impl Drop for Tracer {
     fn drop(&mut self) {
-        // It may have exited already, but its ID cannot be reused before the wait.
+        // The tracer may have exited already, but its PID can't be reused until we wait for it.
         self.process.kill().ok();
         self.process.wait().ok();
     }
 }
 
-/// Finds functions in the processes of a server. Reading a large program takes up to seconds.
+/// Finds functions in a server's processes. Reading a large program can take seconds.
 async fn locate(
     server: Vec<u32>,
     pattern: Option<FunctionPattern>,
@@ -264,7 +270,7 @@ fn names(located: &[Located]) -> BTreeMap<u64, String> {
     located.iter().flat_map(|process| process.functions.iter().cloned()).collect()
 }
 
-/// Turns the report of a tracer into the failure of its channel.
+/// Turns a tracer's report into a channel failure.
 struct Failures;
 
 impl Observer<TracerCommand> for Failures {

@@ -1,7 +1,8 @@
-//! Pauses and kills process 1 from inside its PID namespace, where it ignores SIGSTOP and SIGKILL
-//! (pid_namespaces(7)).
+//! Pauses and kills process 1 from inside its own PID namespace, such as a container. It ignores
+//! SIGSTOP and SIGKILL from there (pid_namespaces(7)), so we use ptrace instead.
 //!
-//! One thread traces the processes. When that thread exits, for whatever reason, the kernel resumes them.
+//! One thread traces the processes. When that thread exits, for whatever reason, the kernel resumes
+//! them.
 
 use std::sync::mpsc;
 use std::thread::{self, JoinHandle};
@@ -22,7 +23,7 @@ impl Hold {
         Hold(Some((sender, thread::spawn(|| jobs.into_iter().for_each(|job| job())))))
     }
 
-    /// Asks all threads of these processes to stop. Returns how many of them were not held before.
+    /// Asks all threads in these processes to stop. Returns how many threads weren't already held.
     pub fn add(&self, processes: Vec<u32>) -> usize {
         self.on_tracer(|| {
             let tasks = processes.into_iter().flat_map(|pid| Process::new(pid as i32)?.tasks());

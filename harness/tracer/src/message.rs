@@ -7,21 +7,22 @@ use super::Skew;
 /// A call to a tracer.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum TracerCommand {
-    /// Attach to this process when its wrapper asks for that.
+    /// Attach to this process when its wrapper asks us to.
     Expect(u32),
     /// Returns whether a signal or a stall has stopped this process.
     IsStopped(u32),
-    /// Make the clocks of all processes wrong, or right again.
+    /// Skew the clocks in all processes, or reset them.
     Skew(Skew),
-    /// Returns the [`ClocksRead`](super::ClocksRead) by the program of this process.
+    /// Returns the [`ClocksRead`](super::ClocksRead) for this process's program.
     ClocksRead(u32),
-    /// Set a breakpoint at each address of a process. The first thread to hit one removes it.
+    /// Set a breakpoint at each address in a process. The first thread to hit a breakpoint removes
+    /// it.
     SetBreakpoints { pid: u32, addresses: Vec<u64>, on_hit: OnHit },
-    /// Ignore all breakpoints from now on. Returns the addresses of those that were hit.
+    /// Ignore all breakpoints from now on. Returns the addresses that were hit.
     ClearBreakpoints,
     /// Returns the [`StalledThread`], if there is one.
     StalledThread,
-    /// Resume the other threads of the stalled process.
+    /// Resume the stalled process's other threads.
     ResumeOthers,
     /// Resume the stalled thread.
     ResumeStalled,
@@ -31,7 +32,7 @@ pub(super) enum TracerCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum OnHit {
     Continue,
-    /// It stays stopped, and all other threads of its process are stopped too.
+    /// The thread stays stopped, and we stop all other threads in its process too.
     Stall,
 }
 
@@ -40,12 +41,12 @@ pub(super) enum OnHit {
 pub(super) struct StalledThread {
     pub thread: u32,
     pub address: u64,
-    /// The number of other threads in its process.
+    /// How many other threads the stalled process has.
     pub others: usize,
-    /// The number of those that the kernel has reported as stopped.
+    /// How many of the other threads the kernel reports as stopped.
     pub stopped: usize,
 }
 
-/// The only report of a tracer: why it cannot continue.
+/// The only report that a tracer sends: why it cannot continue.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Failed(pub String);

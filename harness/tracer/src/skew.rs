@@ -1,4 +1,4 @@
-//! The ways in which the clocks of a node can be wrong.
+//! The ways in which a node's clocks can be wrong.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One of the two clocks of a node.
+/// One of a node's two clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ClockKind {
@@ -28,24 +28,24 @@ impl fmt::Display for ClockKind {
     }
 }
 
-/// The error of a node's clocks. A new one replaces the old: the wall clock begins again at the real time, and
-/// the steady clock continues from its current value.
+/// How a node's clocks are skewed. A new skew replaces the old one: the wall clock starts over from
+/// the real time, while the steady clock continues from its current value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Skew {
     /// Both clocks run at the right speed.
     #[default]
     None,
-    /// The wall clock is ahead by this many milliseconds, or behind if they are negative.
+    /// The wall clock is ahead by this many milliseconds, or behind if the value is negative.
     WallOffset(i64),
-    /// The steady clock advances at once.
+    /// The steady clock jumps forward by this much.
     SteadyJump(Duration),
-    /// The wall clock runs at this percentage of the right speed.
+    /// The wall clock runs at this percentage of its normal speed.
     WallRate(u16),
-    /// Both clocks run at this percentage of the right speed.
+    /// Both clocks run at this percentage of their normal speed.
     Rate(u16),
-    /// The wall clock is ahead in every second period, beginning with the first.
+    /// The wall clock is ahead in every other period, starting with the first.
     Strobe {
-        /// How far it is ahead.
+        /// How far ahead the clock is.
         by: Duration,
         /// The real time between two steps.
         period: Duration,
@@ -53,7 +53,7 @@ pub enum Skew {
 }
 
 impl Skew {
-    /// Returns whether it makes this clock wrong.
+    /// Returns whether this skew affects `clock`.
     pub fn affects(self, clock: ClockKind) -> bool {
         match self {
             Skew::None => false,

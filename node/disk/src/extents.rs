@@ -1,4 +1,5 @@
-//! Reads the parts of a file that hold data. Stores preallocate large logs, and truncate them at every start.
+//! Reads only the parts of a file that hold data. Some stores preallocate large logs and truncate
+//! them at every start, and we don't want to copy all those zeros into the undo journal.
 
 use std::fs::File;
 use std::io;
@@ -9,7 +10,7 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-/// The longest extent.
+/// A block of zeros, as long as the longest extent.
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
 /// Consecutive bytes of a file, not all zero.

@@ -1,4 +1,4 @@
-//! The identity of a file, which does not depend on its names.
+//! Identifies a file independently of its names.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -6,11 +6,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-/// An inode number and a creation time. File systems reuse the number as soon as a file is deleted.
+/// An inode number and a creation time. The inode number alone isn't enough, because file systems
+/// reuse it as soon as the file is deleted.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct FileId {
     inode: u64,
-    /// Since the epoch; `None` if the file system does not record it.
+    /// The creation time since the Unix epoch; `None` if the file system doesn't record it.
     created: Option<Duration>,
 }
 

@@ -1,9 +1,11 @@
-//! The undo journal of a data directory: a file of events, and a directory
-//! with the deleted files that a power failure would bring back.
+//! A data directory's undo journal, which remembers how to roll back unsynced changes. It consists
+//! of an event file, and a directory holding the deleted files that a power failure would bring
+//! back.
 //!
-//! It stands for the dirty state of a kernel, so it must only outlive the process and is never
-//! synced. An event is written before the change that it announces, or after the sync that it
-//! confirms.
+//! The journal stands in for the kernel's dirty state. It only has to outlive the process, so we
+//! never sync it. We log a change before making it, and a sync after it completes. For example,
+//! overwriting `abc` with `xyz` first logs a `Writes` event that holds `abc`. A power failure
+//! restores those bytes, unless a `Synced` event for the file follows.
 //!
 //! ```text
 //!  0  "SPLITUND"   8  version u32 little-endian
@@ -22,41 +24,44 @@ use super::file_id::FileId;
 use super::if_found;
 use super::pending::{Event, KeptLink, PAGE, Pending};
 
-/// The name of the journal in a data directory.
+/// The journal's file name in a data directory.
 pub const JOURNAL_FILE: &str = "splitbrain-unsynced";
 
-/// The name of the directory, beside the journal, that keeps deleted files until their removal is durable.
+/// The directory, next to the journal, that keeps deleted files until their removal is durable.
 pub const KEPT_DIRECTORY: &str = "splitbrain-unsynced.kept";
 
 const MAGIC: &[u8; 8] = b"SPLITUND";
 const VERSION: u32 = 3;
 const HEADER: u64 = 12;
 
-/// At this size of the journal everything counts as written back, as with too many dirty pages
-/// (`vm.dirty_background_ratio`). With `fsync=never` nothing else would limit it.
+/// Once the journal reaches this size, we treat everything as written back, like a kernel with too
+/// many dirty pages (`vm.dirty_background_ratio`). With `fsync=never`, the journal would otherwise
+/// grow forever.
 pub(super) const SIZE_MAX: u64 = 64 << 20;
 
-/// The memory that is charged for each event, and for each page of a write, beyond its bytes in the file.
+/// The estimated memory use per event and per written page, on top of the bytes in the journal
+/// file.
 const OVERHEAD: u64 = 256;
 
-/// A shorter file is not cleared when nothing is pending, because truncating it after every sync is slow.
+/// When nothing is pending, we clear the journal only if it has reached this size, because
+/// truncating it after every sync is slow.
 const CLEARED_AT: u64 = 1 << 20;
 
-/// The file is locked while it is open.
+/// An open undo journal. It holds a lock on its file.
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Flock<fs::File>,
     kept: PathBuf,
     end: u64,
     next: u64,
-    /// The sum of the events' [`OVERHEAD`].
+    /// The total [`OVERHEAD`] for all events.
     overhead: u64,
     pending: Pending,
 }
 
 impl Journal {
-    /// Opens and locks the journal of a data directory, or creates it. The changes that earlier
-    /// processes have left unsynced are pending again.
+    /// Opens or creates a data directory's journal, and locks it. Changes that earlier processes
+    /// left unsynced become pending again.
     pub(super) fn open(data: &Path) -> Result<Journal> {
         let kept = data.join(KEPT_DIRECTORY);
         fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;
@@ -82,15 +87,16 @@ impl Journal {
         );
         journal.replay(&bytes);
 
-        // The events are then numbered anew, and a link that a killed process has left would be in the way.
+        // Event numbering may start over, and a link left behind by a killed process would then
+        // collide with a new one.
         if journal.pending.is_empty() {
             journal.make_all_durable().with_context(context)?;
         }
         Ok(journal)
     }
 
-    /// Reads the events of earlier processes. An incomplete last event announced a change that
-    /// never happened.
+    /// Replays the events that earlier processes logged. We ignore an incomplete last event, since
+    /// its change never happened.
     fn replay(&mut self, bytes: &[u8]) {
         let mut rest = &bytes[HEADER as usize..];
         while let Some(StoredEvent { number, event, size }) = parse(rest) {
@@ -109,7 +115,8 @@ impl Journal {
         self.next
     }
 
-    /// Returns an estimate of the memory, in bytes, that the events since the last clearing can take.
+    /// Estimates the memory, in bytes, used by the events logged since the journal was last
+    /// cleared.
     pub(super) fn size(&self) -> u64 {
         self.end + self.overhead
     }
@@ -133,7 +140,7 @@ impl Journal {
         if self.pending.is_empty() && self.end > CLEARED_AT { self.clear() } else { Ok(()) }
     }
 
-    /// Drops the pending changes of a deleted file.
+    /// Drops a deleted file's pending changes.
     pub(super) fn forget_file(&mut self, file: FileId) -> io::Result<()> {
         if self.pending.has_file(file) { self.write(Event::Deleted { file }) } else { Ok(()) }
     }
@@ -182,11 +189,11 @@ fn remove_link(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// An event that was read from the journal.
+/// An event read back from the journal.
 struct StoredEvent {
     number: u64,
     event: Event,
-    /// The bytes that it takes in the file.
+    /// The event's size in the file, in bytes.
     size: usize,
 }
 
@@ -201,7 +208,7 @@ fn encode(number: u64, event: &Event) -> Vec<u8> {
     frame
 }
 
-/// Parses the first event. `None` at the end or if it is incomplete.
+/// Parses the first event. Returns `None` if there is none, or if it is incomplete.
 fn parse(bytes: &[u8]) -> Option<StoredEvent> {
     let (length, rest) = bytes.split_first_chunk::<4>()?;
     let (checksum, rest) = rest.split_first_chunk::<4>()?;

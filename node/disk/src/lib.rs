@@ -1,15 +1,20 @@
-//! File operations that can be made to fail, hang, and lose unsynced data. The bytes always go to
+//! File operations that can be made to fail, hang or lose unsynced data. The bytes always go to
 //! real files.
 //!
-//! By default a [`Disk`] only makes system calls. With faults, it reads `DIR/orders` before every
-//! call, counts what it did in `DIR/report`, and keeps an undo journal of everything that is not
-//! yet durable. A killed process loses nothing, as with a real page cache. If a power failure is
-//! ordered, the next start undoes all or part of the journal.
+//! By default, a [`Disk`] just makes system calls. With faults enabled, it reads its instructions
+//! from `DIR/orders` before every call, counts the injected faults in `DIR/report`, and keeps an
+//! undo journal of everything that isn't durable yet. Killing the process loses nothing, as with a
+//! real page cache. If the orders call for a power failure, the next start rolls back all or part
+//! of the journal.
 //!
-//! Only what Linux and POSIX guarantee counts as durable:
+//! For example, a node writes `a` to its log, syncs, appends `b` and is killed. After a plain
+//! restart, the log holds `ab`. If the harness orders a power failure before the restart, the log
+//! holds only `a`.
 //!
-//! - The bytes of a file, after its `fsync` or `fdatasync`.
-//! - A new name, a rename or a removal, after the `fsync` of its directory.
+//! We treat data as durable only when Linux and POSIX guarantee it:
+//!
+//! - A file's bytes are durable after `fsync` or `fdatasync` on the file.
+//! - A new name, a rename or a removal is durable after `fsync` on its directory.
 //! - After a failed `fsync`, the pages count as clean: reads see the new bytes, and the next
 //!   `fsync` succeeds without writing them (Rebello et al., "Can applications recover from fsync
 //!   failures?", USENIX ATC 2020).
@@ -38,21 +43,21 @@ mod undo;
 pub use faulty::FaultyDisk;
 pub use journal::{JOURNAL_FILE, KEPT_DIRECTORY};
 
-/// The exit code of a node whose disk has failed: `EX_IOERR` of `sysexits.h`.
+/// The exit code for a node whose disk failed: `EX_IOERR` in `sysexits.h`.
 pub const EXIT_DISK_FAILED: u8 = 74;
 
-/// The context of an error that must end the node with [`EXIT_DISK_FAILED`].
+/// Error context that tells the node to exit with [`EXIT_DISK_FAILED`].
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {0}")]
 pub struct Failed(pub &'static str);
 
-/// Cheap to clone. The default has no faults.
+/// A handle for file operations, cheap to clone. The default disk has no faults.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(Option<Arc<FaultyDisk>>);
 
 impl Disk {
-    /// A disk without faults. Fails if the directory was last used with faults, because its journal
-    /// would become wrong.
+    /// Returns a disk without faults. Fails if the directory was last used with faults, because
+    /// unjournaled writes would invalidate its undo journal.
     pub fn sound(data: &Path) -> Result<Disk> {
         let journal = data.join(JOURNAL_FILE);
         ensure!(
@@ -64,8 +69,8 @@ impl Disk {
         Ok(Disk(None))
     }
 
-    /// A disk whose faults are controlled through the directory `orders`. An ordered power failure
-    /// happens before this returns.
+    /// Returns a disk whose faults are controlled through the directory `orders`. If the orders
+    /// call for a power failure, it is simulated before this returns.
     pub fn faulty(orders: &Path, data: &Path) -> Result<Disk> {
         let faulty = FaultyDisk::open(orders, data)
             .with_context(|| format!("--disk-faults {}", orders.display()))?;
@@ -105,7 +110,7 @@ impl Disk {
         }
     }
 
-    /// Makes the names in a directory durable, which a sync of a file does not.
+    /// Makes a directory's entries durable. Syncing a file doesn't make its name durable.
     pub fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         match &self.0 {
             None => fs::File::open(dir)?.sync_all(),
@@ -129,13 +134,13 @@ impl Disk {
         self.sync_dir(parent(path))
     }
 
-    /// Wraps an open file, so that the faults of this disk apply to it.
+    /// Wraps an open file, so that this disk's faults apply to it.
     fn wrap(&self, real: fs::File) -> File {
         File { real, faulty: self.0.clone() }
     }
 }
 
-/// The directory of a path; `.` for a bare name.
+/// Returns a path's parent directory, or `.` for a bare name.
 pub fn parent(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -153,7 +158,7 @@ fn open_options() -> fs::OpenOptions {
     options
 }
 
-/// An open file of a [`Disk`].
+/// An open file on a [`Disk`].
 #[derive(Debug)]
 pub struct File {
     real: fs::File,
@@ -186,7 +191,7 @@ impl File {
         Ok(self.real.metadata()?.len())
     }
 
-    /// `fdatasync`.
+    /// Syncs the file's data with `fdatasync`.
     pub fn sync_data(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_data(),
@@ -194,7 +199,7 @@ impl File {
         }
     }
 
-    /// `fsync`.
+    /// Syncs the file's data and metadata with `fsync`.
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.faulty {
             None => self.real.sync_all(),

@@ -1,7 +1,7 @@
-//! `DIR/orders`: the faults that the disk must show.
+//! The file `DIR/orders`, which tells the disk what faults to inject.
 //!
-//! The writer replaces the file by a rename. It is read before every call, so an order takes effect
-//! at once. A missing file means no faults.
+//! The writer replaces the file atomically, by renaming. We read it before every call, so an order
+//! takes effect immediately. A missing file means no faults.
 //!
 //! ```text
 //! {"version":1,"power-failure":{"number":1,"torn":77},"full":"growth","fail":"syncs",
@@ -18,8 +18,8 @@ use super::json_file;
 
 const VERSION: u32 = 1;
 
-/// The maximum delay of a sync: longer than any election timeout, and short enough for a process to
-/// stop in time.
+/// The maximum sync delay. It is longer than any election timeout, but short enough for a process
+/// to shut down in time.
 const SYNC_DELAY_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
@@ -38,7 +38,8 @@ pub(super) struct DiskControl {
     /// Syncs block while this is set.
     #[serde(default)]
     pub(super) stall_syncs: bool,
-    /// Makes all earlier changes durable, like sync(1). Only the first call that sees it does so.
+    /// Makes all earlier changes durable, like sync(1). This happens only once, in the first call
+    /// that sees the order.
     #[serde(default)]
     pub(super) sync_all: bool,
 }
@@ -46,12 +47,13 @@ pub(super) struct DiskControl {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
 pub(super) struct PowerCut {
-    /// Counted from 1. A number that the report lists as done is not repeated.
+    /// The power failure's sequence number, starting at 1. We skip it if the report says it already
+    /// happened.
     pub(super) number: u64,
-    /// A seed that selects a part of the unsynced data to survive.
+    /// For a torn power failure, the seed that picks which unsynced data survives.
     #[serde(default)]
     pub(super) torn: Option<u64>,
-    /// With `torn`: whether all names and lengths survive.
+    /// Whether a torn failure affects only file contents, so that all names and lengths survive.
     #[serde(default, rename = "only-contents")]
     pub(super) only_contents: bool,
 }

@@ -1,6 +1,9 @@
-//! The changes that are not yet durable, and how syncs make them so.
+//! Tracks which changes aren't durable yet, and which ones each sync makes durable.
 //!
-//! This is a pure function of the journal's events, so the next process computes the same result.
+//! The state is a pure function of the journal's events, so a restarted process computes the same
+//! result. For example, if events 1 and 2 write to a file, then `Synced { upto: 2 }` makes the
+//! first write durable and leaves the second pending. If a `SyncFailed` comes in between, the first
+//! write also stays pending, until its page is written and synced again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -14,14 +17,14 @@ use super::file_id::FileId;
 /// The kernel tracks dirty data in pages of this size.
 pub(super) const PAGE: u64 = 4096;
 
-/// An entry of the journal. Paths are `OsString`s, because serde refuses a `Path` that is not UTF-8.
+/// A journal entry. Paths are `OsString`s, because serde rejects a `Path` that isn't UTF-8.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Event {
     /// A write is about to happen.
     Writes {
         file: FileId,
         at: u64,
-        /// The length of the write.
+        /// The number of bytes written.
         bytes: u64,
         /// The file's length before the change.
         length: u64,
@@ -34,7 +37,7 @@ pub(super) enum Event {
     SetsAttribute { file: FileId, name: OsString, before: Option<Vec<u8>> },
     /// A directory is about to change.
     Names(DirectoryChange),
-    /// The latest pending directory change has failed, or was undone.
+    /// The latest pending directory change failed or was undone.
     NamesReverted,
     /// The file no longer exists.
     Deleted { file: FileId },
@@ -51,7 +54,8 @@ pub(super) enum Event {
     WrittenBack { upto: u64 },
 }
 
-/// A directory change. They are undone in reverse order, so each finds its paths as it left them.
+/// A directory change. We undo changes in reverse order, so the paths are always as this change
+/// left them.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum DirectoryChange {
     Created {
@@ -100,7 +104,7 @@ impl DirectoryChange {
     }
 }
 
-/// A change to one file, with the state that it replaced.
+/// A change to one file, with the old state needed to undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum FileChange {
     Write(PageWrite),
@@ -113,22 +117,23 @@ pub(super) enum FileChange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PageWrite {
     pub(super) at: u64,
-    /// The length of the write.
+    /// The number of bytes written in this page.
     pub(super) bytes: u64,
-    /// The old bytes, up to the old end of the file.
+    /// The overwritten bytes, up to the file's old length.
     pub(super) before: Vec<u8>,
     /// The page counts as clean although it is not on disk.
     is_clean: bool,
 }
 
-/// The pending changes, oldest first, each with the number of its event.
+/// The pending changes, oldest first, each with its event number.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
     files: BTreeMap<FileId, Vec<(u64, FileChange)>>,
     names: Vec<(u64, DirectoryChange)>,
     /// The number of [`KeptLink`]s to each file.
     kept_links: BTreeMap<FileId, u64>,
-    /// The `upto` of the latest [`Event::JournalSynced`]. Applying it to every file would slow down each sync.
+    /// The `upto` from the latest [`Event::JournalSynced`]. We apply it lazily, because visiting
+    /// every file would slow down each sync.
     committed: u64,
 }
 
@@ -150,7 +155,7 @@ impl Pending {
         self.files.contains_key(&file)
     }
 
-    /// Returns the changes of a file, oldest first.
+    /// Returns a file's pending changes, oldest first.
     pub(super) fn changes(&self, file: FileId) -> impl DoubleEndedIterator<Item = &FileChange> {
         let all = self.files.get(&file).into_iter().flatten();
         let pending = all.filter(|(number, change)| match change {
@@ -196,12 +201,12 @@ impl Pending {
                 self.names.push((number, change));
             }
 
-            // Events that end the changes of one file.
+            // Events that settle one file's pending changes.
             Event::Deleted { file } => drop(self.files.remove(&file)),
             Event::Synced { file, upto } => self.sync_file(file, upto),
             Event::SyncFailed { file } => self.mark_clean(file),
 
-            // Events that end directory changes.
+            // Events that settle pending directory changes.
             Event::NamesReverted => {
                 let reverted = self.names.pop();
                 return self.release(reverted);
@@ -227,11 +232,12 @@ impl Pending {
         self.files.entry(file).or_default().push((number, change));
     }
 
-    /// Drops the changes of a file before event `upto`, except in pages that are marked as clean.
+    /// Drops a file's changes from before event `upto`, except in pages that are marked clean.
     fn sync_file(&mut self, file: FileId, upto: u64) {
         let Some(changes) = self.files.get_mut(&file) else { return };
 
-        // A dirty page is written whole, which also saves what a failed sync has left in it.
+        // The kernel writes a dirty page as a whole, which also saves any data that a failed sync
+        // left in it.
         let mut dirty_pages = BTreeSet::new();
         for (_, change) in changes.iter().take_while(|(number, _)| *number < upto) {
             if let FileChange::Write(PageWrite { at, is_clean: false, .. }) = change {
@@ -249,7 +255,7 @@ impl Pending {
         }
     }
 
-    /// Marks the pages of a file as clean without making them durable, as a failed sync does in Linux.
+    /// Marks a file's pages clean without making them durable, as a failed sync does on Linux.
     fn mark_clean(&mut self, file: FileId) {
         for (_, change) in self.files.get_mut(&file).into_iter().flatten() {
             if let FileChange::Write(write) = change {
@@ -270,7 +276,7 @@ impl Pending {
         self.release(durable)
     }
 
-    /// Stops counting the kept links of these changes, and returns them.
+    /// Releases the kept links that belong to `changes`, and returns them.
     fn release(
         &mut self,
         changes: impl IntoIterator<Item = (u64, DirectoryChange)>,
@@ -286,7 +292,8 @@ impl Pending {
     }
 }
 
-/// Splits a write of `bytes` bytes. `before` is shorter than that if the write extends the file.
+/// Splits a write at page boundaries. `before` is shorter than `bytes` if the write extends the
+/// file.
 fn split_into_pages(at: u64, bytes: u64, before: &[u8]) -> Vec<PageWrite> {
     let index = |offset: u64| before.len().min((offset - at) as usize);
 

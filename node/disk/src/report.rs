@@ -1,6 +1,7 @@
-//! `DIR/report`: counts of the faults that took effect, over all starts of the node.
+//! The file `DIR/report`, which counts the faults that took effect, across node restarts.
 //!
-//! The harness uses it as evidence. It is replaced atomically after each fault.
+//! The harness uses the counts as evidence that a fault worked. We replace the file atomically
+//! after each fault.
 
 use std::fs;
 use std::io;
@@ -17,7 +18,7 @@ const VERSION: u32 = 1;
 pub(super) struct Report {
     version: u32,
     pub(super) power_cuts: u64,
-    /// Bytes that power failures changed back.
+    /// Bytes that power failures rolled back.
     pub(super) lost_bytes: u64,
     /// The files that lost bytes or their name in the last power failure, relative to the data directory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -30,11 +31,11 @@ pub(super) struct Report {
     pub(super) refused: u64,
     pub(super) failed_writes: u64,
     pub(super) failed_syncs: u64,
-    /// Delayed syncs, and their total delay.
+    /// The number of delayed syncs. `late_ms` is their total delay.
     pub(super) late_syncs: u64,
     pub(super) late_ms: u64,
     pub(super) stalled_syncs: u64,
-    /// The unsynced bytes when a sync last stalled.
+    /// How many bytes were unsynced when a sync last stalled.
     pub(super) unsynced_bytes: u64,
     /// Whether the order `sync-all` has been carried out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -63,8 +64,8 @@ impl Default for Report {
 }
 
 impl Report {
-    /// An empty report if there is no file. Fails with `InvalidData` if it is malformed or has
-    /// another version.
+    /// Reads the report, or returns an empty one if there is no file. Fails with `InvalidData` if
+    /// the file is malformed or has a different version.
     pub(super) fn read(dir: &Path) -> io::Result<Report> {
         let path = path_in(dir);
         let report: Report = json_file::read_or_default(&path)?;

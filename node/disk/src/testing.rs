@@ -1,4 +1,4 @@
-//! A fixture for the tests of this crate and of its users. Its methods panic on I/O errors.
+//! A test fixture for this crate and its dependents. Its methods panic on I/O errors.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,14 +8,14 @@ use tempfile::TempDir;
 
 use crate::Disk;
 
-/// A data directory and its orders. Dropping a [`Disk`] stands for killing the process.
+/// A data directory and its fault orders. To simulate killing the process, drop its [`Disk`].
 pub struct Machine {
     dir: TempDir,
     power_cuts: u64,
 }
 
 impl Machine {
-    /// Creates both directories in a temporary one.
+    /// Creates the data and orders directories inside a temporary directory.
     #[expect(clippy::new_without_default, reason = "it creates files")]
     pub fn new() -> Machine {
         let dir = tempfile::tempdir().expect("a directory");
@@ -52,7 +52,7 @@ impl Machine {
         self.order(json!({ "power-failure": { "number": self.power_cuts, "torn": torn } }));
     }
 
-    /// A counter of the report.
+    /// Reads a counter from the report.
     pub fn report(&self, counter: &str) -> u64 {
         let text = fs::read(self.orders_dir().join("report")).unwrap_or_default();
         let report: Value = serde_json::from_slice(&text).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Tests of which data survives a kill and a power failure, and of how calls fail under each fault.
+//! Tests which data survives a kill or a power failure, and how calls fail under each fault.
 
 use std::fs;
 use std::io;
@@ -55,7 +55,7 @@ fn a_kill_loses_nothing_and_a_power_failure_loses_all_unsynced_data() {
     drop(machine.start());
     assert_eq!(machine.read("a").as_deref(), Some("first"));
     assert_eq!(machine.report("lost-bytes"), 22);
-    // The order is carried out once.
+    // The power failure happens only once.
     let disk = machine.start();
     let file = disk.open(&machine.data().join("a")).expect("it is there");
     file.write_all_at(b"2", 0).expect("written");
@@ -133,7 +133,7 @@ fn after_a_failed_sync_only_pages_that_are_written_again_reach_the_disk() {
     let error = file.sync_data().expect_err("it fails");
     assert_eq!(error.raw_os_error(), Some(nix::libc::EIO));
     machine.order(json!({}));
-    // Writing another byte of the second page makes it dirty again.
+    // Writing another byte in the second page makes it dirty again.
     file.write_all_at(b"x", 4096 + 100).expect("written");
     file.sync_data().expect("the kernel knows of no dirty page but one");
     assert_eq!(machine.read("a").expect("it is there").matches("new").count(), 3);
@@ -173,7 +173,7 @@ fn a_torn_power_cut_keeps_whole_sectors_and_a_prefix_of_the_writes_to_each() {
         file.write_all_at(&[b'0'; 4 * 512], 0).expect("written");
         file.sync_all().expect("synced");
         disk.sync_dir(&machine.data()).expect("synced");
-        // The second write begins in the last sector of the first.
+        // The second write starts in the first write's last sector.
         file.write_all_at(&[b'1'; 2 * 512 + 100], 0).expect("written");
         file.write_all_at(&[b'2'; 512], 2 * 512 + 50).expect("written");
         drop((file, disk));
@@ -289,7 +289,7 @@ fn an_incomplete_event_is_not_undone() {
     }
 }
 
-/// These are the calls of the FUSE file system.
+/// Uses the same calls as the FUSE file system.
 #[test]
 fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is_undone() {
     let mut machine = Machine::new();

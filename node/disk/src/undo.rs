@@ -1,8 +1,11 @@
 //! Simulates a power failure by undoing all or part of the pending changes.
 //!
-//! In a torn failure some changes have reached the disk. Each 512-byte sector keeps a random prefix
-//! of the writes to it. Directory changes are journaled, so a prefix of them survives. A change of
-//! length survives or not.
+//! In a torn failure, some changes have already reached the disk. Each 512-byte sector keeps a
+//! random prefix of its writes. File systems journal directory changes in order, so a prefix of
+//! those survives too. A length change either survives entirely or is lost.
+//!
+//! For example, after unsynced writes A and then B to the same sector, that sector may hold both
+//! writes, only A, or neither, but never only B. The next sector makes its own choice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -29,7 +32,7 @@ const SECTOR: u64 = 512;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Loss {
-    /// The bytes that changed back.
+    /// The number of bytes rolled back.
     pub(super) bytes: u64,
     /// The files that lost bytes or their name.
     pub(super) files: BTreeSet<PathBuf>,
@@ -39,7 +42,8 @@ pub(super) struct Loss {
     pub(super) kept_sectors: u64,
 }
 
-/// Simulates a power failure. If the process is killed during it, the next one can repeat it.
+/// Simulates a power failure. If the process is killed partway through, the next process can safely
+/// run this again.
 pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<Loss> {
     let mut rollback = Rollback {
         rng: cut.torn.map(Xoshiro256PlusPlus::seed_from_u64),
@@ -48,7 +52,7 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<
         loss: Loss::default(),
     };
 
-    // Names come first, so that only the files that survive are visited, under the names that they keep.
+    // We undo names first, so that we visit only the surviving files, under their surviving names.
     rollback.undo_names(journal).context("cannot undo the directory changes")?;
 
     let mut files = BTreeMap::new();
@@ -70,7 +74,7 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<
     Ok(rollback.loss)
 }
 
-/// Finds one name of each file with pending changes, at `path` and below.
+/// Searches `path` recursively, and finds one name for each file with pending changes.
 fn find_changed(
     path: &Path,
     pending: &Pending,
@@ -108,7 +112,8 @@ struct Rollback {
     rng: Option<Xoshiro256PlusPlus>,
     /// Whether all names and lengths survive.
     only_contents: bool,
-    /// The parts of the current file in which a change survives, and so all earlier ones.
+    /// The parts of the current file where a change survived. All earlier changes to those parts
+    /// survive too.
     settled: BTreeSet<FilePart>,
     loss: Loss,
 }
@@ -122,7 +127,8 @@ impl Rollback {
             Some(rng) => rng.random_range(0..=changes.len()),
         };
 
-        // Each step is journaled, because repeating an earlier one could hit another file with that name.
+        // We journal each step, because repeating a step after a kill could hit a different file
+        // with the same name.
         for change in changes[survivors..].iter().rev() {
             undo_directory_change(change, journal)?;
             journal.write(Event::NamesReverted)?;
@@ -183,7 +189,7 @@ impl Rollback {
 
     /// Restores the old bytes in each sector in which the write does not survive.
     fn undo_write(&mut self, file: &fs::File, write: &PageWrite) -> io::Result<()> {
-        // `before` is shorter than the write if that extended the file.
+        // `before` is shorter than the write if the write extended the file.
         let index = |offset: u64| write.before.len().min((offset - write.at) as usize);
         let end = write.at + write.bytes;
 
@@ -210,16 +216,16 @@ fn restore_attribute(file: &fs::File, name: &OsString, value: Option<&[u8]>) -> 
         None => fremovexattr(file, name),
     };
     match result {
-        // The change itself had failed.
+        // The original change failed, so there is nothing to undo.
         Err(Errno::NODATA | Errno::PERM | Errno::OPNOTSUPP) => Ok(()),
         result => Ok(result?),
     }
 }
 
-/// Restores the old bytes, with zeros after their end. Returns how many bytes changed.
+/// Restores the old bytes, padded with zeros. Returns how many bytes changed.
 fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u64> {
     let length = file.metadata()?.len();
-    // Bytes after the end of the file need no undo.
+    // Bytes past the file's end need no undo.
     let size = to.min(length).saturating_sub(from) as usize;
     let mut now = vec![0; size];
     file.read_exact_at(&mut now, from)?;

@@ -1,13 +1,19 @@
-//! The coordinator of leaderless requests: `r`, `w`, `read-repair` and `read-before-write`.
+//! Coordinates leaderless requests. Implements the switches `r`, `w`, `read-repair` and
+//! `read-before-write`.
 //!
-//! A request has up to three phases, each a round of messages:
+//! A request has up to three phases, each one round of messages:
 //!
-//! 1. *Read* from `r` replicas: every read, and a write that must know what it replaces.
-//! 2. *Write* at one replica: siblings and counters need a writer that holds the key.
-//! 3. *Store* on `w` replicas: every write, and a read with `read-repair=blocking`.
+//! 1. *Read* from `r` replicas. Every read does this, as does a write that must know what it
+//!    replaces.
+//! 2. *Write* at one replica. Siblings and counters need a writer that holds the key.
+//! 3. *Store* on `w` replicas. Every write does this, as does a read with `read-repair=blocking`.
 //!
-//! If reads and writes both have the first and the last phase, this is the multi-writer form of ABD
-//! (Attiya, Bar-Noy and Dolev, 1995; Lynch and Shvartsman, 1997). No message is sent twice.
+//! For example, with `n=3` and `r=w=2`, a read asks all three replicas. If n1 returns a new value
+//! and n2 an old one, the client gets the new value. With blocking repair, we first store that
+//! value on a second replica, so that no later read can miss it.
+//!
+//! When both reads and writes run the first and last phase, this is multi-writer ABD (Attiya,
+//! Bar-Noy and Dolev, 1995; Lynch and Shvartsman, 1997). We never resend a message.
 
 use std::sync::Arc;
 
@@ -23,7 +29,8 @@ use crate::settings::eventual::{Conflicts, Leaderless, ReadRepair};
 use crate::state::{Answer, Refusal};
 use crate::types::Now;
 
-/// A request that waits for answers. It stays after its reply, for read repair and hints.
+/// A request that is waiting for replicas to respond. We keep it after replying to the client, for
+/// read repair and hints.
 #[derive(Debug)]
 pub(super) struct Pending {
     request: CoordinatedRequest,
@@ -31,10 +38,10 @@ pub(super) struct Pending {
     phase: Phase,
 }
 
-/// What stays the same through all phases.
+/// The parts of a request that stay the same through all phases.
 #[derive(Debug)]
 struct CoordinatedRequest {
-    /// `None` after the reply.
+    /// The client to reply to; `None` once we have replied.
     client: Option<RequestId>,
     key: Arc<str>,
     deadline: Now,
@@ -45,7 +52,7 @@ struct CoordinatedRequest {
 
 #[derive(Debug)]
 enum Phase {
-    /// `found` holds the record of each node that has answered.
+    /// `found` holds the record from each node that has responded.
     Read {
         then: Operation,
         found: Vec<(Place, Option<Arc<Record>>)>,
@@ -59,7 +66,7 @@ enum Phase {
 }
 
 impl Pending {
-    /// Whether its deadline has passed, or none of the nodes that it awaits is up.
+    /// Whether the deadline has passed, or every node we are waiting for is down.
     fn is_over(&self, now: Now, up: NodeSet) -> bool {
         let awaited = self.quorum.awaited();
         self.request.deadline <= now || awaited.minus(up) == awaited
@@ -67,7 +74,7 @@ impl Pending {
 }
 
 impl CoordinatedRequest {
-    /// The replica to which a target must deliver what it stores, if it is a fallback.
+    /// If `target` is a fallback, returns the replica that it must later hand the record to.
     fn hints(&self, target: Target) -> NodeSet {
         let delivers = self.quorums.hinted_handoff && target.node != target.replica;
         if delivers { NodeSet::single(target.replica) } else { NodeSet::EMPTY }
@@ -75,8 +82,8 @@ impl CoordinatedRequest {
 }
 
 impl Engine {
-    /// Starts the first phase of a request, or refuses it if too few nodes are up. A write can have a
-    /// read phase too: with `read-before-write`, or to find the siblings that it replaces.
+    /// Starts a request's first phase, or refuses the request if too few nodes are up. A write can
+    /// have a read phase too: with `read-before-write`, or to find the siblings that it replaces.
     pub(super) fn coordinate(
         &mut self,
         quorums: Leaderless,
@@ -112,7 +119,8 @@ impl Engine {
     fn needs_read_phase(&self, quorums: Leaderless, operation: &Operation) -> bool {
         match operation {
             Operation::Read(_) => true,
-            // Without a context, a write would not replace the siblings that its writer lacks.
+            // Without a context, the write would replace only the siblings that its writer happens
+            // to hold, so we read first.
             Operation::Write(Update::Put { context: None, .. })
                 if self.settings.conflicts == Conflicts::Siblings =>
             {
@@ -122,7 +130,7 @@ impl Engine {
         }
     }
 
-    /// Asks all targets for their record. `then` follows when `r` of them have answered.
+    /// Asks all targets for their record. The operation `then` continues once `r` targets respond.
     fn start_read(&mut self, request: CoordinatedRequest, then: Operation) {
         let round = self.next_round();
         for target in &request.targets {
@@ -139,14 +147,15 @@ impl Engine {
         self.round
     }
 
-    /// Removes the request of a round if it awaits this node, and counts the answer.
+    /// If the request for `round` is waiting for node `from`, counts the response and takes the
+    /// request out of `self.pending`.
     fn take_answered(&mut self, round: Round, from: Place) -> Option<Pending> {
         let pending = self.pending.get_mut(&round)?;
         let is_awaited = pending.quorum.count(from, self.me, self.settings.bugs);
         if is_awaited { self.pending.remove(&round) } else { None }
     }
 
-    /// Ends a request if all nodes have answered, and otherwise lets it wait.
+    /// Ends a request if all nodes have responded, or puts it back to keep waiting.
     fn wait_or_end(&mut self, round: Round, pending: Pending) {
         if pending.quorum.awaited().is_empty() {
             self.end(pending);
@@ -161,17 +170,17 @@ impl Engine {
         }
     }
 
-    /// Handles a node's answer in the read phase of the request `round`: its record of the key. The answer
-    /// that completes the quorum ends that phase. Then a read is answered from the merged records, and a
-    /// write begins on top of them.
+    /// Handles a read-phase response: one node's record for the key. Once a quorum has responded,
+    /// we merge their records. A read then returns the merged value, and a write builds on it.
     pub(super) fn on_found(&mut self, from: Place, round: Round, record: Option<Arc<Record>>) {
         // This removes the request from `self.pending`; `wait_or_end` puts it back if necessary.
         let Some(mut pending) = self.take_answered(round, from) else { return };
-        // Each phase has its own round, so only a faulty peer sends this answer in another phase.
+        // Each phase has its own round, so only a faulty peer would send this response in another
+        // phase.
         let Phase::Read { then, found } = &mut pending.phase else { return self.end(pending) };
         found.push((from, record));
 
-        // Answers after the reply serve only for read repair.
+        // Responses that arrive after we replied to the client are only used for read repair.
         let is_replied = pending.request.client.is_none();
         if is_replied || !pending.quorum.is_reached() {
             return self.wait_or_end(round, pending);
@@ -185,8 +194,8 @@ impl Engine {
             }
         };
 
-        // With blocking repair, a read returns a record only when `w` nodes hold it. If fewer do, it is
-        // stored at the others first.
+        // With blocking repair, a read returns a record only once `w` nodes hold it. If fewer do,
+        // we first store it on the other nodes.
         let quorums = pending.request.quorums;
         if quorums.read_repair == ReadRepair::Blocking
             && holders.len() < usize::from(quorums.w)
@@ -200,7 +209,7 @@ impl Engine {
         self.wait_or_end(round, pending);
     }
 
-    /// The merge of all answers, and the nodes that already hold it.
+    /// Merges all responses. Also returns the nodes that already hold the merged record.
     fn merge_found(
         &self,
         found: &[(Place, Option<Arc<Record>>)],
@@ -215,8 +224,9 @@ impl Engine {
         (merged, holders)
     }
 
-    /// Turns an update into a record: here for a plain value with last-writer-wins, and otherwise
-    /// at one of the targets, if possible this node. `read` is the result of the read phase.
+    /// Turns an update into a record. For a plain last-writer-wins value, we do that right here.
+    /// Otherwise one target acts as the writer, preferably this node. `read` is the read phase's
+    /// result.
     fn start_write(
         &mut self,
         request: CoordinatedRequest,
@@ -262,7 +272,7 @@ impl Engine {
         }
     }
 
-    /// A write has certainly failed only if every replica has refused it.
+    /// Counts a replica's refusal. A write has definitely failed only if every replica refused it.
     fn on_store_refused(&mut self, from: Place, round: Round, refusal: Refusal) {
         let Some(mut pending) = self.pending.remove(&round) else { return };
         pending.quorum.count_refusal(from);
@@ -323,7 +333,8 @@ impl Engine {
         self.send(target.node, Message::Store { round, key, record, hints });
     }
 
-    /// Keeps a write for replicas that missed it. As in Cassandra, this does not count towards `w`.
+    /// Keeps a write as a hint for the replicas that missed it. As in Cassandra, a hint doesn't
+    /// count towards `w`.
     fn store_hint(&mut self, request: &CoordinatedRequest, record: &Arc<Record>, missed: NodeSet) {
         let missed = missed.minus(NodeSet::single(self.me));
         if request.is_write && request.quorums.hinted_handoff && !missed.is_empty() {
@@ -340,7 +351,8 @@ impl Engine {
         self.wait_or_end(round, pending);
     }
 
-    /// Ends the requests whose deadline has passed, or that wait only for nodes that are down.
+    /// Ends requests that are past their deadline, or that are only waiting for nodes that are
+    /// down.
     pub(super) fn expire_requests(&mut self) {
         let over = self.pending.iter().filter(|(_, pending)| pending.is_over(self.now, self.up));
         let rounds: Vec<Round> = over.map(|(round, _)| *round).collect();
@@ -350,7 +362,8 @@ impl Engine {
         }
     }
 
-    /// Repairs or notes the replicas that are behind, and fails the request if it has no reply yet.
+    /// Ends a request: repairs stale replicas or stores hints for them, and fails the request if
+    /// the client has no reply yet.
     fn end(&mut self, Pending { request, quorum, phase }: Pending) {
         match &phase {
             Phase::Read { found, .. } if request.quorums.read_repair != ReadRepair::Off => {
@@ -365,15 +378,15 @@ impl Engine {
         }
 
         if let Some(client) = request.client {
-            // The replicas that have stored a write keep it.
+            // Replicas that already stored the write keep it, so a failed write may still take
+            // effect.
             let definite = !request.is_write || matches!(phase, Phase::Read { .. });
             let failure = Failure::definite(FailureKind::QuorumMissed, "too few replicas answered");
             self.reply(client, Outcome::Failed(Failure { definite, ..failure }));
         }
     }
 
-    /// Read repair: sends the merge of all answers to the targets that have answered with another
-    /// record.
+    /// Read repair: sends the merged record to every target that responded with a different one.
     fn repair_stale_replicas(
         &mut self,
         request: &CoordinatedRequest,

@@ -1,8 +1,11 @@
-//! The log and the snapshot of a node, and the actions that wait for them.
+//! A node's log and snapshot, and the actions that wait for a sync.
 //!
-//! Each record of the log is the whole entry of a key after a change, so recovery keeps the last
-//! one. The removal of a tombstone or of a delivered hint is not logged: after a restart the node
-//! drops the tombstone again, and delivers the hint again.
+//! Each log record holds a key's whole entry after a change, so recovery just keeps the last record
+//! for each key. For example, a put logs the key's new entry, and we hold the reply until that
+//! record is synced.
+//!
+//! We don't log the removal of a tombstone or a delivered hint. After a restart, the node simply
+//! drops the tombstone again, and redelivers the hint.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,14 +23,15 @@ use crate::settings::eventual::EventualSettings;
 use crate::state::Answer;
 use crate::storage::wal::{self, Token};
 
-/// The kind of every log record and the first byte of a snapshot. It is the version of both
-/// formats, and differs from those of the single leader.
+/// The format version, used as every log record's kind and as a snapshot's first byte. It differs
+/// from the values that the single-leader model uses.
 const FORMAT: u8 = 0xe1;
 
-/// A snapshot is due after this many bytes of log, if the data is less than half as big.
+/// We take a snapshot after this many log bytes, or after twice the data size if that is more.
 const SNAPSHOT_AFTER_BYTES: u64 = 8 << 20;
 
-/// The limits at which the node takes no more requests: bytes and actions that wait for the disk.
+/// The node stops taking requests when this many bytes, or `HELD_MAX` actions, are waiting for the
+/// disk.
 const UNFLUSHED_BYTES_MAX: u64 = 64 << 20;
 const HELD_MAX: usize = 65_536;
 
@@ -36,11 +40,11 @@ const HELD_MAX: usize = 65_536;
 pub(super) enum AfterSync {
     Reply(RequestId, Answer),
     Send(Place, Message),
-    /// Confirm a position in the feed of a node's process.
+    /// Confirms a position in the feed from a peer's process.
     Confirm(Place, BootId, Sequence),
 }
 
-/// A length of the log since the start of the process.
+/// How much log this process has written.
 #[derive(Clone, Copy, Debug, Default)]
 struct Length {
     records: u64,
@@ -51,14 +55,14 @@ struct Length {
 pub(super) struct Disk {
     settings: EventualSettings,
     gathered: Vec<wal::Record>,
-    /// The last change that is on disk. The token of a batch is its last change.
+    /// The last change that is on disk. Each batch uses its last change as its token.
     durable: Sequence,
     held: VecDeque<(Sequence, AfterSync)>,
     written: Length,
     flushed_bytes: u64,
-    /// `written.bytes` at the end of each batch that is not on disk yet.
+    /// The value of `written.bytes` after each batch that isn't on disk yet.
     batch_ends: VecDeque<(Sequence, u64)>,
-    /// The log that the newest snapshot replaces.
+    /// How much log the newest snapshot replaces.
     snapshot: Length,
     is_saving: bool,
 }
@@ -94,7 +98,8 @@ impl Disk {
             || self.held.len() >= HELD_MAX
     }
 
-    /// Holds an action until the change `needs` is on disk. Returns it if that is already so.
+    /// Holds an action until change `needs` is on disk. Returns the action if that change is
+    /// already there.
     pub(super) fn hold(&mut self, needs: Sequence, action: AfterSync) -> Option<AfterSync> {
         if needs <= self.durable || self.settings.bugs.has(Bug::ReplyBeforeFsync) {
             return Some(action);
@@ -112,7 +117,7 @@ impl Disk {
         }
     }
 
-    /// Removes an action that no longer has to wait.
+    /// Takes the next action that no longer has to wait.
     pub(super) fn next_due(&mut self) -> Option<AfterSync> {
         let (needs, _) = self.held.front()?;
         if *needs > self.durable {
@@ -147,7 +152,7 @@ impl Disk {
         }
     }
 
-    /// The interval grows with the data, so that much data is not saved all the time.
+    /// The snapshot interval grows with the data, so that we don't keep rewriting a large data set.
     fn is_snapshot_due(&self, entries: &Entries) -> bool {
         let records_max = self.settings.snapshot_entries.max(entries.len() as u64);
         let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * entries.bytes() as u64);
@@ -156,7 +161,7 @@ impl Disk {
     }
 }
 
-/// Inserts the entries of the snapshot into a new store, and then those of the log.
+/// Builds a store from the snapshot's entries, then replays the log on top.
 fn recover_store(startup: &Startup, settings: &EventualSettings) -> Result<Store> {
     const HELP: &str = "help: start the node with the settings and the version of splitbrain \
                         that wrote it, or with an empty data directory";
@@ -196,7 +201,7 @@ fn decode_change(record: &wal::Record) -> Option<(Arc<str>, Entry)> {
     postcard::from_bytes(&record.payload).ok()
 }
 
-/// An image is [`FORMAT`], the CRC32C of the rest, and postcard.
+/// Encodes a snapshot image: [`FORMAT`], the body's CRC32C, and the body in postcard.
 fn encode_image(entries: &Entries) -> Vec<u8> {
     let body = codec::encode(entries);
     [&[FORMAT][..], &crc32c::crc32c(&body).to_le_bytes(), &body].concat()

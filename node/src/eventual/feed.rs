@@ -1,8 +1,12 @@
-//! The positions at the two ends of a feed of changes, as in CouchDB's replication protocol.
+//! Tracks the sender's and receiver's positions in a change feed, as in CouchDB's replication
+//! protocol.
 //!
-//! The sender pushes batches, and the receiver confirms how far it has them on disk. Positions are
-//! kept only in memory. When either node restarts, the feed starts from 0; a record that the
-//! receiver already has changes nothing.
+//! The sender pushes batches, and the receiver confirms how much it has on disk. For example, n1
+//! sends changes 1-5 and then 6-8. If the first batch is lost, n2 keeps confirming position 0, so
+//! n1 eventually rewinds and resends from change 1.
+//!
+//! Positions live only in memory. When either node restarts, the feed starts again from 0. That is
+//! safe, because merging a record a second time changes nothing.
 
 use std::collections::VecDeque;
 
@@ -10,7 +14,7 @@ use super::store::Sequence;
 use crate::settings::{Bug, Bugs};
 use crate::types::Now;
 
-/// The most bytes that are sent and not confirmed.
+/// The most unconfirmed bytes that may be in flight.
 const WINDOW_BYTES: usize = 2 << 20;
 
 /// The sending end.
@@ -18,7 +22,7 @@ const WINDOW_BYTES: usize = 2 << 20;
 pub(super) struct Outbound {
     confirmed: Sequence,
     sent: Sequence,
-    /// The highest value that `sent` has had.
+    /// The highest value that `sent` ever reached.
     sent_once: Sequence,
     in_flight: VecDeque<UnconfirmedBatch>,
     /// When `confirmed` last advanced, or the first unconfirmed batch was sent.
@@ -29,7 +33,7 @@ pub(super) struct Outbound {
 
 #[derive(Debug)]
 struct UnconfirmedBatch {
-    /// Its last change.
+    /// The batch's last change.
     upto: Sequence,
     bytes: usize,
 }
@@ -48,7 +52,7 @@ impl Outbound {
         sequence > self.sent_once
     }
 
-    /// Whether there are changes up to `last` to send, and room for them.
+    /// Whether there are unsent changes up to `last`, and the window has room for them.
     pub(super) fn wants_to_send(&self, last: Sequence) -> bool {
         self.sent < last
             && self.in_flight.iter().map(|batch| batch.bytes).sum::<usize>() < WINDOW_BYTES
@@ -59,7 +63,7 @@ impl Outbound {
             self.progressed = now;
         }
 
-        // Small batches share an item, so that the queue stays short.
+        // Small batches share one queue entry, to keep the queue short.
         match self.in_flight.back_mut() {
             Some(last) if last.bytes + bytes < WINDOW_BYTES / 16 => {
                 last.upto = upto;
@@ -72,7 +76,7 @@ impl Outbound {
         self.sent_once = self.sent_once.max(upto);
     }
 
-    /// The position goes back if the receiver wants everything again.
+    /// Handles a confirmation. The position moves backwards if the receiver wants everything again.
     pub(super) fn on_position(&mut self, now: Now, position: Sequence) {
         let before = std::mem::replace(&mut self.confirmed, position);
         if position < before {
@@ -84,12 +88,12 @@ impl Outbound {
         }
     }
 
-    /// Whether a batch has been waiting for its confirmation since before this time.
+    /// Whether batches are in flight, and the receiver has confirmed nothing new since `time`.
     pub(super) fn is_stuck_since(&self, time: Now) -> bool {
         !self.in_flight.is_empty() && self.progressed < time
     }
 
-    /// Sends everything again that is not confirmed.
+    /// Rewinds the feed, so that all unconfirmed changes are sent again.
     pub(super) fn rewind(&mut self) {
         self.sent = self.confirmed;
         self.in_flight.clear();
@@ -110,7 +114,7 @@ impl Inbound {
         self.durable
     }
 
-    /// Notes a batch that was merged, and returns the position to confirm after the next sync.
+    /// Records that a batch was merged, and returns the position to confirm after the next sync.
     pub(super) fn receive(&mut self, after: Sequence, upto: Sequence, bugs: Bugs) -> Sequence {
         if after <= self.received || bugs.has(Bug::FeedSkipsGap) {
             self.received = self.received.max(upto);
@@ -119,7 +123,7 @@ impl Inbound {
     }
 
     pub(super) fn on_synced(&mut self, position: Sequence) {
-        // The feed may have started again meanwhile.
+        // The feed may have restarted in the meantime.
         self.durable = self.durable.max(position.min(self.received));
     }
 }

@@ -1,4 +1,4 @@
-//! The messages between nodes. All messages of a batch to one node travel in one frame.
+//! The messages between nodes. A batch's messages for the same node travel together in one frame.
 
 use std::sync::Arc;
 
@@ -13,29 +13,31 @@ use crate::codec;
 use crate::settings::eventual::EventualSettings;
 use crate::state::{Refusal, check_key, check_value};
 
-/// The first byte of a frame. It differs from the first byte of every message of a single leader.
+/// A frame's first byte. No single-leader message starts with this byte.
 const FORMAT: u8 = 0xe1;
 
-/// A frame, or a batch of the feed, is closed when it has reached this size.
+/// We close a frame or a feed batch once it reaches this size.
 pub(super) const BATCH_BYTES: usize = 256 << 10;
 
-/// See `codec::decode_within`. Less than half of a record's bytes are structure.
+/// The limit for `codec::decode_within`. Tags, numbers and lengths make up less than half of a
+/// record.
 const STRUCTURE_MAX: usize = BATCH_BYTES + RECORD_BYTES_MAX / 2;
 
-/// The bytes charged for a message besides its key and record.
+/// A message's estimated size, not counting its key and record.
 const MESSAGE_BYTES: usize = 64;
 
-/// A random number for each start of a node.
+/// Identifies one process of a node. The node picks a new random number each time it starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BootId(pub(super) u64);
 
-/// Identifies one phase of a request at its coordinator.
+/// Identifies one request phase at the coordinator.
 pub(super) type Round = u64;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Frame {
     pub(super) from: BootId,
-    /// The process of the receiver that the sender last heard. Any other ignores the messages.
+    /// The receiver's boot ID, as last heard by the sender. If the receiver has restarted since, it
+    /// ignores the messages.
     pub(super) to: BootId,
     /// The sender's hybrid logical clock.
     pub(super) clock: Timestamp,
@@ -48,18 +50,19 @@ pub(super) enum Message {
     Position(Sequence),
     /// All records for the receiver that changed after `after` and up to `upto`.
     Changes { after: Sequence, upto: Sequence, records: Vec<(Arc<str>, Arc<Record>)> },
-    /// Asks for the record of a key.
+    /// Asks for a key's record.
     Read { round: Round, key: Arc<str> },
-    /// The record, which is on the sender's disk.
+    /// The response to `Read`. The record is already on the sender's disk.
     Found { round: Round, record: Option<Arc<Record>> },
     /// Asks a replica to be the writer of an update; see `Engine::write` for `read`.
     Write { round: Round, key: Arc<str>, update: Update, read: Option<Arc<Record>>, hints: NodeSet },
-    /// The resulting record, which may not be on the sender's disk yet. A refusal can also answer
-    /// a `Store`.
+    /// The response to `Write`: the resulting record, which may not be on the sender's disk yet. A
+    /// replica also uses this message to refuse a `Store`.
     Written { round: Round, result: Result<Arc<Record>, Refusal> },
-    /// Asks to merge a record and to deliver it to `hints`. Without a round, no response follows.
+    /// Asks the receiver to merge a record and later deliver it to the nodes in `hints`. Without a
+    /// round, no response is sent.
     Store { round: Option<Round>, key: Arc<str>, record: Arc<Record>, hints: NodeSet },
-    /// The record is on the sender's disk.
+    /// The response to `Store`: the record is on the sender's disk.
     Stored { round: Round },
 }
 
@@ -68,7 +71,7 @@ impl Frame {
         postcard::to_extend(self, vec![FORMAT]).expect("encoding into memory cannot fail")
     }
 
-    /// `None` for bytes that no node with these settings sends.
+    /// Decodes a frame. Returns `None` if no node with these settings could have sent it.
     pub(super) fn decode(bytes: &[u8], settings: &EventualSettings) -> Option<Frame> {
         let frame: Frame = codec::decode_within(bytes.strip_prefix(&[FORMAT])?, STRUCTURE_MAX)?;
         frame.messages.iter().all(|message| message.is_valid(settings)).then_some(frame)
@@ -96,7 +99,7 @@ impl Message {
         }
     }
 
-    /// An upper bound on its encoding.
+    /// An upper bound on the encoded size.
     pub(super) fn bytes(&self) -> usize {
         let optional = |record: Option<&Record>| record.map_or(0, Record::bytes);
         let contents: usize = match self {

@@ -1,8 +1,13 @@
-//! Multi-leader and leaderless replication, without I/O. `docs/internals/eventual-store.md` explains it.
+//! Multi-leader and leaderless replication, without I/O. See `docs/internals/eventual-store.md` for
+//! the design.
 //!
-//! Both models keep a mergeable record per key (`record.rs`) and send changed records to other
-//! nodes (`replication.rs`). A leader then answers its clients alone (`requests.rs`), while a
+//! Both models keep one mergeable record per key (`record.rs`), and send changed records to the
+//! other nodes (`replication.rs`). A leader serves its clients on its own (`requests.rs`), while a
 //! leaderless node waits for a quorum of replicas (`coordinator.rs`).
+//!
+//! For example, during a partition, leader n1 accepts `x = 1` and leader n2 accepts `x = 2`. When
+//! the partition heals, each node merges the other's record. With last-writer-wins, both keep the
+//! value with the later timestamp. With siblings, both keep both values.
 
 mod coordinator;
 mod disk;
@@ -43,7 +48,7 @@ use store::{Entry, Sequence, Store};
 use timestamp::Clock;
 use writer::{Update, Writer};
 
-/// The most requests that wait until a coordinator knows which nodes are up.
+/// How many requests may queue up while a starting coordinator learns which nodes are up.
 const EARLY_MAX: usize = 4096;
 
 /// One node of a multi-leader or leaderless cluster.
@@ -51,9 +56,9 @@ const EARLY_MAX: usize = 4096;
 pub(crate) struct Engine {
     settings: EventualSettings,
     me: Place,
-    /// All nodes by their place, including this one.
+    /// All nodes, including this one, indexed by their place in the ring.
     peers: Vec<Peer>,
-    /// This node, and those that have answered it within the failure timeout.
+    /// This node, plus the peers that responded within the failure timeout.
     up: NodeSet,
     placement: Placement,
     now: Now,
@@ -64,11 +69,12 @@ pub(crate) struct Engine {
     disk: Disk,
     pending: BTreeMap<Round, Pending>,
     round: Round,
-    /// The requests that a coordinator got before it could know which nodes are up; `None` later.
+    /// Requests that arrived before the coordinator could know which nodes are up; `None` once it
+    /// knows.
     early: Option<Vec<EarlyRequest>>,
-    /// The messages of this node to itself.
+    /// Messages that this node sent to itself.
     loopback: VecDeque<Message>,
-    /// The bytes that lists have read in this batch.
+    /// How many bytes list requests have read in this batch.
     listed: usize,
     effects: Vec<Effect>,
     counts: Counts,
@@ -84,12 +90,12 @@ struct EarlyRequest {
 #[derive(Debug, Default)]
 struct Peer {
     id: NodeId,
-    /// Its process that was last heard.
+    /// The peer's boot ID, as last heard.
     boot: BootId,
     heard: Now,
     outbound: Outbound,
     inbound: Inbound,
-    /// The messages of the next frame, and their size.
+    /// The messages for the next frame. `outbox_bytes` is their size.
     outbox: Vec<Message>,
     outbox_bytes: usize,
 }
@@ -130,8 +136,8 @@ impl Engine {
             store,
             disk,
             pending: BTreeMap::new(),
-            // A late answer to an earlier process must not match a round of this one. The shift
-            // leaves room to count up.
+            // Start at a random round, so that a late response to an earlier process can't match
+            // one of our rounds. The shift leaves room to count up.
             round: random.next_u64() >> 16,
             writer: Writer::new(startup.me, settings.bugs, random),
             early,
@@ -159,11 +165,11 @@ impl Engine {
             || self.placement.replicas(key).contains(self.me)
     }
 
-    /// Merges a record into the store and the log. Returns the sequence number of the change that must
-    /// be on disk before the record counts as stored, or `None` if the result would be too large.
+    /// Merges a record into the store and the log. Returns the sequence number that must be on disk
+    /// before the record counts as stored, or `None` if the result would be too large.
     ///
-    /// `hints` are the replicas to which this node must deliver the record. `source` is the process
-    /// that has sent it, and so need not get it back.
+    /// `hints` are the replicas that this node must deliver the record to. `source` is the process
+    /// that sent the record, so we don't need to send it back there.
     fn merge(
         &mut self,
         key: Arc<str>,
@@ -180,8 +186,8 @@ impl Engine {
                 }
                 merged
             }
-            // An expired tombstone is not stored, or nodes would pass it back and forth. Changes
-            // are numbered from 1, so there is nothing to wait for.
+            // We don't store an expired tombstone, or nodes would pass it back and forth. Changes
+            // are numbered from 1, so 0 means that there is nothing to wait for.
             None if self.has_expired(incoming) => return Some(0),
             None => Arc::clone(incoming),
         };
@@ -191,7 +197,7 @@ impl Engine {
             return None;
         }
 
-        // If the merge has added something, the sender must get the record back.
+        // If the merge added something, the sender needs the record back.
         let source = if record == *incoming { source } else { None };
         // `insert` replaces the 0 with the next sequence number.
         let entry = Entry { record, hints, sequence: 0, source };
@@ -200,7 +206,7 @@ impl Engine {
         Some(self.store.sequence())
     }
 
-    /// Logs only now and then, so that a stranger cannot fill the disk.
+    /// Counts a rejected input. We log only occasionally, so that an attacker can't fill the disk.
     fn reject(&mut self, what: std::fmt::Arguments) {
         self.counts.rejected += 1;
         if self.counts.rejected.is_power_of_two() {
@@ -276,19 +282,19 @@ impl Engine {
         }
     }
 
-    /// Notes whether the sender has restarted or is up again, and handles its messages.
+    /// Checks whether the sender restarted or came back up, then handles its messages.
     fn on_valid_frame(&mut self, from: Place, frame: Frame) {
         let sender = self.peers[from].id;
         self.clock.observe(frame.clock);
 
         if frame.from != self.peers[from].boot {
-            // Positions and queued messages were meant for its previous process.
+            // Our positions and queued messages were meant for the peer's previous process.
             self.mark_down(from);
             self.peers[from] = Peer { id: sender, boot: frame.from, ..Peer::default() };
             self.send_position(from);
         }
         if frame.to != self.peers[self.me].boot {
-            // The sender has not heard of this process yet.
+            // The sender doesn't know our current boot ID yet.
             return;
         }
 
@@ -308,7 +314,8 @@ impl Engine {
             Message::Found { round, record } => self.on_found(from, round, record),
             Message::Written { round, result } => self.on_written(from, round, result),
             Message::Stored { round } => self.on_stored(from, round),
-            // The other messages add to what waits for the disk. Dropping one is like losing it.
+            // The remaining messages would add to the disk backlog. Dropping one is safe, since the
+            // network could lose it too.
             _ if self.disk.is_overloaded() => {}
             Message::Changes { after, upto, records } => {
                 self.on_changes(from, after, upto, records)
@@ -324,7 +331,7 @@ impl Engine {
         }
     }
 
-    /// Sends a coordinator the record of a key, once that is on disk.
+    /// Sends a key's record to a coordinator, once the record is on disk.
     fn on_read(&mut self, from: Place, round: Round, key: &str) {
         let entry = self.store.get(key);
         let needs = entry.map_or(0, |entry| entry.sequence);
@@ -332,8 +339,7 @@ impl Engine {
         self.after_sync(needs, AfterSync::Send(from, Message::Found { round, record }));
     }
 
-    /// Acts as the writer of a coordinator's update. Returns the record that the update has
-    /// produced.
+    /// Acts as the writer for a coordinator's update, and returns the resulting record.
     fn write_and_merge(
         &mut self,
         key: Arc<str>,
@@ -346,7 +352,7 @@ impl Engine {
         Ok(record)
     }
 
-    /// Merges a coordinator's record. With a round, it is confirmed once it is on disk.
+    /// Merges a coordinator's record. If there is a round, confirms once the record is on disk.
     fn on_store(
         &mut self,
         from: Place,

@@ -1,7 +1,10 @@
-//! Which nodes hold a key: `n` and `sloppy-quorum`.
+//! Decides which nodes hold a key. Implements the switches `n` and `sloppy-quorum`.
 //!
-//! The nodes form a ring in the order of their names. The hash of a key selects one, and it and its
+//! The nodes form a ring, in name order. A key's hash picks one node, and that node and its
 //! successors are the key's preference list (DeCandia et al., "Dynamo", 2007, sections 4.3, 4.6).
+//!
+//! For example, with five nodes and `n=3`, a key that hashes to n4 lives on n4, n5 and n1. If n5 is
+//! down, a sloppy quorum uses n2 as its fallback.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,11 +53,11 @@ impl FromIterator<Place> for NodeSet {
     }
 }
 
-/// A node to which a request goes.
+/// A node that we send a request to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     pub(super) node: Place,
-    /// The replica that it is, or whose place it takes.
+    /// The replica that this target stands in for. Equal to `node` unless the target is a fallback.
     pub(super) replica: Place,
 }
 
@@ -75,7 +78,8 @@ impl Placement {
         self.preference_list(key).take(self.copies).collect()
     }
 
-    /// The replicas that are up, and then, if `sloppy`, a fallback for each that is down.
+    /// Returns the replicas that are up. If `sloppy`, adds a fallback for each replica that is
+    /// down.
     pub(super) fn targets(self, key: &str, up: NodeSet, sloppy: bool) -> Vec<Target> {
         let list = self.preference_list(key);
         let replicas = list.clone().take(self.copies);

@@ -1,4 +1,4 @@
-//! The answers that one phase of a request has collected.
+//! Counts the responses in one request phase.
 
 use super::placement::{NodeSet, Place, Target};
 use crate::settings::{Bug, Bugs};
@@ -7,9 +7,9 @@ use crate::settings::{Bug, Bugs};
 pub(super) struct Quorum {
     asked: NodeSet,
     answered: NodeSet,
-    /// Those of them that have refused.
+    /// The nodes in `answered` that refused.
     refused: NodeSet,
-    /// The number of answers that are still needed.
+    /// How many more responses we need.
     missing: usize,
 }
 
@@ -19,7 +19,7 @@ impl Quorum {
         Quorum { asked, answered: NodeSet::EMPTY, refused: NodeSet::EMPTY, missing: needed }
     }
 
-    /// Counts an answer at the coordinator `me`. Returns whether it was awaited.
+    /// Counts a response at the coordinator `me`. Returns whether we were waiting for it.
     pub(super) fn count(&mut self, from: Place, me: Place, bugs: Bugs) -> bool {
         if !self.awaited().contains(from) {
             return false;
@@ -30,7 +30,7 @@ impl Quorum {
         true
     }
 
-    /// Notes an answer that does not count towards the quorum.
+    /// Records a refusal, which doesn't count towards the quorum.
     pub(super) fn count_refusal(&mut self, from: Place) {
         if self.awaited().contains(from) {
             self.answered = self.answered.union(NodeSet::single(from));
@@ -46,7 +46,7 @@ impl Quorum {
         self.missing == 0
     }
 
-    /// The nodes that have not answered.
+    /// The nodes that haven't responded yet.
     pub(super) fn awaited(&self) -> NodeSet {
         self.asked.minus(self.answered)
     }

@@ -1,10 +1,12 @@
-//! The mergeable record of one key.
+//! A key's mergeable record.
 //!
-//! [`Record::merge`] is commutative, associative and idempotent, so replicas that have received the
-//! same records agree, whatever the order. The exception is `conflicts=arrival`.
+//! [`Record::merge`] is commutative, associative and idempotent, so replicas that received the same
+//! records agree, in whatever order the records arrived. The exception is `conflicts=arrival`.
 //!
 //! Siblings use dotted version vectors (Almeida et al., "Scalable and Accurate Causality Tracking
-//! for Eventually Consistent Stores", 2014).
+//! for Eventually Consistent Stores", 2014). For example, if n1 writes `a` while n2 writes `b`,
+//! neither has seen the other's write, so a merge keeps both. A client that reads both and writes
+//! `c` with that read's context replaces them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +21,13 @@ use crate::fnv::fnv1a;
 use crate::settings::eventual::{Conflicts, EventualSettings};
 use crate::settings::{Bug, Bugs};
 
-/// The largest record that a merge may produce. A record must fit into one record of the log.
+/// The largest record that a merge may produce. It must fit into a single log record.
 pub(super) const RECORD_BYTES_MAX: usize = 3 << 20;
 
-/// The bytes charged for a version, or for a writer in a vector or counter, besides any value.
+/// The estimated size per version, or per writer in a vector or counter, not counting the value.
 const ITEM_BYTES: usize = 64;
 
-/// The author of writes; see `writer.rs`.
+/// Identifies who made a write; see `writer.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct WriterId(#[serde(with = "postcard::fixint::le")] pub(super) u64);
 
@@ -44,11 +46,13 @@ pub(super) struct Version {
     pub(super) value: Option<Arc<str>>,
 }
 
-/// For each writer, the last of its writes to one key that was seen. It includes all earlier ones.
+/// The latest write to one key that we have seen from each writer. Seeing a write implies seeing
+/// that writer's earlier ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VersionVector(BTreeMap<WriterId, u64>);
 
-/// One writer's share of a counter. Of two shares, the one with more additions is the later.
+/// One writer's share of a counter. When we merge two shares, the share with more additions is
+/// newer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Share {
     pub(super) additions: u64,
@@ -59,10 +63,11 @@ pub(super) struct Share {
 pub(super) enum Record {
     /// `conflicts=last-writer-wins`
     Register(Version),
-    /// `conflicts=arrival`: the last write of each writer, in the order of arrival. The last one is
-    /// the value. The others are kept so that they reach all nodes once, as a binary log would.
+    /// `conflicts=arrival`: each writer's last write, in arrival order. The last to arrive is the
+    /// value. We keep the others so that each still reaches every node once, as it would in a
+    /// binary log.
     Arrivals(Vec<Version>),
-    /// `conflicts=siblings`: the writes in `seen` that no other has replaced, ordered by dot.
+    /// `conflicts=siblings`: the writes in `seen` that no later write has replaced, ordered by dot.
     Siblings { versions: Vec<Version>, seen: VersionVector },
     /// `counters=crdt`
     Counter(BTreeMap<WriterId, Share>),
@@ -98,15 +103,16 @@ impl VersionVector {
         ITEM_BYTES * self.0.len()
     }
 
-    /// The opaque text that clients get with a read of a key. It holds a hash of the key, because at
-    /// another key the vector would replace siblings that no client has read.
+    /// Encodes the vector as the opaque context that clients get with a read. It includes the key's
+    /// hash, because using the vector on a different key would replace siblings that no client has
+    /// read.
     pub(super) fn to_context(&self, key: &str) -> Arc<str> {
         let context = (fnv1a(key.as_bytes()), self);
         BASE64_URL_SAFE_NO_PAD.encode(codec::encode(&context)).into()
     }
 
-    /// The inverse of [`VersionVector::to_context`]. An empty text is the empty vector. Returns `None`
-    /// if the text is no context of this key.
+    /// The inverse of [`VersionVector::to_context`]. An empty string is the empty vector. Returns
+    /// `None` if the text is not a context for this key.
     pub(super) fn from_context(text: &str, key: &str) -> Option<Self> {
         if text.is_empty() {
             return Some(Self::default());
@@ -119,8 +125,8 @@ impl VersionVector {
 }
 
 impl Record {
-    /// Returns the record that a node holds after `incoming` has reached it. It shares the memory
-    /// of an argument where that is cheap to find out.
+    /// Merges `incoming` into a node's `own` record. Where it is cheap to tell that the result
+    /// equals an argument, we reuse that argument's memory.
     pub(super) fn merge(own: &Arc<Record>, incoming: &Arc<Record>, bugs: Bugs) -> Arc<Record> {
         let choose = |incoming_wins| Arc::clone(if incoming_wins { incoming } else { own });
 
@@ -140,7 +146,8 @@ impl Record {
             (Record::Counter(ours), Record::Counter(theirs)) => {
                 Arc::new(merge_counters(ours, theirs))
             }
-            // Clients have used one key for two types. All nodes must keep the same one.
+            // Clients used the same key for two different types. All nodes must pick the same
+            // winner.
             _ => choose(incoming.rank() > own.rank()),
         }
     }
@@ -157,7 +164,7 @@ impl Record {
         }
     }
 
-    /// Of two records of different types, the one with the higher rank survives a merge.
+    /// When we merge records of different types, the higher rank wins.
     fn rank(&self) -> u8 {
         match self {
             Record::Register(_) => 0,
@@ -168,7 +175,7 @@ impl Record {
         }
     }
 
-    /// Whether a node with these settings can have written this record.
+    /// Whether a node with these settings could have written this record.
     pub(super) fn fits(&self, settings: &EventualSettings) -> bool {
         match self {
             Record::Register(_) => settings.conflicts == Conflicts::LastWriterWins,
@@ -186,8 +193,8 @@ impl Record {
         }
     }
 
-    /// The result of a plain read. Among siblings, a value wins over a tombstone, which makes a set
-    /// of keys an add-wins set.
+    /// The value that a plain read returns. Among siblings, a value wins over a tombstone, so a set
+    /// of keys behaves as an add-wins set.
     pub(super) fn value(&self) -> Option<Arc<str>> {
         match self {
             Record::Register(_) | Record::Arrivals(_) => self.versions().last()?.value.clone(),
@@ -204,7 +211,7 @@ impl Record {
         }
     }
 
-    /// All concurrent values, and the context with which a write replaces them.
+    /// Returns all concurrent values, and the context that a write needs to replace them.
     pub(super) fn siblings(&self, key: &str) -> (Vec<Arc<str>>, Arc<str>) {
         match self {
             Record::Siblings { versions, seen } => (
@@ -215,23 +222,23 @@ impl Record {
         }
     }
 
-    /// The greatest timestamp of its versions.
+    /// The latest timestamp among the record's versions.
     pub(super) fn timestamp(&self) -> Timestamp {
         self.versions().iter().map(|version| version.timestamp).max().unwrap_or_default()
     }
 
-    /// The time of the delete, if the key is deleted.
+    /// When the key was deleted, if it was.
     pub(super) fn deleted_at(&self) -> Option<Timestamp> {
         let is_deleted = !self.is_number() && self.value().is_none();
         is_deleted.then(|| self.timestamp())
     }
 
-    /// Whether it is a counter or a sequence, which no plain write can replace.
+    /// Whether the record is a counter or a sequence, which a plain write can't replace.
     pub(super) fn is_number(&self) -> bool {
         matches!(self, Record::Counter(_) | Record::Sequence(_))
     }
 
-    /// An estimate of its memory, and an upper bound on its encoding.
+    /// Estimates the record's memory use. This is also an upper bound on its encoded size.
     pub(super) fn bytes(&self) -> usize {
         let versions: usize = self.versions().iter().map(Version::bytes).sum();
         let rest = match self {
@@ -264,7 +271,7 @@ fn merge_siblings(
     Record::Siblings { versions, seen }
 }
 
-/// Keeps the later share of each writer.
+/// Keeps each writer's newer share.
 fn merge_counters(ours: &BTreeMap<WriterId, Share>, theirs: &BTreeMap<WriterId, Share>) -> Record {
     let mut shares = ours.clone();
     for (&writer, &share) in theirs {
@@ -274,7 +281,7 @@ fn merge_counters(ours: &BTreeMap<WriterId, Share>, theirs: &BTreeMap<WriterId, 
     Record::Counter(shares)
 }
 
-/// Applies every write that has not arrived before.
+/// Applies every write that we haven't seen before.
 fn merge_arrivals(ours: &[Version], theirs: &[Version]) -> Record {
     let mut versions = ours.to_vec();
     for version in theirs {

@@ -1,7 +1,12 @@
-//! What the feeds carry: `feeds`, `anti-entropy`, `hinted-handoff` and `tombstone-grace`.
+//! Decides what the change feeds carry. Implements the switches `feeds`, `anti-entropy`,
+//! `hinted-handoff` and `tombstone-grace`.
 //!
-//! One mechanism replicates between leaders, fills an empty node, repairs replicas and delivers
-//! hints. A merge that changes nothing is no new change, so every topology comes to rest.
+//! The same mechanism replicates between leaders, fills an empty node, repairs replicas and
+//! delivers hints. A merge that changes nothing isn't passed on, so replication settles in every
+//! topology.
+//!
+//! For example, with `feeds=ring`, a write on n1 goes to n2, then to n3, then back to n1. Since n1
+//! already has the record, it stops there.
 
 use std::sync::Arc;
 
@@ -16,21 +21,21 @@ use crate::settings::Bug;
 use crate::settings::eventual::{Feeds, Leaders};
 use crate::types::Now;
 
-/// The most changes that one batch examines, or tombstones that one tick drops. It bounds the time
-/// for which clients wait.
+/// The most changes that we examine per batch, or tombstones that we drop per tick. This bounds how
+/// long clients have to wait.
 const STEP_MAX: usize = 4096;
 
 /// The part of a feed that travels in one message.
 struct Batch {
     records: Vec<(Arc<str>, Arc<Record>)>,
-    /// The size of these keys and records.
+    /// The total size of the keys and records.
     bytes: usize,
-    /// The last change that it covers.
+    /// The last change that the batch covers.
     upto: Sequence,
 }
 
 impl Engine {
-    /// Whether this node has a feed to another.
+    /// Whether this node has a feed to node `to`.
     pub(super) fn feeds(&self, to: Place) -> bool {
         if to == self.me {
             return false;
@@ -50,7 +55,8 @@ impl Engine {
             return true;
         }
 
-        // A record does not go back to the process that it came from, unless the feed is repeated.
+        // Don't echo a record back to the process that sent it, unless we are resending this part
+        // of the feed.
         let peer = &self.peers[to];
         let is_echo = entry.source == Some(peer.boot) && peer.outbound.is_new(entry.sequence);
         if is_echo {
@@ -66,15 +72,16 @@ impl Engine {
         }
     }
 
-    /// When the feed to a node sends its next batch; `None` while it waits for something else.
+    /// When the feed to a node may send its next batch; `None` if it is waiting for something other
+    /// than time.
     pub(super) fn next_batch_at(&self, to: Place) -> Option<Now> {
         let outbound = &self.peers[to].outbound;
         let is_ready = self.up.contains(to) && self.feeds(to);
         (is_ready && outbound.wants_to_send(self.store.sequence())).then_some(outbound.paused_until)
     }
 
-    /// Sends one batch, if one is due. It can hold changes that are not on this node's disk yet,
-    /// because no writer id or position survives a crash.
+    /// Sends one batch, if one is due. The batch may include changes that aren't on our disk yet.
+    /// That is safe, because neither writer IDs nor positions survive a crash.
     pub(super) fn send_changes(&mut self, to: Place) {
         if self.next_batch_at(to).is_none_or(|time| time > self.now) {
             return;
@@ -95,7 +102,7 @@ impl Engine {
         }
     }
 
-    /// The changes after `after` that belong in the feed to a node, up to the limits of one batch.
+    /// Collects one batch of the changes after `after` that belong in the feed to node `to`.
     fn collect_batch(&self, to: Place, after: Sequence) -> Batch {
         let mut batch = Batch { records: Vec::new(), bytes: 0, upto: self.store.sequence() };
         for (count, (key, entry)) in self.store.changed_after(after).enumerate() {
@@ -111,7 +118,7 @@ impl Engine {
         batch
     }
 
-    /// Merges a batch of another node's feed, and confirms it once it is on disk.
+    /// Merges a batch from another node's feed, and confirms it once it is on disk.
     pub(super) fn on_changes(
         &mut self,
         from: Place,
@@ -138,7 +145,8 @@ impl Engine {
         }
     }
 
-    /// Drops the hints for a replica among these changes, and the records that were kept only for it.
+    /// Drops the hints for `replica` in this range of changes, along with any records that we kept
+    /// only for that replica.
     fn drop_hints(&mut self, replica: Place, after: Sequence, upto: Sequence) {
         for key in self.store.hinted_between(after, upto) {
             let remaining = self.store.remove_hints(&key, NodeSet::single(replica));
@@ -155,7 +163,7 @@ impl Engine {
         self.store.remove(key)
     }
 
-    /// Whether the record is a tombstone that is older than the grace time.
+    /// Whether the record is a tombstone that has outlived the grace period.
     pub(super) fn has_expired(&self, record: &Record) -> bool {
         let limit = self.settings.tombstone_grace.map(|grace| self.clock.ago(grace));
         limit.is_some_and(|limit| record.deleted_at().is_some_and(|time| time < limit))
@@ -167,8 +175,9 @@ impl Engine {
             let key = self.store.deleted_before(self.clock.ago(grace));
             let Some(entry) = key.and_then(|key| self.remove(&key)) else { return };
 
-            // A node that may have missed the delete now differs in a way that no feed shows. A
-            // comparison of Merkle trees would find that, and so does asking for its feed again.
+            // A peer that missed the delete now differs from us in a way that no feed would reveal.
+            // A real store finds that by comparing Merkle trees; we ask for the peer's whole feed
+            // again.
             for peer in &mut self.peers {
                 if peer.outbound.confirmed() < entry.sequence {
                     peer.inbound = Inbound::default();

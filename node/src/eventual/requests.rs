@@ -1,4 +1,5 @@
-//! The requests of clients: which ones these models offer, and those that one node answers alone.
+//! Handles client requests: rejects the ones that these models don't support, and serves the ones
+//! that need only this node.
 
 use std::sync::Arc;
 
@@ -14,10 +15,11 @@ use crate::state::{
 };
 use crate::types::Now;
 
-/// The most requests that a coordinator remembers, including those that await late answers.
+/// The most requests that a coordinator tracks, including requests that are only waiting for late
+/// responses.
 const PENDING_MAX: usize = 65_536;
 
-/// The most bytes that the lists of one batch may read.
+/// The most bytes that list requests may read in one batch.
 const LISTED_BYTES_MAX: usize = 64 << 20;
 
 /// What a client wants from one key.
@@ -73,7 +75,8 @@ impl Engine {
         }
     }
 
-    /// A leader executes an operation alone; a leaderless node coordinates it.
+    /// A leader executes an operation by itself; a leaderless node coordinates it with the
+    /// replicas.
     fn execute(&mut self, id: RequestId, deadline: Now, key: Arc<str>, operation: Operation) {
         if self.store.entries().bytes() >= QUOTA_BYTES && self.may_add_data(&key, &operation) {
             return self.answer_refused(id, Refusal::QuotaExceeded);
@@ -88,7 +91,7 @@ impl Engine {
         }
     }
 
-    /// The delete of a key that this node does not hold adds a tombstone.
+    /// Even a delete can add data: if this node doesn't hold the key, it adds a tombstone.
     fn may_add_data(&self, key: &str, operation: &Operation) -> bool {
         match operation {
             Operation::Read(_) => false,
@@ -117,7 +120,8 @@ impl Engine {
         self.reply(id, Outcome::Answered(Answer::Refused(refusal)));
     }
 
-    /// The answer waits until the record is on disk, so that no client sees what a crash can undo.
+    /// We hold the response until the record is on disk, so that no client sees a value that a
+    /// crash could undo.
     fn read_locally(&mut self, id: RequestId, key: &str, view: View) {
         if !self.is_replica(key) {
             let replicas = self.names(self.placement.replicas(key)).join(", ");
@@ -161,19 +165,19 @@ impl Engine {
     }
 }
 
-/// Translates a request into its key and the operation on that key. Fails if the model does not
-/// offer the request, or if its context is invalid.
+/// Translates a request into a key and an operation on that key. Fails if the model doesn't support
+/// the request, or if the request's context is invalid.
 fn to_operation(request: Request, is_multi_leader: bool) -> Result<(Arc<str>, Operation), Failure> {
     let put = |value| Operation::Write(Update::Put { value, context: None });
 
     Ok(match request {
         Request::Read(Query::Get { key }) => (key, Operation::Read(View::Value)),
-        // The `key` of a `Change` is an idempotency key, which this model does not offer.
+        // A `Change`'s `key` is an idempotency key, which this model doesn't support.
         Request::Write(Change { command, key: None }) => match command {
             Command::Put { key, value } => (key, put(Some(value))),
             Command::Delete { key } => (key, put(None)),
-            // An increment generates the next number of a sequence. A merge keeps the highest number, so
-            // a sequence can only grow. A counter that can also shrink uses `Add`.
+            // An increment generates the next number in a sequence. A merge keeps the highest
+            // number, so a sequence can only grow. A counter that can also shrink uses `Add`.
             Command::Increment { key, by } if is_multi_leader && by > 0 => {
                 (key, Operation::Write(Update::Increment(by)))
             }
@@ -204,7 +208,7 @@ fn put_with_context(key: &str, value: Arc<str>, context: &str) -> Result<Update,
         .ok_or_else(|| Failure::definite(FailureKind::BadRequest, message))
 }
 
-/// The failure of a request that this model does not offer. It names the models that do.
+/// Builds the error for an unsupported request, naming the models that do support it.
 fn unsupported(request: &Request) -> Failure {
     let (what, leaders) = match request {
         Request::Write(Change { key: Some(_), .. }) => ("an idempotency key", "one"),

@@ -7,7 +7,7 @@ use super::placement::NodeSet;
 use crate::replica::{Metric, Status};
 use crate::types::NodeId;
 
-/// Counted since the start of the process. [`Engine::metrics`] explains each.
+/// Counters since the process started. [`Engine::metrics`] explains each one.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) read_repairs: u64,
@@ -71,8 +71,7 @@ impl Engine {
         self.store.entries().len() - self.store.tombstones()
     }
 
-    /// The nodes to which this one has a feed, each with the number of changes that it has not
-    /// confirmed.
+    /// Returns each node that we feed, with the number of changes that it hasn't confirmed.
     fn feed_lags(&self) -> impl Iterator<Item = (NodeId, u64)> {
         let last = self.store.sequence();
         let peers = self.peers.iter().enumerate().filter(move |(place, _)| self.feeds(*place));

@@ -1,4 +1,4 @@
-//! The records of a node, indexed by key and by the order of their last change.
+//! A node's records, indexed by key and by when they last changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -12,18 +12,19 @@ use super::record::Record;
 use super::timestamp::Timestamp;
 use crate::state::{HeapSize, Pages};
 
-/// Numbers the changes of one process, from 1. A restarted node numbers its records again.
+/// Numbers a process's changes, starting at 1. A restarted node renumbers its records.
 pub(super) type Sequence = u64;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) record: Arc<Record>,
-    /// The replicas to which this node must deliver the record.
+    /// The replicas that this node must deliver the record to.
     pub(super) hints: NodeSet,
-    /// The number of its last change.
+    /// The sequence number of the entry's last change.
     #[serde(skip)]
     pub(super) sequence: Sequence,
-    /// The process whose feed brought exactly this record, and which so need not get it back.
+    /// The process whose feed gave us exactly this record. We don't need to send the record back
+    /// there.
     #[serde(skip)]
     pub(super) source: Option<BootId>,
 }
@@ -70,7 +71,7 @@ impl Store {
         self.hinted.len()
     }
 
-    /// Replaces the entry of a key, as a new change.
+    /// Replaces a key's entry, and records that as a new change.
     pub(super) fn insert(&mut self, key: Arc<str>, mut entry: Entry) {
         self.sequence += 1;
         entry.sequence = self.sequence;
@@ -78,7 +79,8 @@ impl Store {
             self.hinted.insert(entry.sequence);
         }
 
-        // The old entry leaves the indexes first, because its tombstone may have the same time.
+        // Unindex the old entry first, because its tombstone may have the same timestamp as the new
+        // one.
         let deleted_at = entry.record.deleted_at();
         if let Some(old) = self.entries.insert(Arc::clone(&key), entry) {
             self.unindex(&key, &old);
@@ -101,7 +103,7 @@ impl Store {
         }
     }
 
-    /// The entries that changed after `sequence`, in that order.
+    /// The entries that changed after `sequence`, in change order.
     pub(super) fn changed_after(
         &self,
         sequence: Sequence,
@@ -117,7 +119,8 @@ impl Store {
         between.filter_map(|sequence| self.changes.get(sequence).cloned()).collect()
     }
 
-    /// Removes hints of a key, which is no change for the feed. Returns the remaining ones.
+    /// Removes delivered hints from a key, and returns the remaining hints. This doesn't count as a
+    /// change for the feed.
     pub(super) fn remove_hints(&mut self, key: &Arc<str>, delivered: NodeSet) -> NodeSet {
         let Some(entry) = self.entries.get(key) else { return NodeSet::EMPTY };
         let hints = entry.hints.minus(delivered);
@@ -128,7 +131,7 @@ impl Store {
         hints
     }
 
-    /// A key that was deleted before this time.
+    /// Returns a key that was deleted before `limit`, if any.
     pub(super) fn deleted_before(&self, limit: Timestamp) -> Option<Arc<str>> {
         self.tombstones.first().filter(|(time, _)| *time < limit).map(|(_, key)| Arc::clone(key))
     }

@@ -1,4 +1,4 @@
-//! The timestamps of writes: `timestamps`.
+//! Write timestamps. Implements the `timestamps` switch.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::settings::eventual::Timestamps;
 use crate::types::WallTime;
 
-/// The logical steps in one microsecond. A burst of writes then does not run ahead of real time.
+/// The number of logical steps per microsecond. It is large enough that a burst of writes doesn't
+/// run ahead of real time.
 const STEPS_PER_MICROSECOND: u64 = 1024;
 
 /// Microseconds since 1970, times [`STEPS_PER_MICROSECOND`], plus the logical steps.
@@ -41,7 +42,7 @@ impl Clock {
         self.latest = self.latest.max(timestamp);
     }
 
-    /// Returns the timestamp of a new write, which is at least `least`.
+    /// Returns a timestamp for a new write, no earlier than `least`.
     pub(super) fn issue(&mut self, timestamps: Timestamps, least: Timestamp) -> Timestamp {
         let wall = Timestamp::from_wall(self.wall).max(least);
         let timestamp = match timestamps {
@@ -52,7 +53,7 @@ impl Clock {
         timestamp
     }
 
-    /// The timestamp that the wall clock had this long ago.
+    /// The wall-clock timestamp from `age` ago.
     pub(super) fn ago(&self, age: Duration) -> Timestamp {
         let micros = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
         Timestamp::from_wall(WallTime(self.wall.0.saturating_sub(micros)))

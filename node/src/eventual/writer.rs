@@ -1,8 +1,13 @@
-//! Turns a client's write into a record: `conflicts`, `counters`, `auto-increment-offset`.
+//! Turns a client's write into a record. Implements the switches `conflicts`, `counters` and
+//! `auto-increment-offset`.
 //!
-//! A version vector and a counter assume that a writer knows all its earlier writes to the key. So
-//! a node takes a new random id whenever it may have forgotten some: at every start, and for the
-//! keys of other replicas whenever it drops one.
+//! Version vectors and counters assume that a writer knows all its earlier writes to a key. For
+//! example, suppose n1 adds 5 to a counter, replicates that, and loses its disk. If it then added 1
+//! under the same writer ID, a merge would keep only one of the two additions.
+//!
+//! A node therefore picks a new random ID whenever it may have forgotten writes, which includes
+//! every start. It writes other replicas' keys under a second ID, and replaces that ID whenever it
+//! drops such a key.
 
 use std::sync::Arc;
 
@@ -23,8 +28,8 @@ pub(super) const WRITTEN_BYTES_MAX: usize = 3 * VALUE_BYTES_MAX;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Update {
-    /// A value, or `None` for a delete. It replaces the siblings in `context`; without one, all
-    /// that its writer knows.
+    /// Writes a value, or deletes the key if `value` is `None`. Replaces the siblings in `context`,
+    /// or, without a context, all siblings that the writer knows.
     Put {
         value: Option<Arc<str>>,
         context: Option<VersionVector>,
@@ -35,11 +40,11 @@ pub(super) enum Update {
 
 #[derive(Debug)]
 pub(super) struct Writer {
-    /// For the keys of which this node is a replica.
+    /// The writer ID for keys that this node is a replica of.
     own: WriterId,
-    /// For the keys that it holds for other nodes.
+    /// The writer ID for keys that this node only holds for other nodes.
     fallback: WriterId,
-    /// Counts the writes under all ids, so a dot is new even if the key's tombstone was dropped.
+    /// Counts writes across all IDs, so that a dot is new even if the key's tombstone was dropped.
     writes: u64,
     me: NodeId,
     bugs: Bugs,
@@ -69,10 +74,11 @@ impl Writer {
 }
 
 impl Engine {
-    /// Returns the record that results from an update at this node; the caller stores it.
+    /// Applies an update at this node, and returns the resulting record for the caller to store.
     ///
-    /// `read` is what a quorum held, if the write has read first. The update builds on it and on this
-    /// node's own record, and a new value gets a later timestamp than `read`.
+    /// If the write had a read phase, `read` is the record that the quorum held. The update builds
+    /// on both `read` and this node's own record, and a new value gets a later timestamp than
+    /// `read`.
     pub(super) fn write(
         &mut self,
         key: &str,
@@ -83,8 +89,9 @@ impl Engine {
         let merged = Record::merge_optional(own, read, self.settings.bugs);
         let base = merged.as_deref();
 
-        // A writer must know all its earlier writes to a key. This node may drop the keys that it holds
-        // only for other nodes, so it writes them under a second id, which it replaces when it drops one.
+        // A writer must know all its earlier writes to a key. This node may drop keys that it holds
+        // only for other nodes, so it writes them under a second ID, and replaces that ID whenever
+        // it drops one.
         let id = if self.is_replica(key) { self.writer.own } else { self.writer.fallback };
         let min_timestamp = read.map(|record| record.timestamp().next()).unwrap_or_default();
 
@@ -102,9 +109,10 @@ impl Engine {
                 let sum = add_to_value(base, *by)?;
                 self.put(id, base, Some(sum.to_string().into()), None, min_timestamp)?
             }
-            // `Increment` generates the next number of a sequence, like SQL's auto-increment. The record
-            // is only the highest number so far, and a merge keeps the greater one, so it needs no writer
-            // or timestamp. If two nodes both go from 5 to 6, the merge is 6; a CRDT counter would be 7.
+            // `Increment` generates the next number in a sequence, like SQL's auto-increment. The
+            // record is just the highest number so far, and a merge keeps the greater one, so it
+            // needs no writer or timestamp. If two nodes both go from 5 to 6, the merge is 6; a
+            // CRDT counter would be 7.
             Update::Increment(by) => self.increment(base, *by)?,
         };
 
@@ -114,8 +122,8 @@ impl Engine {
         Ok(Arc::new(record))
     }
 
-    /// The record of a new value, or of a delete, on top of `base`. Its timestamp is at least
-    /// `least`.
+    /// Builds the record for a new value or a delete on top of `base`, with a timestamp no earlier
+    /// than `least`.
     fn put(
         &mut self,
         writer: WriterId,
@@ -156,8 +164,9 @@ impl Engine {
     }
 }
 
-/// Adds a version to the siblings of `base`, the concurrent versions of a key. It replaces those that the
-/// client has read, which its `context` covers; without a context, all of them.
+/// Adds a version to the siblings (concurrent versions) in `base`. The new version replaces the
+/// siblings that the client has read, as given by `context`. Without a context, it replaces all
+/// siblings.
 fn replace_siblings(
     base: Option<&Record>,
     mut version: Version,
@@ -175,9 +184,9 @@ fn replace_siblings(
         versions.clear();
     }
 
-    // A version is identified by its dot: a writer and a counter. `seen` has the highest counter of each
-    // writer, and the new one must be above that, even if a client has invented a context with a higher
-    // one.
+    // A version is identified by its dot: a writer and a counter. `seen` holds each writer's
+    // highest counter. The new counter must exceed it, even if a client made up a context with a
+    // higher counter than we ever issued.
     let first_unseen = seen.get(version.dot.writer).saturating_add(1);
     version.dot.counter = version.dot.counter.max(first_unseen);
     seen.add(version.dot);
@@ -187,7 +196,7 @@ fn replace_siblings(
     Record::Siblings { versions, seen }
 }
 
-/// The sum of a plain value and `by`. A key without a value counts as 0.
+/// Adds `by` to a plain value. A key without a value counts as 0.
 fn add_to_value(base: Option<&Record>, by: i64) -> Result<i64, Refusal> {
     let total = match base.and_then(Record::value) {
         Some(text) => text.parse::<i64>().map_err(|_| Refusal::NotANumber)?,

@@ -1,4 +1,4 @@
-//! The command line of a node, for `splitbrain-node` and for `splitbrain node`.
+//! A node's command line, shared by `splitbrain-node` and `splitbrain node`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -50,7 +50,7 @@ pub struct NodeArgs {
           required_unless_present_any = ["describe", "predict", "replay_inputs", "replay_to", "into"])]
     client_listen: Option<SocketAddr>,
 
-    /// Address of this node that other nodes give to clients; by default the same as --client-listen
+    /// Client address that other nodes advertise for this node; defaults to --client-listen
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     client_advertise: Option<SocketAddr>,
 
@@ -58,18 +58,18 @@ pub struct NodeArgs {
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     peer_listen: Option<SocketAddr>,
 
-    /// Another node and its address, such as n2=127.0.0.1:7102; repeat it for every other node.
-    /// Every start must name the same nodes as the first
+    /// Another node and its address, such as n2=127.0.0.1:7102; repeat for each peer. The peers
+    /// must be the same on every start
     #[arg(long = "peer", value_name = "NODE=ADDRESS")]
     peers: Vec<PeerArg>,
 
-    /// Address that this node gives to other nodes; by default the same as --peer-listen. Their own
+    /// Address that this node advertises to other nodes; defaults to --peer-listen. Their own
     /// --peer and --dial take precedence
     #[arg(long, value_name = "ADDRESS", value_parser = address)]
     peer_advertise: Option<SocketAddr>,
 
-    /// Connect to this node at this address, for example through a proxy; other nodes do not learn
-    /// it
+    /// Connect to the given node at the given address, for example through a proxy; the address is
+    /// not shared with other nodes
     #[arg(long = "dial", value_name = "NODE=ADDRESS")]
     dial: Vec<PeerArg>,
 
@@ -81,7 +81,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "NAME", default_value = "raft")]
     profile: String,
 
-    /// Change one safeguard of the profile, such as fencing=off; can be repeated
+    /// Override one of the profile's safeguards, such as fencing=off; can be repeated
     #[arg(long = "set", value_name = "NAME=VALUE")]
     overrides: Vec<String>,
 
@@ -98,8 +98,8 @@ pub struct NodeArgs {
     #[arg(long, value_name = "KIND", default_value = "store", requires = "lock_service")]
     lock_service_kind: LockServiceKind,
 
-    /// Record all inputs and effects of the replication protocol, to replay them later; every start
-    /// of the node writes a new file in DATA_DIR/recordings
+    /// Record the replication protocol's inputs and effects, to replay them later; each start
+    /// writes a new file in DATA_DIR/recordings
     #[arg(long)]
     record_inputs: bool,
 
@@ -116,7 +116,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "FILE")]
     replay_inputs: Option<PathBuf>,
 
-    /// Allow addresses of other machines. The store has no encryption and no authentication
+    /// Allow addresses on other machines. The store has no encryption and no authentication
     #[arg(long)]
     allow_remote: bool,
 
@@ -126,7 +126,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "POINT")]
     replay_to: Option<Point>,
 
-    /// With --replay-to: write that state to DIR, as a new data directory of this node
+    /// With --replay-to: write that state to DIR, as a new data directory for this node
     #[arg(long, value_name = "DIR", requires = "replay_to")]
     into: Option<PathBuf>,
 
@@ -165,9 +165,11 @@ impl FromStr for PeerArg {
     }
 }
 
-/// Runs a node until it gets a signal, or prints the description. Blocks; builds its own runtime.
-/// Exit codes: 0 after SIGTERM or SIGINT, 2 when the configuration is refused, 1 when the node
-/// cannot start or continue, [`EXIT_DISK_FAILED`] when its disk failed while it ran.
+/// Runs a node until it gets a signal, or prints the requested information. Blocks, and builds its
+/// own async runtime.
+///
+/// Exits with 0 after SIGTERM or SIGINT, 2 if the configuration is rejected, 1 if the node cannot
+/// start or continue, and [`EXIT_DISK_FAILED`] if its disk failed while it was running.
 pub fn run(args: NodeArgs) -> ExitCode {
     if args.describe {
         print(&format!("{:#}", describe()));
@@ -212,7 +214,7 @@ fn run_node(args: NodeArgs) -> ExitCode {
     }
 }
 
-/// Prints the prediction as JSON, or the plain reason why the settings are refused.
+/// Prints the prediction as JSON, or a plain-text reason if the settings are rejected.
 #[expect(clippy::print_stderr, reason = "this is the command's output")]
 fn print_prediction(args: &NodeArgs, nodes: u16) -> ExitCode {
     match prediction(&args.profile, &args.overrides, &args.bugs, nodes) {
@@ -227,13 +229,13 @@ fn print_prediction(args: &NodeArgs, nodes: u16) -> ExitCode {
     }
 }
 
-/// Ignores a closed pipe, as after `| head`.
+/// Prints a line, ignoring a closed pipe (as with `| head`).
 fn print(line: &str) {
     use std::io::Write;
     writeln!(std::io::stdout().lock(), "{line}").ok();
 }
 
-/// Prints the report of a replay, or logs why it failed.
+/// Prints a replay's report, or logs why the replay failed.
 fn print_replay(outcome: Result<String>) -> ExitCode {
     match outcome {
         Ok(report) => {
@@ -247,7 +249,7 @@ fn print_replay(outcome: Result<String>) -> ExitCode {
     }
 }
 
-/// An [`Open`](crate::replica::Open) for every model.
+/// Opens the replica for any model; see [`Open`](crate::replica::Open).
 pub(super) fn open(startup: &Startup, model: &Model) -> Result<Box<dyn Replica>> {
     match model {
         Model::SingleLeader(settings) => Ok(Box::new(SingleLeader::open(startup, settings, None)?)),
@@ -350,7 +352,7 @@ impl NodeArgs {
     fn peer_listen_address(&self) -> Result<SocketAddr> {
         match self.peer_listen {
             Some(address) => Ok(address),
-            // A cluster of one node gets no connections.
+            // A single-node cluster gets no peer connections.
             None if self.peers.is_empty() && !self.join => {
                 Ok(SocketAddr::from(([127, 0, 0, 1], 0)))
             }
@@ -360,7 +362,8 @@ impl NodeArgs {
         }
     }
 
-    /// The other initial members; `None` with `--join`. Fails if the settings do not fit them.
+    /// Returns the other initial members, or `None` with `--join`. Fails if the settings don't suit
+    /// these members.
     fn initial_peers(
         &self,
         id: NodeId,
@@ -385,7 +388,7 @@ impl NodeArgs {
         Ok(())
     }
 
-    /// A lock service must be given with `election=lease`, and only then.
+    /// A lock service is required with `election=lease`, and rejected otherwise.
     fn lock_service_config(&self, model: &Model) -> Result<Option<LockServiceConfig>> {
         let elects_by_lease =
             model.single_leader().is_some_and(|settings| settings.election == Election::Lease);
@@ -422,7 +425,8 @@ impl NodeArgs {
     }
 }
 
-/// Checks that the peers are not too many, and differ from each other and from this node.
+/// Checks that there aren't too many peers, and that they differ from each other and from this
+/// node.
 fn check_peers(id: NodeId, peers: &[Peer]) -> Result<()> {
     ensure!(
         peers.len() < MEMBERS_MAX,

@@ -1,7 +1,7 @@
-//! The steady clock of a node.
+//! A node's monotonic clock, which counts from the node's start.
 //!
-//! It is monotonic and counts from the node's start. Timers and leases use it, so it includes time during
-//! which the machine is suspended. No protection depends on the wall clock, which can step.
+//! Timers and leases use this clock, so it must keep counting while the machine is suspended. No
+//! safeguard depends on the wall clock, which can jump.
 
 use std::time::Duration;
 

@@ -1,10 +1,12 @@
-//! The identity of a node: its name, and the name, initial members and model of its cluster.
+//! A node's identity: its name, plus its cluster's name, initial members and replication model.
 //!
-//! The first start stores it in the data directory. A later start with another identity is refused,
-//! and so is a connection from a node of another cluster. Otherwise a node that is restarted with
-//! the wrong `--peer` list would count another majority, and a leaderless one would look for keys at
-//! other replicas. As in etcd, the cluster's id is derived from these values, so the nodes agree on
-//! it without a message.
+//! The first start stores the identity in the data directory. We refuse to start later with a
+//! different identity, and we reject connections from other clusters. As in etcd, the cluster ID is
+//! derived from these values, so the nodes agree on it without exchanging messages.
+//!
+//! For example, if n1 belongs to a three-node cluster and is restarted without its `--peer` list,
+//! it would consider itself a majority and accept writes alone. A leaderless node with the wrong
+//! list would look for keys on the wrong replicas.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -20,7 +22,7 @@ use crate::types::NodeId;
 
 const FORMAT: u32 = 1;
 
-/// The content of the file `identity`, which is JSON.
+/// The contents of the JSON file `identity`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeIdentity {
     format: u32,
@@ -44,7 +46,7 @@ impl NodeIdentity {
         }
     }
 
-    /// What the node tells its peers.
+    /// The cluster ID that this node presents to its peers.
     pub(super) fn cluster_id(&self, model: &Model) -> ClusterId {
         let members = if checks_members(model) { self.members.as_ref() } else { None };
         ClusterId {
@@ -54,10 +56,11 @@ impl NodeIdentity {
         }
     }
 
-    /// Compares the identity with the one in a data directory, if there is one. Changes nothing.
+    /// Compares this identity with the one stored in a data directory, if any. Doesn't modify the
+    /// directory.
     ///
     /// # Errors
-    /// If they differ, or the file cannot be read.
+    /// If the identities differ, or the file cannot be read.
     pub(super) fn check(&self, data_dir: &Path, model: &Model) -> Result<()> {
         let Some(stored) = read(&path(data_dir))? else { return Ok(()) };
         let directory = data_dir.display();
@@ -111,7 +114,7 @@ impl NodeIdentity {
     }
 }
 
-/// Only a single leader has the switch.
+/// Only the single-leader models have the `members-check` switch. The others always check.
 fn checks_members(model: &Model) -> bool {
     match model {
         Model::SingleLeader(settings) => settings.members_check,
@@ -151,7 +154,7 @@ fn read(path: &Path) -> Result<Option<NodeIdentity>> {
 mod tests {
     use super::*;
 
-    /// The identity of n1 in a cluster of so many nodes; 0 stands for `--join`.
+    /// Returns n1's identity in a cluster of `nodes` nodes; 0 means `--join`.
     fn first_of(nodes: u16, profile: &str, switches: &str) -> (NodeIdentity, Model) {
         let switches: Vec<String> = switches.split_whitespace().map(Into::into).collect();
         let model = Model::resolve(profile, &switches, &[]).unwrap();

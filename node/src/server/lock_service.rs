@@ -1,11 +1,13 @@
-//! The HTTP client for the lock service of `election=lease`, which is another cluster of this store
-//! or etcd.
+//! The HTTP client for the lock service that `election=lease` uses: either etcd or another cluster
+//! of this store.
 //!
-//! It tries the given addresses in turn. Repeating a request is harmless: a second acquire by the
-//! holder is a renewal, and the other requests name their token.
+//! We try the given addresses in turn. Retrying a request is harmless, because a second acquire by
+//! the holder is just a renewal, and the other requests name their token.
 //!
-//! In etcd the lock is a key with a lease. A transaction creates the key if it is absent, and its
-//! revision is the fencing token, as in etcd's `concurrency` package.
+//! In etcd, the lock is a key with a lease, as in etcd's `concurrency` package. For example, n1
+//! gets a lease, and runs a transaction that creates the key `CLUSTER/leader` if it is absent. If
+//! that happens at revision 42, then n1 holds the lock with fencing token 42, until the lease
+//! expires or is revoked.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -22,7 +24,7 @@ use tracing::warn;
 
 use crate::replica::{LockRequest, LockResponse};
 
-/// The API of a lock service.
+/// Which API the lock service speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LockServiceKind {
     /// A cluster of this store.
@@ -43,18 +45,18 @@ impl FromStr for LockServiceKind {
     }
 }
 
-/// The client of one process of one node.
+/// A lock service client. Each process has its own.
 #[derive(Debug)]
 pub(crate) struct LockService {
     kind: LockServiceKind,
     bases: Vec<Url>,
-    /// The index of the address that responded last.
+    /// The index in `bases` of the last address that responded.
     preferred: Cell<usize>,
     cluster: String,
     holder: String,
     ttl: Duration,
     client: Client,
-    /// The ids of etcd's leases, by fencing token.
+    /// The etcd lease ID for each fencing token.
     leases: RefCell<BTreeMap<u64, String>>,
 }
 
@@ -69,7 +71,7 @@ impl LockService {
     ) -> Result<Self> {
         ensure!(!bases.is_empty(), "a lock service needs an address");
 
-        // A renewal is due every third of the time to live, which leaves time to try two addresses.
+        // We renew every third of the TTL, so this timeout leaves time to try two addresses.
         let timeout = (ttl / 6).max(Duration::from_millis(50));
         Ok(LockService {
             kind,
@@ -113,7 +115,7 @@ impl LockService {
         let holder = &self.holder;
         let ttl_ms = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
 
-        // `done_field` is the field of the answer that says whether the request succeeded.
+        // `done_field` is the response field that says whether the request succeeded.
         let (method, body, done_field) = match request {
             LockRequest::Acquire => {
                 (Method::POST, json!({"holder": holder, "ttl_ms": ttl_ms}), "acquired")
@@ -180,7 +182,7 @@ impl LockService {
             return Ok(LockResponse::NotHeld);
         }
 
-        // The key names this node: an earlier request got the lock, and its response was lost.
+        // The key names this process, so an earlier request got the lock but its response was lost.
         let earlier_lease = held["lease"].as_str().context("expected a key under a lease")?;
         let token = parse_number(&held["create_revision"])?;
         self.leases.borrow_mut().insert(token, earlier_lease.to_string());
@@ -188,7 +190,7 @@ impl LockService {
         Ok(held_if(is_alive, Some(token)))
     }
 
-    /// Returns the id of a new lease.
+    /// Creates a lease and returns its ID.
     async fn grant_lease(&self, base: &Url) -> Result<String> {
         // etcd counts whole seconds. Rounding up is safe.
         let seconds = self.ttl.as_millis().div_ceil(1000);
@@ -206,7 +208,7 @@ impl LockService {
     /// Returns whether the lease still existed.
     async fn keep_alive(&self, base: &Url, lease: &str) -> Result<bool> {
         let answer = self.post_to_etcd(base, &["lease", "keepalive"], json!({"ID": lease})).await?;
-        // etcd omits a time to live of zero.
+        // etcd omits the TTL when it is zero.
         Ok(parse_number(&answer["result"]["TTL"]).is_ok_and(|seconds| seconds > 0))
     }
 
@@ -235,7 +237,7 @@ fn http_client(timeout: Duration) -> Result<Client> {
     rustls::crypto::ring::default_provider().install_default().ok();
 
     Client::builder()
-        // Do not load the root certificates of the system, which a container may lack.
+        // Don't load the system's root certificates, which a container may lack.
         .tls_certs_only([])
         .redirect(Policy::none())
         .no_proxy()
@@ -246,7 +248,7 @@ fn http_client(timeout: Duration) -> Result<Client> {
         .context("cannot make an HTTP client")
 }
 
-/// Appends segments to the path of an address.
+/// Appends segments to a URL's path.
 fn path(base: &Url, segments: &[&str]) -> Result<Url> {
     let mut url = base.clone();
     let mut path =

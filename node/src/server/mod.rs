@@ -1,4 +1,8 @@
-//! The process around a replica: its arguments, its event loop, its clocks and its HTTP API.
+//! The process around a replica: its arguments, event loop, clocks and HTTP API.
+//!
+//! For example, on startup `args.rs` checks the command line, and `runtime.rs` recovers the replica
+//! from the data directory. From then on, `api/` passes each HTTP request to the event loop, and
+//! waits for the replica's reply.
 
 mod api;
 mod args;

@@ -1,14 +1,16 @@
-//! Records the inputs and effects of a real node (`--record-inputs`), and checks that a new replica
-//! produces the same effects from them, byte for byte (`--replay-inputs`).
+//! Records a real node's inputs and effects (`--record-inputs`), and checks that a fresh replica
+//! turns those inputs into the same effects, byte for byte (`--replay-inputs`).
 //!
-//! This shows that a replica has no hidden inputs, so the simulation tests the program that runs.
+//! This shows that a replica has no hidden inputs, so the simulation tests the same program that
+//! runs for real. For example, a replica that read the system clock directly would produce
+//! different timestamps on replay, and the replay would fail at that batch.
 //!
 //! ```text
 //! "SPLITREC"  version u32  then frames: length u32, crc32c u32, postcard   (little-endian)
 //! ```
 //!
-//! The first frame holds the settings and the [`Startup`], each further one a [`Batch`]. A killed
-//! process can leave an incomplete frame at the end.
+//! The first frame holds the settings and the [`Startup`], and each later frame holds a [`Batch`].
+//! A killed process can leave an incomplete frame at the end.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -27,10 +29,10 @@ use crate::types::Now;
 const MAGIC: &[u8; 8] = b"SPLITREC";
 const VERSION: u32 = 5;
 
-/// A recording ends at this size, before it fills the disk.
+/// We stop recording at this size, so as not to fill the disk.
 const BYTES_MAX: u64 = 4 << 30;
 
-/// The maximum number of recordings. Each start of a node writes a new file.
+/// The maximum number of recordings. A node writes a new file each time it starts.
 const FILES_MAX: u32 = 9999;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,7 +99,7 @@ impl Recorder {
         self.inputs.push((now, input.clone()));
     }
 
-    /// Returns whether the recording goes on.
+    /// Writes a batch. Returns whether to keep recording.
     pub(crate) fn finish_batch(&mut self, finished: Now, effects: &[Effect]) -> Result<bool> {
         let inputs = std::mem::take(&mut self.inputs);
         let frame = frame(&Batch { inputs, finished, effects: codec::encode(&effects) })?;
@@ -111,7 +113,7 @@ impl Recorder {
     }
 }
 
-/// The first of `0001.rec`, `0002.rec`, ... that does not exist.
+/// Returns the first unused name among `0001.rec`, `0002.rec`, ...
 fn next_path(dir: &Path) -> Result<PathBuf> {
     let mut paths = (1..=FILES_MAX).map(|number| dir.join(format!("{number:04}.rec")));
     paths.find(|path| !path.exists()).with_context(|| {
@@ -138,7 +140,7 @@ fn take_frame<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(body)
 }
 
-/// The counts of a successful replay.
+/// Statistics from a successful replay.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ReplayCounts {
     batches: usize,
@@ -165,7 +167,8 @@ impl fmt::Display for ReplayCounts {
     }
 }
 
-/// Fails if the file is no recording of this version, or if any effect differs.
+/// Replays a recording. Fails if the file is not a recording in this format version, or if any
+/// effect differs.
 pub(crate) fn replay(path: &Path, open: Open) -> Result<ReplayCounts> {
     let file = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     replay_bytes(&file, open).with_context(|| format!("in {}", path.display()))
@@ -192,7 +195,7 @@ fn replay_bytes(file: &[u8], open: Open) -> Result<ReplayCounts> {
     Ok(ReplayCounts { torn_bytes: rest.len(), ..counts })
 }
 
-/// Checks the magic bytes and the version, and returns the frames behind them.
+/// Checks the magic bytes and the version, and returns the frames that follow.
 fn strip_header(file: &[u8]) -> Result<&[u8]> {
     let parts = file.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk::<4>());
     let (version, frames) =
@@ -207,7 +210,7 @@ fn strip_header(file: &[u8]) -> Result<&[u8]> {
     Ok(frames)
 }
 
-/// Passes the inputs of a batch to the replica. Fails if the effects differ from the recorded ones.
+/// Passes a batch's inputs to the replica. Fails if the effects differ from the recorded ones.
 fn replay_batch(replica: &mut dyn Replica, batch: Batch, number: usize) -> Result<()> {
     for (now, input) in batch.inputs {
         replica.step(now, input);
@@ -225,7 +228,7 @@ fn replay_batch(replica: &mut dyn Replica, batch: Batch, number: usize) -> Resul
         bytes.iter().zip(&batch.effects).take_while(|(got, recorded)| got == recorded).count(),
     );
 
-    // A later `Input::Computed` says that such a job has run.
+    // We must run the jobs, because a later `Input::Computed` tells the replica that they finished.
     for effect in effects {
         if let Effect::Compute { job, .. } = effect {
             job.run();
@@ -242,8 +245,8 @@ mod tests {
     use crate::state::Command;
     use crate::types::NodeId;
 
-    /// Records a cluster of one node that saves a snapshot every 5 entries. The file says that it
-    /// does so every `claimed` entries.
+    /// Records a single-node cluster that saves a snapshot every 5 entries, while the file claims
+    /// that it does so every `claimed` entries.
     fn recording(claimed: u64) -> Vec<u8> {
         let dir = tempfile::tempdir().unwrap();
         let settings = |entries| {

@@ -1,8 +1,9 @@
-//! The event loop: it feeds a replica from sockets, disk, clients and the clock, and carries out
-//! its effects in order.
+//! The event loop. It feeds a replica with inputs from sockets, the disk, clients and the clock,
+//! and carries out the replica's effects in order.
 //!
-//! Everything but disk writes and large jobs runs in one thread. All inputs that have arrived form
-//! one batch, so under load one frame and one write to the log carry many requests.
+//! Everything except disk writes and large jobs runs on one thread. All waiting inputs form one
+//! batch. For example, if 50 puts arrive while we handle the previous batch, the leader can persist
+//! them with one log write and send them to each follower in one frame.
 
 use std::fs::File;
 use std::io::Read;
@@ -42,7 +43,7 @@ use crate::transport::{
 };
 use crate::types::{NodeId, WallTime};
 
-/// The checked arguments of a node; `args.rs` describes them.
+/// A node's validated arguments; `args.rs` describes them.
 #[derive(Debug)]
 pub(crate) struct NodeConfig {
     pub(crate) id: NodeId,
@@ -63,23 +64,23 @@ pub(crate) struct NodeConfig {
     pub(crate) lock_service: Option<LockServiceConfig>,
     pub(crate) disk_faults: Option<PathBuf>,
     pub(crate) record_inputs: bool,
-    /// The size of new segments of the log.
+    /// The size of new log segments.
     pub(crate) segment_bytes: u64,
 }
 
-/// The lock service of `election=lease`.
+/// The lock service for `election=lease`.
 #[derive(Debug)]
 pub(crate) struct LockServiceConfig {
     pub(crate) kind: LockServiceKind,
     pub(crate) urls: Vec<reqwest::Url>,
 }
 
-/// The most frames that wait for the replica, and the most inputs of one kind in a batch. A full
-/// inbox stops reading from the sockets, which slows the senders down.
+/// The inbox capacity in frames, and the most inputs of one kind in a batch. When the inbox is
+/// full, we stop reading from the sockets, which slows the senders down.
 const BATCH: usize = 1024;
 
-/// How long a node that owes a response polls before it sleeps: about one sync of a fast disk.
-/// Waking a thread costs more than a step of the protocol, especially in a virtual machine.
+/// How long a node that owes a response polls before sleeping: about one sync on a fast disk.
+/// Waking a thread costs more than a protocol step, especially in a virtual machine.
 const BUSY_POLL: Duration = Duration::from_micros(200);
 
 /// Runs a node until it gets a signal or fails.
@@ -128,10 +129,11 @@ async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
 struct Node {
     replica: Box<dyn Replica>,
     recorder: Option<Recorder>,
-    /// Dropped before the writer, which may wait for a snapshot that is retried on a full disk.
+    /// Must be dropped before the writer, which may be waiting for a snapshot that keeps retrying
+    /// on a full disk.
     snapshots: SnapshotFile,
     writer: Writer,
-    /// The number of batches that the writer has not reported yet.
+    /// The number of batches that the writer hasn't reported as flushed yet.
     unflushed: usize,
     archive: Archive,
     links: Links,
@@ -141,7 +143,8 @@ struct Node {
     next_client: RequestId,
     events: mpsc::Receiver<Event>,
     calls: mpsc::UnboundedReceiver<HandlerCall>,
-    /// The results of effects. An error ends the node. Sending fails only when it is ending.
+    /// Results from completed effects. An error stops the node. Sending fails only while the node
+    /// is shutting down.
     completions: mpsc::UnboundedReceiver<Result<Input>>,
     complete: mpsc::UnboundedSender<Result<Input>>,
 }
@@ -167,7 +170,7 @@ impl Node {
 
         let replica =
             open(&startup, model).with_context(|| format!("in {}", data_dir.display()))?;
-        // Only now is it known that any data in the directory fits this identity.
+        // Only now do we know that any data in the directory matches this identity.
         config.identity.store(&disk, data_dir).context(Failed("store the node's identity"))?;
         let recorder = open_recorder(config, &startup)?;
 
@@ -212,11 +215,11 @@ impl Node {
         }
     }
 
-    /// Waits for the first input or the replica's timer, and then takes all that has arrived.
+    /// Waits for the first input or the replica's timer, then takes everything that has arrived.
     async fn collect(&mut self, batch: &mut InputBatch) -> Result<()> {
         let InputBatch { events, completions, calls } = batch;
         let timer = sleep(self.shared.clock.until(self.replica.next_timer())?);
-        // This node holds a sender of each channel, so none of them closes.
+        // We hold a sender for each channel, so none of them can close.
         tokio::select! {
             biased;
             _ = self.events.recv_many(events, BATCH) => {}
@@ -231,12 +234,13 @@ impl Node {
         Ok(())
     }
 
-    /// Returns when an input arrives or after [`BUSY_POLL`], and at once if no response is owed.
+    /// Spins until an input arrives or [`BUSY_POLL`] has passed. Returns immediately if we don't
+    /// owe anyone a response.
     async fn busy_poll(&self) {
         let owes_response = !self.clients.is_empty() || self.unflushed > 0;
         let start = Instant::now();
         while owes_response && start.elapsed() < BUSY_POLL {
-            // Let the tasks of the sockets run, and then other threads, such as the log's writer.
+            // Yield to the socket tasks, and then to other threads, such as the log writer.
             yield_now().await;
             if !(self.events.is_empty() && self.completions.is_empty() && self.calls.is_empty()) {
                 return;
@@ -247,7 +251,7 @@ impl Node {
 
     /// Passes a batch to the replica, and carries out its effects. The batch is empty afterwards.
     fn handle(&mut self, batch: &mut InputBatch) -> Result<()> {
-        // Read leases require that the clock is read after all requests of the batch have arrived.
+        // Read leases are only safe if we read the clock after all the batch's requests arrived.
         let now = self.shared.clock.now()?;
         self.step(now, Input::Clock(WallTime::now()));
 
@@ -269,7 +273,8 @@ impl Node {
             }
         }
 
-        // The timer comes after the messages, so that a leader that was heard is not suspected.
+        // Handle the timer after the messages, so that we don't suspect a leader whose heartbeat
+        // just arrived.
         if now >= self.replica.next_timer() {
             self.step(now, Input::Tick);
             self.clients.retain(|_, reply| !reply.is_closed());
@@ -300,7 +305,7 @@ impl Node {
         self.step(now, input);
     }
 
-    /// Numbers a request, and remembers where its outcome goes.
+    /// Assigns a request ID, and remembers where to send the outcome.
     fn add_client(&mut self, reply: oneshot::Sender<Outcome>) -> RequestId {
         let id = self.next_client;
         self.next_client += 1;
@@ -308,7 +313,7 @@ impl Node {
         id
     }
 
-    /// Records and carries out the effects of the inputs so far.
+    /// Ends the replica's batch, then records and carries out its effects.
     fn finish_batch(&mut self, now: Duration) -> Result<()> {
         loop {
             let effects = self.replica.finish(now);
@@ -341,9 +346,9 @@ impl Node {
         self.replica.step(now, input);
     }
 
-    /// Carries out an effect of the replica, without blocking. A *receipt* is a number on a frame with
-    /// which the replica asks to be told if the frame is dropped unsent. Such receipts are added to
-    /// `unsent`.
+    /// Carries out one effect without blocking. The replica can put a number, the *receipt*, on a
+    /// frame, to be told if that frame is dropped before being sent. We add the receipts for
+    /// dropped frames to `unsent`.
     fn carry_out(&mut self, effect: Effect, unsent: &mut Vec<u64>) {
         match effect {
             Effect::Send { to, payload, replaceable, receipt } => {
@@ -368,7 +373,8 @@ impl Node {
             }
             Effect::Save { number, image, stands_alone, blocks_log } => {
                 let saving = self.snapshots.save(number, move || image.run(), stands_alone);
-                // The log's writer waits for the snapshot, so no later record is written before it.
+                // Make the log writer wait for the snapshot, so that no later record is written
+                // first.
                 if blocks_log {
                     self.writer.run(move || saving.wait());
                 }
@@ -383,7 +389,8 @@ impl Node {
         }
     }
 
-    /// Runs a job in another thread. With a number, its end becomes an input.
+    /// Runs a job on another thread. If `number` is set, the replica gets an input when the job
+    /// finishes.
     fn spawn_job(&self, number: Option<u64>, job: Job<()>) {
         let complete = self.complete.clone();
         spawn_blocking(move || {
@@ -410,14 +417,14 @@ fn fill<T>(batch: &mut Vec<T>, next: impl FnMut() -> Option<T>) {
     batch.extend(std::iter::from_fn(next).take(BATCH.saturating_sub(batch.len())));
 }
 
-/// The open files of a node.
+/// A node's open files.
 struct Storage {
     snapshots: SnapshotFile,
     log: Log,
     archive: Archive,
 }
 
-/// Opens the files in the data directory, and returns them with what the replica starts from.
+/// Opens the files in the data directory, and returns them along with the replica's startup state.
 /// Saved snapshots are reported to `on_saved`.
 fn open_storage(
     config: &NodeConfig,
@@ -439,8 +446,8 @@ fn open_storage(
         initial_peers: config.initial_peers.clone(),
         seed: random()?,
         snapshot: stored.image,
-        // Whether the snapshot counts even if the log does not reach it. A snapshot is always
-        // synced, so it can be ahead of an unsynced log.
+        // Whether the snapshot is valid even if the log ends before it. We always sync a snapshot,
+        // so it can be ahead of an unsynced log.
         snapshot_stands_alone: stored.stands_alone || model.fsync() != Fsync::Always,
         records: recovered.records,
         purged: recovered.purged,
@@ -449,7 +456,7 @@ fn open_storage(
     Ok((Storage { snapshots, log, archive }, startup))
 }
 
-/// Recovers the write-ahead log, and warns about the data that was cut off.
+/// Recovers the write-ahead log, and warns about any data that was cut off.
 fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log, Recovered)> {
     let fsync = config.model.fsync();
     let bugs = config.model.bugs();
@@ -482,7 +489,7 @@ fn open_recorder(config: &NodeConfig, startup: &Startup) -> Result<Option<Record
     Recorder::create(&dir, &config.profile, &config.model, startup).map(Some)
 }
 
-/// Starts to accept connections from peers. Returns the outgoing links, of which none is open yet.
+/// Starts accepting connections from peers. Returns the outgoing links, which aren't connected yet.
 fn start_transport(
     config: &NodeConfig,
     listener: TcpListener,
@@ -538,14 +545,14 @@ fn open_lock_service(config: &NodeConfig) -> Result<Option<Rc<LockService>>> {
     let Some(LockServiceConfig { kind, urls }) = &config.lock_service else { return Ok(None) };
     let Some(settings) = config.model.single_leader() else { return Ok(None) };
 
-    // Each process is another holder, so that no token survives a restart.
+    // Each process is a different holder, so that no token survives a restart.
     let holder = format!("{}/{:016x}", config.id, random()?);
     let service =
         LockService::new(*kind, urls.clone(), &config.cluster, holder, settings.lock_ttl)?;
     Ok(Some(Rc::new(service)))
 }
 
-/// Stands for the name of a cluster in the log and the snapshot of its nodes.
+/// Hashes a cluster name. The hash identifies the cluster in its nodes' logs and snapshots.
 pub(crate) fn cluster_hash(name: &str) -> u64 {
     fnv1a(name.as_bytes())
 }

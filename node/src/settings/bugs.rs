@@ -1,13 +1,16 @@
-//! Seeded bugs: mistakes that real replicated stores have made, each enabled by `--bug`.
+//! Seeded bugs: mistakes that real replicated stores have made, each enabled with `--bug`.
 //!
-//! They show that the simulation and the harness would notice such a mistake. Unlike a switch, a
-//! bug breaks a protection that the settings claim to have. `docs/internals/seeded-bugs.md` says which test
-//! finds each.
+//! They show that the simulation and the harness would catch such a mistake. Unlike a switch, a bug
+//! breaks a safeguard that the settings claim to have. For example, with `--bug
+//! acknowledge-before-fsync`, the `raft` profile still predicts no anomalies, yet a power failure
+//! can lose an acknowledged write.
+//!
+//! `docs/internals/seeded-bugs.md` says which test finds each bug.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// [`BUGS`] describes each variant.
+/// A seeded bug. [`BUGS`] describes each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`BUGS` describes each variant")]
 pub enum Bug {
@@ -48,22 +51,22 @@ pub enum Bug {
     ResendForwardedWrite,
 }
 
-/// The description of a bug.
+/// A seeded bug's name and documentation.
 #[derive(Clone, Copy, Debug)]
 pub struct BugSpec {
-    /// The variant.
+    /// The bug being described.
     pub bug: Bug,
-    /// Its name on the command line.
+    /// The bug's name on the command line.
     pub name: &'static str,
-    /// One sentence for users.
+    /// A one-sentence explanation for users.
     pub meaning: &'static str,
-    /// The file below `node/src` and the function that contain the bug.
+    /// Where the bug is: a file under `node/src`, and a function.
     pub place: &'static str,
-    /// The anomaly that it causes, by its name in verdicts.
+    /// The anomaly that the bug causes, as named in verdicts.
     pub anomaly: &'static str,
 }
 
-/// In the order of [`Bug`].
+/// All seeded bugs, in the same order as [`Bug`].
 pub const BUGS: [BugSpec; 35] = [
     BugSpec {
         bug: Bug::AcknowledgeBeforeFsync,
@@ -331,7 +334,7 @@ pub const BUGS: [BugSpec; 35] = [
 ];
 
 impl Bug {
-    /// Its name on the command line.
+    /// The bug's name on the command line.
     pub fn name(self) -> &'static str {
         BUGS[self as usize].name
     }
@@ -340,7 +343,7 @@ impl Bug {
         BUGS[self as usize].place.starts_with("sharded/")
     }
 
-    /// The values of the switch `leaders` under which the bug's code runs.
+    /// The `leaders` values under which the bug's code runs.
     pub(super) fn leaders(self) -> &'static [&'static str] {
         match (self, BUGS[self as usize].place.split('/').next()) {
             (Bug::DropHintEarly | Bug::CountAnswerTwice, _) => &["none"],
@@ -364,7 +367,7 @@ impl Bugs {
         self.0 & (1 << bug as u32) != 0
     }
 
-    /// The set with one more bug.
+    /// Returns this set with `bug` added.
     #[must_use]
     pub fn with(self, bug: Bug) -> Self {
         Bugs(self.0 | (1 << bug as u32))
@@ -375,7 +378,7 @@ impl Bugs {
         self == Bugs::NONE
     }
 
-    /// The descriptions of the enabled bugs.
+    /// The [`BUGS`] rows for the enabled bugs.
     pub fn rows(self) -> impl Iterator<Item = &'static BugSpec> {
         BUGS.iter().filter(move |row| self.has(row.bug))
     }

@@ -1,4 +1,4 @@
-//! The JSON of `--describe` and `--predict`.
+//! The JSON output for `--describe` and `--predict`.
 
 use serde_json::{Value, json};
 
@@ -9,10 +9,10 @@ use super::{
     BUGS, Bug, ConfigError, Election, Model, Replication, SWITCHES, Settings, Switch, sharded,
 };
 
-/// The version of the JSON that [`describe`] returns.
+/// The format version for [`describe`]'s JSON.
 const DESCRIBE_VERSION: u32 = 1;
 
-/// The version of the JSON that [`prediction`] returns.
+/// The format version for [`prediction`]'s JSON.
 const PREDICT_VERSION: u32 = 1;
 
 /// The cluster size for the predictions in [`describe`].
@@ -26,11 +26,11 @@ const DESCRIBED_NODES: u16 = 3;
 ///  "progress": true, "invariants": true}
 /// ```
 ///
-/// `progress` says whether a majority that is up and connected serves requests without operator intervention.
-/// `invariants` says whether epochs and commit indices behave as in Raft.
+/// `progress` says whether a majority that is up and connected serves requests without operator
+/// intervention. `invariants` says whether epochs and commit indices behave as in Raft.
 ///
 /// # Errors
-/// When the settings make no sense, alone or for so many nodes.
+/// If the settings are invalid, either in themselves or for this cluster size.
 pub fn prediction(
     profile: &str,
     overrides: &[String],
@@ -42,7 +42,7 @@ pub fn prediction(
 
     Ok(json!({
         "invariants": keeps_raft_invariants(&model, nodes),
-        // With a seeded bug not even progress is guaranteed.
+        // With a seeded bug, we can't even guarantee progress.
         "progress": guarantees_progress(&model, nodes) && bugs.is_empty(),
         "predict": PREDICT_VERSION,
         "profile": profile,
@@ -57,14 +57,14 @@ fn guarantees_progress(model: &Model, nodes: u16) -> bool {
     match model {
         Model::SingleLeader(settings) => fails_over(settings),
         Model::Sharded(settings) => {
-            // A majority of the nodes need not contain a majority of a smaller group.
+            // A majority of all nodes doesn't necessarily include a majority in a smaller group.
             let is_everywhere = settings.group_size(nodes) == nodes;
             is_everywhere && fails_over(&settings.groups) && settings.in_doubt_timeout.is_some()
         }
         Model::Eventual(settings) => match settings.leaders {
             Leaders::Many(_) => true,
             Leaders::None(quorums) => {
-                // Both quorums must remain when a minority of the nodes is down.
+                // Both quorums must still be reachable when a minority of nodes is down.
                 let minority = (nodes - 1) / 2;
                 let usable = if quorums.sloppy_quorum { nodes } else { quorums.n };
                 quorums.r.max(quorums.w) + minority <= usable
@@ -143,7 +143,7 @@ fn describe_bugs() -> Vec<Value> {
     bugs
 }
 
-/// Adds the switches of a table, except those that an earlier table has too.
+/// Adds a table's switches, skipping any that an earlier table already added.
 fn add_switches<S>(table: &[Switch<S>], switches: &mut Vec<Value>) {
     for switch in table {
         if !switches.iter().any(|known| known["name"] == switch.name) {

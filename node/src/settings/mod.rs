@@ -1,9 +1,12 @@
-//! The protections of the store as switches, the profiles that set them, and the refused
-//! combinations.
+//! The store's safeguards as switches, the profiles that preset them, and the combinations that we
+//! reject.
 //!
-//! A profile is only a set of values. No code outside this module knows a profile's name.
-//! [`Model`] is the entry point. This file has the settings of the single leader, `sharded/`
-//! those that shards add to it, and `eventual/` those of the other two models.
+//! For example, `--profile raft --set fencing=off` starts from the `raft` values and changes one
+//! switch. We check that the result is consistent, and can then predict that it may lose writes.
+//!
+//! A profile is just a set of values, and no code outside this module knows profile names.
+//! [`Model`] is the entry point. This file has the single-leader settings, `sharded/` adds the
+//! settings for shards, and `eventual/` has the multi-leader and leaderless settings.
 
 mod bugs;
 mod describe;
@@ -27,24 +30,25 @@ pub use predict::{Anomaly, Prediction, predict};
 pub use profile::{PROFILES, Profile};
 pub use switch::{SWITCHES, Switch};
 
-/// With `topology=chain`, the leader serves a follower itself after this many heartbeats without a
-/// response or without progress. One heartbeat may be lost, and one may be late.
+/// With `topology=chain`, the leader replicates to a follower directly after this many heartbeats
+/// without a response or without progress. That allows for one lost heartbeat and one late one.
 pub(crate) const CHAIN_TIMEOUT_HEARTBEATS: u32 = 3;
 
 /// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replication {
-    /// When it is on the disks of a majority (etcd, MongoDB `w: majority`).
+    /// Once a majority has the write on disk (etcd, MongoDB `w: majority`).
     Quorum,
-    /// When it is on the leader's disk; followers get it afterwards (MySQL's and Redis's default).
+    /// Once the leader has the write on disk; followers get it afterwards (MySQL's and Redis's
+    /// default).
     Async,
-    /// When the leader and `replicas` followers have it, or the leader alone after `fallback`
-    /// (MySQL semi-synchronous replication).
+    /// Once the leader and `replicas` followers have the write, or just the leader after the
+    /// `fallback` timeout (MySQL semi-synchronous replication).
     SemiSync,
-    /// When the leader and all standbys have it, however long that takes (PostgreSQL
+    /// Once the leader and all standbys have the write, however long that takes (PostgreSQL
     /// `synchronous_standby_names`).
     Sync,
-    /// When all in-sync replicas have it (Kafka `acks=all` with `min.insync.replicas`).
+    /// Once all in-sync replicas have the write (Kafka `acks=all` with `min.insync.replicas`).
     Isr,
 }
 
@@ -62,18 +66,19 @@ pub enum Level {
 /// When a write that waits for followers becomes visible to others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitPoint {
-    /// After the followers have confirmed it (MySQL `AFTER_SYNC`).
+    /// After the followers confirm the write (MySQL `AFTER_SYNC`).
     AfterSync,
-    /// Before they confirm it; only the writer waits (MySQL `AFTER_COMMIT`).
+    /// Before the followers confirm the write; only the writer waits (MySQL `AFTER_COMMIT`).
     AfterCommit,
 }
 
-/// The followers for which synchronous replication waits.
+/// The followers that synchronous replication waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Standbys {
     /// All followers.
     All,
-    /// These node numbers, except the leader's own. Ascending and never empty.
+    /// The nodes with these numbers, apart from the leader itself. The list is sorted and never
+    /// empty.
     Named(Vec<u16>),
 }
 
@@ -93,11 +98,11 @@ pub enum Election {
     Raft,
     /// A majority agrees on the leader of each epoch with Paxos, after a pre-vote.
     Paxos,
-    /// The most recent log among the nodes that respond in time.
+    /// The node with the most recent log, among the nodes that respond in time.
     MostRecent,
-    /// The longest uptime among the nodes that respond in time.
+    /// The node with the longest uptime, among the nodes that respond in time.
     Seniority,
-    /// The highest number among the nodes that respond in time.
+    /// The node with the highest number, among the nodes that respond in time.
     Bully,
     /// The best node that a token finds on its way around the ring.
     Ring,
@@ -107,12 +112,13 @@ pub enum Election {
     Lease,
 }
 
-/// How long a leader may be silent before it is suspected.
+/// How long a follower waits to hear from its leader before suspecting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suspicion {
     /// The election timeout.
     Fixed,
-    /// Estimated from past silences, between the election timeout and [`Settings::suspicion_max`].
+    /// Estimated from past gaps between the leader's messages. It lies between the election timeout
+    /// and [`Settings::suspicion_max`].
     Adaptive,
 }
 
@@ -129,29 +135,31 @@ pub enum Topology {
 /// Which entries a new leader keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromoteBy {
-    /// All in its log.
+    /// All entries in its log.
     Received,
-    /// Only the applied ones.
+    /// Only the entries that it has applied.
     Applied,
 }
 
-/// When a leader steps down after it has heard of a later one.
+/// When a leader steps down after learning of a newer leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Demote {
-    /// At once.
+    /// Immediately.
     OnContact,
     /// After this delay.
     After(Duration),
-    /// Only when its process ends.
+    /// Only when its process exits.
     Never,
 }
 
 /// Where the strongest reads are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// At the leader, after a majority has confirmed it since the read arrived (Raft, section 8).
+    /// At the leader, once a majority has confirmed its leadership since the read arrived (Raft,
+    /// section 8).
     ReadIndex,
-    /// At the leader, without a round while it has a lease (Raft thesis, section 6.4.1).
+    /// At the leader, with no confirmation round while it holds a lease (Raft thesis, section
+    /// 6.4.1).
     Lease,
     /// At any node that believes it is the leader.
     Leader,
@@ -190,8 +198,8 @@ pub enum Fsync {
     Never,
 }
 
-/// The values of all switches of `leaders=one`. [`SWITCHES`] describes each field under the same name, and
-/// [`Settings::check`] validates the combination.
+/// The values of all `leaders=one` switches. [`SWITCHES`] describes each field under the same name,
+/// and [`Settings::check`] validates the combination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`SWITCHES` describes each field")]
 pub struct Settings {
@@ -234,11 +242,11 @@ pub struct Settings {
     pub suspicion_max: Duration,
     pub ask_window: Duration,
     pub start_grace: Duration,
-    /// No profile has any.
+    /// The enabled seeded bugs. No profile enables any.
     pub bugs: Bugs,
 }
 
-/// Why settings are refused.
+/// Why settings were rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum ConfigError {
@@ -250,12 +258,12 @@ pub enum ConfigError {
     Switch(String),
     #[error("{name}: expected {expected}, got \"{got}\"")]
     Value { name: &'static str, expected: &'static str, got: String },
-    /// A switch or seeded bug of another replication model.
+    /// The switch or seeded bug belongs to a different replication model.
     #[error(
         "{what}: exists only with leaders={needs}, got leaders={leaders}; help: omit it, or choose another profile"
     )]
     OtherModel { what: String, needs: String, leaders: &'static str },
-    /// The values do not fit a cluster of these nodes.
+    /// The values don't suit this cluster's nodes.
     #[error("{what}: expected {expected}; help: {help}")]
     Cluster { what: String, expected: String, help: &'static str },
     /// The values contradict each other.
@@ -282,13 +290,13 @@ impl Settings {
     }
 
     /// The assumed drift between two clocks in one election timeout: 1 percent, which is ten times
-    /// the kernel's largest slew rate.
+    /// the kernel's maximum slew rate.
     pub fn clocks_differ_by(&self) -> Duration {
         self.election_timeout / 100
     }
 
-    /// The longest silence before a follower suspects its leader, or a leader steps down for lack
-    /// of a majority.
+    /// The longest that a follower waits to hear from its leader before suspecting it, or that a
+    /// leader waits to hear from a majority before stepping down.
     pub fn election_timeout_max(&self) -> Duration {
         match self.suspicion {
             Suspicion::Fixed => 2 * self.election_timeout,

@@ -1,4 +1,4 @@
-//! The replication model that the switch `leaders` selects, with the settings of that model.
+//! The replication model that the `leaders` switch selects, together with its settings.
 
 use serde_json::{Map, Value};
 
@@ -12,7 +12,8 @@ use super::{
 pub(super) const LEADERS: &str = "leaders";
 pub(super) const LEADERS_VALUES: &str = "one, many, none";
 
-/// The switches that say where keys are placed and how they are stored.
+/// The switches that determine where and how keys are stored. They can't change after the first
+/// start.
 const FIXED: [&str; 8] = [
     LEADERS,
     "shards",
@@ -24,7 +25,7 @@ const FIXED: [&str; 8] = [
     "conflicts",
 ];
 
-/// The settings of a node.
+/// A node's replication model and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Model {
     /// `leaders=one`
@@ -36,7 +37,7 @@ pub enum Model {
 }
 
 impl Model {
-    /// The name, meaning and settings of every profile, the default first.
+    /// Lists every profile's name, meaning and settings, with the default profile first.
     pub fn profiles() -> impl Iterator<Item = (&'static str, &'static str, Model)> {
         let single = PROFILES.map(|profile| profile.build(Model::SingleLeader));
         let others = eventual::PROFILES.map(|profile| profile.build(Model::Eventual));
@@ -46,8 +47,9 @@ impl Model {
 
     /// Applies `name=value` overrides and seeded bugs to a profile, and validates the result.
     ///
-    /// With the default profile, `leaders` selects the defaults of another model. `shards` turns any
-    /// profile with a single leader into several groups with its settings.
+    /// With the default profile, setting `leaders` switches to another model's defaults. Setting
+    /// `shards` turns any single-leader profile into several groups that each use the profile's
+    /// settings.
     ///
     /// # Errors
     /// If a name or value is unknown, belongs to another model, or contradicts another value.
@@ -85,7 +87,7 @@ impl Model {
         Err(ConfigError::Profile { expected: names.join(", "), got: profile.to_string() })
     }
 
-    /// Enables seeded bugs. Fails if this model does not run the code of one of them.
+    /// Enables seeded bugs. Fails if a bug is in code that this model never runs.
     fn set_bugs(&mut self, bugs: &[Bug]) -> Result<(), ConfigError> {
         if let Some(bug) = bugs.iter().find(|bug| !bug.leaders().contains(&self.leaders())) {
             return Err(self.other_model_error(format!("bug {}", bug.name()), bug.leaders()));
@@ -118,7 +120,8 @@ impl Model {
         }
     }
 
-    /// Changes to the defaults of another value of `leaders`. Only the default profile allows that.
+    /// Switches to the defaults for a different `leaders` value. Only the default profile allows
+    /// that.
     fn with_leaders(self, profile: &str, leaders: &str) -> Result<Self, ConfigError> {
         if leaders == self.leaders() {
             return Ok(self);
@@ -159,7 +162,7 @@ impl Model {
         known.unwrap_or_else(|| Err(self.missing_switch_error(name, value)))
     }
 
-    /// Explains why this model has no switch of this name.
+    /// Explains why this model has no switch with this name.
     fn missing_switch_error(&self, name: &str, value: &str) -> ConfigError {
         let models = Self::leaders_with_switch(name);
         if models.is_empty() {
@@ -193,7 +196,7 @@ impl Model {
         ConfigError::OtherModel { what, needs: models.join(" or "), leaders: self.leaders() }
     }
 
-    /// The value of the switch `leaders`.
+    /// The `leaders` switch's value.
     pub fn leaders(&self) -> &'static str {
         match self {
             Model::SingleLeader(_) | Model::Sharded(_) => "one",
@@ -202,7 +205,7 @@ impl Model {
         }
     }
 
-    /// Every switch of the model with its value, as `/status` and `--describe` print them.
+    /// Returns the model's switches and their values, as `/status` and `--describe` print them.
     pub fn values(&self) -> Map<String, Value> {
         let values = match self {
             Model::SingleLeader(settings) => super::switch::values(SWITCHES, settings),
@@ -214,14 +217,15 @@ impl Model {
         all.map(|(name, value)| (name.to_string(), value.into())).collect()
     }
 
-    /// The values that all nodes of a cluster must share for ever, such as `leaders=none n=3`.
+    /// The values that must be the same on every node and can never change, such as `leaders=none
+    /// n=3`.
     pub(crate) fn fixed_values(&self) -> String {
         let values = self.values();
         let assignment = |name| Some(format!("{name}={}", values.get(name)?.as_str()?));
         FIXED.into_iter().filter_map(assignment).collect::<Vec<_>>().join(" ")
     }
 
-    /// Checks the values against the numbers of all nodes.
+    /// Checks that the settings suit a cluster with these node numbers.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         match self {
             Model::SingleLeader(settings) => settings.check_cluster(nodes),
@@ -266,7 +270,7 @@ impl Model {
 }
 
 impl<S> Profile<S> {
-    /// The name, the meaning and the settings, which `model` wraps.
+    /// Returns the profile's name, meaning and settings, with the settings wrapped by `model`.
     fn build(self, model: fn(S) -> Model) -> (&'static str, &'static str, Model) {
         (self.name, self.meaning, model((self.row)()))
     }

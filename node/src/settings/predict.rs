@@ -1,6 +1,12 @@
 //! Predicts which anomalies a combination of settings allows.
-//! An empty prediction is a guarantee. The simulation checks the guarantees and searches for the
-//! predicted anomalies; `workloads/suites/protections.yaml` does the same with real processes, and
+//!
+//! For example, on three nodes with `replication=async`, an acknowledged write may be on just one
+//! node. The other two can elect a leader without it, so we predict `lost-write`. With
+//! `replication=quorum`, the write is on two nodes, and every election involves at least one of
+//! them.
+//!
+//! An empty prediction is a guarantee. The simulation checks these guarantees and searches for the
+//! predicted anomalies. `workloads/suites/protections.yaml` does the same with real processes, and
 //! `docs/reference/protections.md` compares the two.
 
 use serde::Serialize;
@@ -31,11 +37,11 @@ pub enum Anomaly {
 pub struct Prediction {
     /// The kind of anomaly.
     pub anomaly: Anomaly,
-    /// The switches that allow it, by name.
+    /// The switches that allow the anomaly, by name.
     pub switches: Vec<&'static str>,
     /// An explanation of how the anomaly occurs.
     pub why: String,
-    /// Whether it can occur without crashes, partitions or unusual delays.
+    /// Whether the anomaly can occur without crashes, partitions or unusual delays.
     pub without_faults: bool,
 }
 
@@ -71,8 +77,8 @@ pub fn predict(settings: &Settings, nodes: u16) -> Vec<Prediction> {
 
 /// Writes that are lost when another node becomes the leader.
 fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
-    // An acknowledged write is on at least `holders` nodes, and the winner of an election has the entries
-    // of at least `covered` nodes. The write is safe only if these two sets must have a node in common.
+    // An acknowledged write is on at least `holders` nodes, and an election winner has the entries
+    // from at least `covered` nodes. The write is safe only if these two sets must overlap.
     let holders = holders(settings, nodes);
     let covered = compared(settings, nodes);
     let must_overlap = holders.saturating_add(covered) > nodes;
@@ -106,7 +112,7 @@ fn predict_failovers(settings: &Settings, nodes: u16, found: &mut Vec<Prediction
     }
 }
 
-/// How many nodes are certain to hold an acknowledged write.
+/// How many nodes are guaranteed to hold an acknowledged write.
 fn holders(settings: &Settings, nodes: u16) -> u16 {
     match settings.replication {
         Replication::Async => 1,
@@ -117,7 +123,7 @@ fn holders(settings: &Settings, nodes: u16) -> u16 {
         Replication::SemiSync => 1,
         Replication::Sync => match &settings.standbys {
             Standbys::All => nodes,
-            // The leader may itself be one of the named standbys.
+            // The leader may itself be a named standby.
             Standbys::Named(named) if named.len() < usize::from(nodes) => {
                 u16::try_from(named.len()).unwrap_or(nodes)
             }
@@ -127,7 +133,7 @@ fn holders(settings: &Settings, nodes: u16) -> u16 {
     }
 }
 
-/// The number of nodes, itself included, whose entries an election winner is guaranteed to hold.
+/// An election winner is guaranteed to hold the entries from this many nodes, including itself.
 fn compared(settings: &Settings, nodes: u16) -> u16 {
     if !settings.completeness {
         return 1;
@@ -248,7 +254,7 @@ fn predict_other_reads(settings: &Settings, nodes: u16, found: &mut Vec<Predicti
     }
 }
 
-/// Anomalies of statements, resent writes and compare-and-set.
+/// Anomalies from statements, resent writes and compare-and-set.
 fn predict_commands(settings: &Settings, nodes: u16, found: &mut Vec<Prediction>) {
     if settings.log_format == LogFormat::Statement {
         found.push(Prediction::with_faults(
@@ -357,7 +363,7 @@ mod tests {
         }
     }
 
-    /// The value of `key:` in a line, up to the end of its braces.
+    /// Returns the text inside `key: {...}` in a line.
     fn braces<'a>(line: &'a str, key: &str) -> Option<&'a str> {
         let rest = line.split_once(&format!("{key}: {{"))?.1;
         Some(rest.split_once('}')?.0)
@@ -384,7 +390,7 @@ mod tests {
                     predicted.extend([("read-your-writes", true), ("stale-read", false)]);
                 }
                 if target.contains("without-peers") {
-                    // Caused by the operator, whom the prediction takes to be correct.
+                    // Caused by operator error, which the prediction doesn't cover.
                     predicted.insert(("lost-write", false));
                 }
                 let expected = expected.take().expect("a canary expects something");

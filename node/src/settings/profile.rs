@@ -12,7 +12,7 @@ use crate::settings::Bugs;
 /// A named preset.
 #[derive(Clone, Copy, Debug)]
 pub struct Profile<S = Settings> {
-    /// Its name on the command line.
+    /// The profile's name on the command line.
     pub name: &'static str,
     /// A one-sentence description.
     pub meaning: &'static str,
@@ -20,7 +20,7 @@ pub struct Profile<S = Settings> {
     pub(super) row: fn() -> S,
 }
 
-/// Every profile of `leaders=one`, the default first.
+/// Every `leaders=one` profile, with the default first.
 pub const PROFILES: [Profile; 8] = [
     Profile {
         name: "raft",
@@ -72,7 +72,7 @@ pub const PROFILES: [Profile; 8] = [
     },
 ];
 
-/// The settings with all protections on, with which the node is Raft.
+/// The settings with all safeguards on, which make the node run plain Raft.
 pub(super) fn raft() -> Settings {
     Settings {
         replication: Replication::Quorum,

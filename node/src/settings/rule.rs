@@ -1,4 +1,4 @@
-//! The form in which every model lists the combinations of values that it refuses.
+//! Validation rules, which every model uses to list the combinations of values that it rejects.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use super::ConfigError;
 /// The longest time that the rules allow for a timeout or a delay.
 pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A condition on the values of some switches, evaluated for certain settings.
+/// A constraint on some switches, already evaluated for particular settings.
 pub(super) struct Rule {
     pub(super) is_broken: bool,
-    /// The switches that a refusal shows with their values, by name.
+    /// The switches to show in the error message, along with their values.
     pub(super) switches: &'static [&'static str],
     /// Why the combination makes no sense.
     pub(super) why: &'static str,
@@ -19,7 +19,8 @@ pub(super) struct Rule {
 }
 
 impl Rule {
-    /// The error for settings that break this rule. `values` has the name and value of each switch.
+    /// Builds the error for settings that break this rule. `values` holds each switch's name and
+    /// value.
     pub(super) fn refusal(&self, values: &[(&'static str, String)]) -> ConfigError {
         let mut assignments = Vec::new();
         for switch in self.switches {

@@ -1,6 +1,6 @@
-//! The table of switches: name, meaning, values, and how to read and set each.
+//! The switch table: each switch's name, meaning and values, and how to read and set it.
 //!
-//! The command line sets switches through it, `/status` and `--describe` print it.
+//! The command line sets switches through this table, and `/status` and `--describe` print it.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use super::{
     Replication, Routing, Settings, Standbys, Suspicion, Topology, WaitPoint,
 };
 
-/// One switch of the settings `S`.
+/// One switch in the settings type `S`.
 #[derive(Debug)]
 pub struct Switch<S = Settings> {
-    /// Its name in `--set name=value`.
+    /// The switch's name in `--set name=value`.
     pub name: &'static str,
-    /// A one-sentence description of the switch.
+    /// A one-sentence description.
     pub meaning: &'static str,
-    /// Its values, as text.
+    /// The allowed values, as text for users.
     pub values: &'static str,
     pub(super) read: fn(&S) -> String,
     pub(super) write: fn(&mut S, &str) -> Option<()>,
@@ -52,7 +52,7 @@ impl<S> Switch<S> {
     }
 }
 
-/// Sets the switch of a table that has this name; `None` if there is none.
+/// Sets the switch called `name`. Returns `None` if the table has no such switch.
 pub(super) fn set<S>(
     table: &[Switch<S>],
     settings: &mut S,
@@ -62,7 +62,7 @@ pub(super) fn set<S>(
     table.iter().find(|switch| switch.name == name).map(|switch| switch.set(settings, value))
 }
 
-/// The name and value of every switch of a table.
+/// Returns the name and value for every switch in a table.
 pub(super) fn values<S>(table: &[Switch<S>], settings: &S) -> Vec<(&'static str, String)> {
     table.iter().map(|switch| (switch.name, switch.get(settings))).collect()
 }
@@ -183,7 +183,7 @@ macro_rules! heartbeat {
 
 pub(super) use {fsync, heartbeat, number, on_off, snapshot_entries, span, words};
 
-/// Every switch of `leaders=one`, in the order in which they are printed.
+/// Every `leaders=one` switch, in printing order.
 pub static SWITCHES: &[Switch] = &[
     words!(
         "replication", replication,

@@ -1,4 +1,7 @@
-//! The combinations of values that are refused, each with its reason.
+//! The combinations of values that we reject, each with its reason.
+//!
+//! Unsafe settings are allowed; contradictory ones aren't. For example, we reject `fencing=on
+//! demote=never`, because fenced followers refuse an old leader, so it has no reason to stay on.
 
 use std::time::Duration;
 
@@ -19,8 +22,8 @@ impl Settings {
         }
     }
 
-    /// Checks that the settings fit a cluster of the nodes with these ids, for example that each
-    /// standby is one of them.
+    /// Checks that the settings suit a cluster with these node IDs, for example that each standby
+    /// is a member.
     pub fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         let refuse = |name: &str, expected: String, help| {
             Err(ConfigError::Cluster { what: self.assignment(name), expected, help })
@@ -54,8 +57,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Checks that the settings keep their guarantees while `before` voters are changed into the
-    /// nodes `after`.
+    /// Checks that the settings keep their guarantees during a membership change, from `before`
+    /// voters to the nodes in `after`.
     pub fn check_change(&self, before: usize, after: &[u16]) -> Result<(), ConfigError> {
         if !self.majority {
             return Err(ConfigError::Invalid {
@@ -76,9 +79,9 @@ impl Settings {
         self.check_quorum_overlap(before, after.len())
     }
 
-    /// Checks that a change from `before` to `after` voters cannot lose an acknowledged write. A write must
-    /// be on a majority, because a smaller set need not include any of the nodes that elect the next
-    /// leader.
+    /// Checks that a change from `before` to `after` voters cannot lose an acknowledged write. A
+    /// write must be on a majority, because a smaller set might not overlap the nodes that elect
+    /// the next leader.
     fn check_quorum_overlap(&self, before: usize, after: usize) -> Result<(), ConfigError> {
         // The switch that decides how many nodes hold an acknowledged write, and that number.
         let (switch, acknowledging) = match self.replication {
@@ -89,7 +92,7 @@ impl Settings {
                 ("replicas", usize::from(self.replicas) + 1)
             }
             Replication::Sync => match &self.standbys {
-                // Nothing is added for the leader, because it may be one of the named nodes.
+                // We don't add one for the leader, because it may be a named standby itself.
                 Standbys::Named(named) => ("standbys", named.len()),
                 Standbys::All => ("standbys", after),
             },
@@ -275,7 +278,7 @@ impl Settings {
         ]
     }
 
-    /// The rules on when a leader steps down or resumes.
+    /// The rules for when a leader steps down or resumes.
     fn leadership_rules(&self) -> [Rule; 4] {
         let elects_by_lock = self.election == Election::Lease;
 
@@ -310,7 +313,7 @@ impl Settings {
         ]
     }
 
-    /// The rules on how often snapshots are saved and heartbeats are sent and expected.
+    /// The rules for snapshot intervals, heartbeat intervals and timeouts.
     fn interval_rules(&self) -> [Rule; 5] {
         [
             Rule {

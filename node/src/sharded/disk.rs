@@ -1,8 +1,11 @@
-//! One write-ahead log and one snapshot file for all groups of a node.
+//! One write-ahead log and one snapshot file, shared by all groups on a node.
 //!
-//! The records of all groups in a batch share one sync, so more groups do not mean more syncs. The
-//! price is that the log can be purged only up to the oldest record that any group needs, and that
-//! every snapshot rewrites the images of all groups.
+//! All groups' records in a batch share one sync, so more groups don't mean more syncs. The price
+//! is that we can purge the log only up to the oldest record that any group needs, and that every
+//! snapshot rewrites all groups' images.
+//!
+//! For example, if busy g1 has snapshotted past record 9,000 but idle g2 still needs record 10, we
+//! can't purge past record 10. We eventually make g2 take a snapshot too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -14,13 +17,13 @@ use crate::replica::{Effect, Input, Job, Startup};
 use crate::state::GroupId;
 use crate::storage::wal::{Record, Token};
 
-/// Set in the kind of every record, so that a node without shards refuses the log.
+/// A flag set in every record's kind, so that an unsharded node rejects the log.
 const KIND_SHARDED: u8 = 0x80;
 
-/// The first byte of the snapshot. It differs from those of the other models.
+/// The snapshot's first byte. The other models use different values.
 const IMAGE_VERSION: u8 = 0xc2;
 
-/// Groups that hold back the log are compacted at least after this many bytes.
+/// We look for groups that hold back the log at least once per this many log bytes.
 const PERIOD_BYTES: usize = 256 << 20;
 
 const OTHER_GROUPS: &str = "the data belongs to other groups than those of this node; help: start \
@@ -28,29 +31,31 @@ const OTHER_GROUPS: &str = "the data belongs to other groups than those of this 
 
 pub(super) struct SharedDisk {
     groups: BTreeMap<GroupId, GroupDisk>,
-    /// The records of the current batch.
+    /// The current batch's records.
     gathered: Vec<Record>,
     /// The records in the log, counted as in [`Effect::Purge`], including the gathered ones.
     records: u64,
     purged: u64,
     submitted: Token,
     unflushed: VecDeque<UnflushedBatch>,
-    /// The number of the last [`Effect::Save`], and of the last one that is on disk.
+    /// The last [`Effect::Save`]'s number. `saved` is the last one that is on disk.
     saves: u64,
     saved: u64,
-    /// Whether a group has a new image, and whether the log must wait for it.
+    /// `Some` if a group has a new image to save. The flag says whether the log must wait for that
+    /// image.
     unsaved: Option<bool>,
-    /// The value of `records` when [`SharedDisk::laggards`] last reported, and the bytes since.
+    /// The value of `records` when [`SharedDisk::laggards`] last reported. `period_bytes` counts
+    /// the bytes since then.
     period_start: u64,
     period_bytes: usize,
 }
 
-/// The batch of one group on its way to the disk.
+/// One group's batch on its way to the disk.
 struct UnflushedBatch {
-    /// The token of the shared log with which it is flushed.
+    /// The shared log's token for the flush that includes this batch.
     shared_token: Token,
     group: GroupId,
-    /// The token under which the group knows it.
+    /// The group's own token for this batch.
     own_token: Token,
 }
 
@@ -63,30 +68,30 @@ struct GroupDisk {
     saving: Option<PendingSave>,
 }
 
-/// The number of records before a batch of one group.
+/// Where a group's batch starts, as a count of earlier records.
 struct BatchStart {
-    /// Of that group.
+    /// Earlier records from the same group.
     own: u64,
-    /// Of all groups.
+    /// Earlier records from all groups.
     all: u64,
 }
 
-/// An image of a group that is not on disk yet.
+/// A group's image that isn't on disk yet.
 struct PendingSave {
-    /// The number of the first file that holds the image.
+    /// The first snapshot file that holds the image, by its save number.
     file: u64,
     /// The group's number for the image.
     number: u64,
 }
 
-/// The image of one group as it was found in the file.
+/// A group's image, as read from the snapshot file.
 struct StoredImage {
     group: GroupId,
     stands_alone: bool,
     bytes: Vec<u8>,
 }
 
-/// The image of one group. It is encoded once, in the thread that saves it.
+/// A group's image. We encode it only once, on the thread that saves it.
 #[derive(Clone)]
 struct Image {
     job: Job<Vec<u8>>,
@@ -95,8 +100,8 @@ struct Image {
 }
 
 impl SharedDisk {
-    /// Splits what was found on disk into one [`Startup`] for each of the `hosted` groups. They have
-    /// the node's seed and no peers.
+    /// Splits the data found on disk into one [`Startup`] per `hosted` group. Each has the node's
+    /// seed and no peers.
     pub(super) fn open(
         startup: &Startup,
         hosted: &[GroupId],
@@ -106,7 +111,7 @@ impl SharedDisk {
             hosted.iter().map(|group| (*group, without_data(startup))).collect();
 
         for Record { kind, payload } in &startup.records {
-            // A record of a group has a flag in its kind, and the id of the group in its payload.
+            // Each record has the sharded flag in its kind, and its group ID in its payload.
             ensure!(kind & KIND_SHARDED != 0, OTHER_GROUPS);
             let mut payload = payload.clone();
             let group = untag(&mut payload).context(OTHER_GROUPS)?;
@@ -124,8 +129,8 @@ impl SharedDisk {
             own.snapshot = Some(bytes.clone());
             own.snapshot_stands_alone |= stands_alone;
 
-            // One snapshot file holds the images of all groups, so the next one needs this image
-            // again. It is already encoded, so the job that would encode it never runs.
+            // One snapshot file holds all groups' images, so the next file needs this image again.
+            // It is already encoded, so the placeholder job never runs.
             let bytes = Arc::new(OnceLock::from(bytes));
             disk.group(group).image = Some(Image { job: Job::new(Vec::new), bytes, stands_alone });
         }
@@ -152,7 +157,7 @@ impl SharedDisk {
         self.groups.get_mut(&group).expect("only the groups of this node use its disk")
     }
 
-    /// Notes that a batch of a group, with this many records, is next in the log.
+    /// Records that the log's next `records` records are a batch from `group`.
     fn count(&mut self, group: GroupId, records: u64) {
         let before = self.records;
         self.records += records;
@@ -174,7 +179,8 @@ impl SharedDisk {
         }
     }
 
-    /// The group's last batch always stays, because it repeats the records that must survive.
+    /// Marks a group's first `records` records as no longer needed. We always keep the group's last
+    /// batch, because it repeats the records that must survive.
     pub(super) fn purge(&mut self, group: GroupId, records: u64) {
         let batches = &mut self.group(group).batches;
         let begun = batches.partition_point(|start| start.own <= records);
@@ -216,8 +222,8 @@ impl SharedDisk {
         }
     }
 
-    /// Writes the file with the images of all groups, if one of them is new. While a file is being
-    /// written, new images are collected for the next, unless the log must wait for them.
+    /// Writes a snapshot file with all groups' images, if any image is new. While one file is being
+    /// written, we collect new images for the next, unless the log must wait for them.
     fn save_new_images(&mut self, effects: &mut Vec<Effect>) {
         let Some(blocks_log) = self.unsaved else { return };
         let is_saving = self.saved != self.saves;
@@ -236,14 +242,14 @@ impl SharedDisk {
         effects.push(Effect::Save { number: self.saves, image, stands_alone: false, blocks_log });
     }
 
-    /// The inputs that a flush of the log means for the groups.
+    /// Translates a log flush into inputs for the groups.
     pub(super) fn on_flushed(&mut self, token: Token) -> Vec<(GroupId, Input)> {
         let count = self.unflushed.partition_point(|batch| batch.shared_token <= token);
         let flushed = self.unflushed.drain(..count);
         flushed.map(|batch| (batch.group, Input::Flushed(batch.own_token))).collect()
     }
 
-    /// The inputs that a saved file means for the groups.
+    /// Translates a saved snapshot file into inputs for the groups.
     pub(super) fn on_saved(&mut self, file: u64) -> Vec<(GroupId, Input)> {
         self.saved = file;
 
@@ -259,8 +265,9 @@ impl SharedDisk {
         inputs
     }
 
-    /// Once per `period` records, the groups that still need records from before that period. A
-    /// group with few writes takes no snapshot by itself, and would keep the whole log.
+    /// Once every `period` records, returns the groups that still need records from before that
+    /// period. A group with few writes never takes a snapshot by itself, so it would keep the whole
+    /// log from being purged.
     pub(super) fn laggards(&mut self, period: u64) -> Vec<GroupId> {
         if self.records - self.period_start < period && self.period_bytes < PERIOD_BYTES {
             return Vec::new();
@@ -284,8 +291,9 @@ fn without_data(startup: &Startup) -> Startup {
     Startup { initial_peers: None, snapshot: None, records: Vec::new(), archived: 0, ..*startup }
 }
 
-/// The file is a version byte, the images, and the CRC32C of both. Each image is preceded by its
-/// length as a `u32`, and ends with its `stands_alone` flag and its tag. Numbers are little-endian.
+/// Encodes the snapshot file: a version byte, the images, and a CRC32C over both. Each image is
+/// preceded by its length as a `u32`, and ends with its `stands_alone` flag and its tag. Numbers
+/// are little-endian.
 fn encode(images: &[(GroupId, Image)]) -> Vec<u8> {
     let mut file = vec![IMAGE_VERSION];
     for (group, Image { job, bytes, stands_alone }) in images {

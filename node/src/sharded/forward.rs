@@ -1,8 +1,11 @@
-//! Calls to a group of which this node has no replica: `replicas-per-shard`.
+//! Forwards calls to groups that this node doesn't host, as happens with `replicas-per-shard`.
 //!
-//! The router sends such a call to a member of the group, if possible to its leader. That node's
-//! router hands it to its replica, and returns the outcome. A call goes to a second member only if
-//! it has certainly not reached the first.
+//! We send the call to a group member, preferably the leader. That node's router hands the call to
+//! its replica and returns the outcome.
+//!
+//! We try a second member only if the call definitely didn't reach the first. For example, if our
+//! frame to n4 is dropped before being sent, we try n5. If the connection to n4 breaks after we
+//! sent the frame, the outcome is unknown, and we don't retry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +21,10 @@ use crate::settings::{Bug, Bugs};
 use crate::state::GroupId;
 use crate::types::{NodeId, Now, millis};
 
-/// The most calls of this node that wait for other nodes.
+/// The most forwarded calls that may be waiting for a response.
 const FORWARDS_MAX: usize = 65_536;
 
-/// The payload of a frame between routers.
+/// A message between routers.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Message {
     Call(ForwardedCall),
@@ -36,9 +39,9 @@ pub(super) struct ForwardedCall {
     timeout_ms: u64,
 }
 
-/// The calls of this node that wait for another node, and the member of each group to ask next.
+/// The forwarded calls that are waiting for a response, and which member to ask next in each group.
 pub(super) struct Forwards {
-    /// By group. The member to ask is the first.
+    /// Each group's members, with the preferred member first.
     members: Vec<Vec<NodeId>>,
     pending: BTreeMap<u64, Forward>,
     next_number: u64,
@@ -50,7 +53,7 @@ pub(super) struct Forward {
     pub(super) group: GroupId,
     pub(super) request: Request,
     pub(super) deadline: Now,
-    /// The members to which it was sent, in that order.
+    /// The members that we have sent the call to, in order.
     pub(super) asked: Vec<NodeId>,
 }
 
@@ -60,7 +63,7 @@ impl Forwards {
         Forwards { members, pending: BTreeMap::new(), next_number: first_number, bugs }
     }
 
-    /// Sends later calls to another member than the one that has failed this call.
+    /// Steers later calls away from the member that failed this call.
     fn avoid_receiver(&mut self, forward: &Forward) {
         let members = &mut self.members[forward.group.index()];
         if members.first() == forward.asked.last() {
@@ -84,14 +87,14 @@ impl Forwards {
         failed
     }
 
-    /// Forgets the calls whose deadline has passed. Their tasks are told by `Waits::expire_calls`.
+    /// Forgets calls that are past their deadline. `Waits::expire_calls` notifies their tasks.
     pub(super) fn expire(&mut self, now: Now) {
         self.take_failed(|forward| forward.deadline <= now);
     }
 }
 
 impl Host {
-    /// Sends a call to a member that it was not sent to yet, or fails it.
+    /// Sends a call to a member that we haven't tried yet, or fails the call.
     pub(super) fn forward(&mut self, mut forward: Forward) {
         let Forward { call, group, deadline, .. } = forward;
         let Some(members) = self.forwards.members.get(group.index()) else {
@@ -163,7 +166,7 @@ impl Host {
     }
 }
 
-/// At a member of the group: executes the call of another node, and returns its outcome.
+/// Runs on a group member: executes another node's call, and sends back the outcome.
 pub(super) async fn serve(task: Task, from: NodeId, call: ForwardedCall) {
     let ForwardedCall { number, group, request, timeout_ms } = call;
     let deadline = task.now() + Duration::from_millis(timeout_ms).min(TIMEOUT_MAX);

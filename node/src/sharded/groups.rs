@@ -1,6 +1,6 @@
-//! The replicas that this node has, which share its connections and its disk.
+//! This node's group replicas, which share its connections and its disk.
 //!
-//! Only a group that got an input does any work in a batch.
+//! In each batch, only the groups that received an input do any work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,22 +23,21 @@ pub(super) struct Groups {
     disk: SharedDisk,
     snapshot_entries: u64,
     wall: WallTime,
-    /// Frames that belong to no group of this node.
+    /// How many frames we rejected because they belong to no group on this node.
     rejected: u64,
     pub(super) effects: Vec<Effect>,
 }
 
 struct Member {
     replica: SingleLeader,
-    /// Whether it got an input since its last batch.
+    /// Whether the replica received an input since its last batch.
     is_touched: bool,
-    /// Its timer at the end of that batch.
+    /// The replica's next timer, as of its last batch.
     timer: Now,
 }
 
 impl Groups {
-    /// Recovers a replica for each group of which this node is a member. `nodes` are all nodes of
-    /// the cluster.
+    /// Recovers a replica for each group that this node hosts. `nodes` lists the whole cluster.
     pub(super) fn open(
         startup: &Startup,
         settings: &ShardedSettings,
@@ -61,7 +60,7 @@ impl Groups {
             members.insert(group, Member { replica, is_touched: true, timer: Now::ZERO });
         }
 
-        // The router also needs connections to the nodes of other groups.
+        // The router also needs connections to the nodes that host other groups.
         let all = Configuration::initial(nodes.iter().copied());
         Ok(Groups {
             members,
@@ -73,7 +72,7 @@ impl Groups {
         })
     }
 
-    /// The groups of which this node has a replica.
+    /// The groups that this node hosts.
     pub(super) fn hosted(&self) -> impl Iterator<Item = GroupId> {
         self.members.keys().copied()
     }
@@ -82,7 +81,7 @@ impl Groups {
         self.members.get(&group).map(|member| &member.replica)
     }
 
-    /// The applied state of this node's replica of a group, which can be out of date.
+    /// A group's applied state on this node, which can be out of date.
     pub(super) fn shard(&self, group: GroupId) -> Option<&Shard> {
         self.replica(group)?.state().shard()
     }
@@ -92,7 +91,7 @@ impl Groups {
         self.replica(group).filter(|replica| replica.is_leader())?.state().shard()
     }
 
-    /// Ignores a group of which this node has no replica.
+    /// Passes an input to one group. Does nothing if this node doesn't host the group.
     pub(super) fn step_one(&mut self, now: Now, group: GroupId, input: Input) {
         let Some(member) = self.members.get_mut(&group) else { return };
         member.replica.step(now, Input::Clock(self.wall));
@@ -107,14 +106,15 @@ impl Groups {
             Input::Flushed(token) => self.disk.on_flushed(token),
             Input::Saved { number, .. } => self.disk.on_saved(number),
             Input::Computed { number } => {
-                // `translate` has put the group into the lowest byte of the number.
+                // `translate` put the group in the number's lowest byte.
                 vec![(GroupId(number as u8), Input::Computed { number: number >> 8 })]
             }
             Input::Tick => {
                 let due = self.members.iter().filter(|(_, own)| own.replica.next_timer() <= now);
                 due.map(|(group, _)| (*group, Input::Tick)).collect()
             }
-            // Each group counts its receipts from a random number, so only one knows a receipt.
+            // Each group numbers its receipts from a random start, so only one group will recognize
+            // a receipt.
             Input::Unsent(_) | Input::LinkLost(_) | Input::Closed(_) => {
                 self.hosted().map(|group| (group, input.clone())).collect()
             }
@@ -126,7 +126,7 @@ impl Groups {
         }
     }
 
-    /// Logs only now and then, so that a stranger cannot fill the disk.
+    /// Counts a rejected frame. We log only occasionally, so that an attacker can't fill the disk.
     pub(super) fn reject(&mut self, from: NodeId) {
         self.rejected += 1;
         if self.rejected.is_power_of_two() {
@@ -138,8 +138,8 @@ impl Groups {
         }
     }
 
-    /// Ends the batch of every group that got an input, and collects its replies. Returns those
-    /// groups.
+    /// Ends the batch for every group that received an input, and collects the replies. Returns
+    /// those groups.
     pub(super) fn finish_groups(
         &mut self,
         now: Now,
@@ -159,8 +159,8 @@ impl Groups {
         touched
     }
 
-    /// Turns the effect of a group into one of the node. Replies go to `replies` instead, and
-    /// writes go to the shared disk.
+    /// Turns a group's effect into a node effect. Replies go to `replies` instead, and writes go to
+    /// the shared disk.
     fn translate(
         &mut self,
         group: GroupId,
@@ -176,14 +176,14 @@ impl Groups {
             }
             Effect::Send { to, mut payload, receipt, .. } => {
                 tag(group, &mut payload);
-                // The heartbeat of one group must not replace that of another.
+                // One group's heartbeat must not replace another group's.
                 Effect::Send { to, payload, replaceable: false, receipt }
             }
             Effect::Archive { name, lines } => {
                 Effect::Archive { name: format!("{group}-{name}"), lines }
             }
             Effect::Compute { number, job } => {
-                // The lowest byte of the number says which group gets the result.
+                // The number's lowest byte says which group gets the result.
                 Effect::Compute { number: number.map(|own| own << 8 | u64::from(group.0)), job }
             }
             Effect::Log(severity, line) => Effect::Log(severity, format!("{group}: {line}")),
@@ -193,8 +193,8 @@ impl Groups {
         self.effects.push(effect);
     }
 
-    /// Compacts the groups that keep the shared log from being purged. The period is twice that in
-    /// which groups with equal load take snapshots by themselves.
+    /// Compacts the groups that keep the shared log from being purged. We wait twice as long as
+    /// equally loaded groups would need to take snapshots by themselves.
     pub(super) fn compact_laggards(&mut self) {
         let entries =
             |member: &Member| self.snapshot_entries.max(member.replica.state().len() as u64);

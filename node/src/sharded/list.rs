@@ -1,4 +1,4 @@
-//! Lists of all keys with a prefix. They ask only the groups that can own such a key.
+//! Lists all keys with a prefix, asking only the groups that can own such keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use crate::state::{
 };
 use crate::types::Now;
 
-/// The most lists across groups that a node coordinates at once. Each can hold megabytes.
+/// The most cross-group lists that a node coordinates at once. Each can hold megabytes.
 const LISTS_MAX: usize = 32;
 
-/// Makes one attempt of `request`, which lists the keys with `prefix`. If a single group can own
-/// such keys, it gets the request as it is. Otherwise each group lists its part.
+/// Makes one attempt at `request`, which lists the keys with `prefix`. If only one group can own
+/// such keys, we pass it the request unchanged. Otherwise each group lists its part.
 pub(super) async fn list(
     task: &Task,
     request: &Request,
@@ -47,7 +47,7 @@ pub(super) async fn list(
     outcome
 }
 
-/// Reads the parts of a list from several groups, with or without locks.
+/// Reads a list's parts from several groups, with or without locks.
 async fn list_across(
     task: &Task,
     request: &Request,
@@ -62,7 +62,7 @@ async fn list_across(
         return scatter_gather(task, scopes, Request::Read, evaluate, deadline).await;
     }
 
-    // The attempt would fail, and its locks in the other groups would delay the end of the move.
+    // The attempt would fail, and its locks in the other groups would keep the move from finishing.
     if task.host().knows_frozen(positions) {
         return BUSY;
     }
@@ -78,7 +78,7 @@ fn evaluate(entries: Entries) -> (Answer, Writes) {
 }
 
 impl Host {
-    /// The parts of a range that each group owns, by the router's map.
+    /// Splits a range by owning group, according to the router's map.
     fn divide(&self, range: &Range) -> BTreeMap<GroupId, Vec<Range>> {
         let mut parts = BTreeMap::<GroupId, Vec<Range>>::new();
         for placement in self.map.placements() {
@@ -89,7 +89,7 @@ impl Host {
         parts
     }
 
-    /// Whether a replica of this node has frozen a part of a range.
+    /// Whether any replica on this node has frozen part of `range`.
     fn knows_frozen(&self, range: &Range) -> bool {
         let mut shards = self.groups.hosted().filter_map(|group| self.groups.shard(group));
         shards.any(|shard| shard.is_frozen_in(range))

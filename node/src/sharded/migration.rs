@@ -1,13 +1,15 @@
-//! Moving a range to another group. Switch: `move-order`.
+//! Moves a key range to another group. Implements the `move-order` switch.
 //!
-//! 1. `Move` freezes the range at the source. Prepared transactions may still end.
-//! 2. `Install` copies it to the target in chunks. With the last chunk the target owns it.
-//! 3. `Drop` ends the source's ownership, and deletes its copy in chunks.
+//! For example, to move a range from g1 to g2:
 //!
-//! A target that is full refuses the move for good, and `Cancel` unfreezes the range at the source.
+//! 1. `Move` freezes the range at g1. Prepared transactions may still finish.
+//! 2. `Install` copies the range to g2 in chunks. With the last chunk, g2 becomes the owner.
+//! 3. `Drop` ends g1's ownership, and deletes its copy in chunks.
 //!
-//! The source's leader drives the move from its replicated state, so its successor continues it.
-//! Every step can be repeated.
+//! If g2 is full, it refuses the move permanently, and `Cancel` unfreezes the range at g1.
+//!
+//! The source group's leader drives the move from the replicated state, so a new leader can pick it
+//! up. Every step is safe to repeat.
 
 use std::sync::Arc;
 
@@ -18,12 +20,12 @@ use crate::settings::Bug;
 use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, Refusal, ShardCommand};
 use crate::types::Now;
 
-/// Handles an operator's request to move a range of keys to the group `to`. Several groups may own parts of
-/// the range, and the parts are moved one after the other.
+/// Handles an operator's request to move a key range to the group `to`. If several groups own parts
+/// of the range, we move the parts one at a time.
 ///
-/// The same command `Move` starts a move and waits for its end. The source answers `Owner` once it has
-/// handed the part over. That updates this node's map, so the next `Move` goes to the target, whose own
-/// `Owner` confirms the arrival.
+/// We use the same `Move` command both to start a move and to poll for its completion. Once the
+/// source has handed its part over, it responds with `Owner`. That updates this node's map, so the
+/// next `Move` goes to the target, whose own `Owner` response confirms the arrival.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
     if let Err(why) = check_move(task, &range, to) {
         return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));
@@ -40,8 +42,8 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
 
         if let Some(Answer::Owner(placement)) = outcome.answer() {
             task.host().map.assign(&placement.range, placement.group);
-            // A part has arrived only when the target itself says that it owns it. The rest of the
-            // range, if there is one, starts at the end of that part.
+            // A part has arrived only when the target itself claims to own it. Any remaining range
+            // starts where that part ends.
             if group == to && placement.group == to {
                 match placement.range.end.clone().filter(|end| range.ends_after(end)) {
                     Some(next) => range.start = next,
@@ -74,14 +76,15 @@ fn is_quota_exceeded(outcome: &Outcome) -> bool {
     outcome.answer() == Some(&Answer::Refused(Refusal::QuotaExceeded))
 }
 
-/// At the source's leader: drives its move until that has ended or this node no longer leads.
+/// Runs on the source group's leader: drives its move until the move finishes or this node loses
+/// leadership.
 pub(super) async fn drive(task: Task, source: GroupId) {
     let current = || task.host().groups.led_shard(source)?.moving().cloned();
     let Some(Move { number, range, to, .. }) = current() else { return };
     let line = format!("{source}: moves {range} to {to}");
     task.host().groups.effects.push(Effect::Log(Severity::Info, line));
 
-    // The key at which the next chunk starts; `None` when the target has all.
+    // The key where the next chunk starts; `None` once the target has everything.
     let mut from = Some(Arc::<str>::default());
     while let Some(moving) = current().filter(|moving| moving.number == number) {
         let has_advanced = match moving.stage {
@@ -120,7 +123,8 @@ async fn copy_chunk(
     outcome.is_written()
 }
 
-/// Returns `None` while a transaction that was prepared before the freeze has locks in the range.
+/// Returns the next chunk to copy, or `None` while a transaction that was prepared before the
+/// freeze holds locks in the range.
 fn next_chunk(task: &Task, source: GroupId, moving: &Move, from: &Arc<str>) -> Option<Chunk> {
     let host = task.host();
     let state = host.groups.replica(source)?.state();

@@ -1,11 +1,14 @@
-//! Shards: several single-leader groups in each process, each of which owns some ranges of the keys.
+//! Sharding: each process runs several single-leader groups, and each group owns some key ranges.
 //! `docs/internals/sharded-store.md` describes the switches.
 //!
-//! A node has a replica of some or all groups (`groups.rs`), which share one log (`disk.rs`), and
-//! forwards requests for the others (`forward.rs`). There is no service for the shard map: the
-//! replicated state of each group says what it owns (`state/shard/`). Whatever involves more than one
-//! group is a task (`task.rs`): routing a request (`router.rs`), a list (`list.rs`), moving a range
-//! (`migration.rs`), and two-phase commit (`two_phase.rs`).
+//! A node hosts replicas for some or all groups (`groups.rs`), which share one log (`disk.rs`). It
+//! forwards requests for the other groups (`forward.rs`). There is no separate shard map service:
+//! each group's replicated state says what that group owns (`state/shard/`).
+//!
+//! Anything that involves more than one group runs as a task (`task.rs`): routing a request
+//! (`router.rs`), listing keys (`list.rs`), moving a range (`migration.rs`), and two-phase commit
+//! (`two_phase.rs`). For example, if g1 owns `a` and g2 owns `b`, a put to `a` goes straight to g1,
+//! but a transaction on both keys needs two-phase commit.
 
 mod disk;
 mod forward;
@@ -35,10 +38,10 @@ use forward::{Forwards, Message};
 use groups::Groups;
 use task::{Host, Task, TaskId, Tasks, Waits};
 
-/// How often calls without a reply are failed after their deadline.
+/// How often we check for calls that are past their deadline.
 const EXPIRE_EVERY: Duration = Duration::from_millis(100);
 
-/// After how many of these intervals the router's map is refreshed.
+/// We refresh the router's map once per this many expiry checks.
 const EXPIRIES_PER_REFRESH: usize = 10;
 
 pub(crate) struct Sharded {
@@ -47,7 +50,8 @@ pub(crate) struct Sharded {
 }
 
 impl Sharded {
-    /// Creates the replica at time zero. Fails if the data is damaged or has other shards.
+    /// Creates the replica at time zero. Fails if the data is damaged or belongs to different
+    /// shards.
     pub(crate) fn open(startup: &Startup, settings: &ShardedSettings) -> Result<Self> {
         let mut nodes = startup.initial_peers.clone().context("the members cannot change")?;
         nodes.push(startup.me);
@@ -71,7 +75,7 @@ impl Sharded {
         Ok(Sharded { tasks, in_doubt_timeout: settings.in_doubt_timeout })
     }
 
-    /// Starts the tasks that the state of a group demands from its leader.
+    /// If this node leads `group`, starts the background tasks that the group's state calls for.
     fn start_leader_tasks(&mut self, group: GroupId) {
         let host = self.tasks.host.borrow();
         let Some(shard) = host.groups.led_shard(group) else { return };
@@ -159,7 +163,8 @@ impl Replica for Sharded {
         }
     }
 
-    /// The reply of one group can make a task call another, so they take turns until both rest.
+    /// One group's reply can make a task call another group, so we alternate between tasks and
+    /// groups until both are idle.
     fn finish(&mut self, now: Now) -> Vec<Effect> {
         self.tasks.host.borrow_mut().now = now;
         let mut replies = Vec::new();

@@ -1,8 +1,9 @@
-//! The router: it sends a client's request to the group that owns its keys. Every node has one.
+//! The router sends a client's request to the group that owns its keys. Every node has one.
 //!
-//! Its map is only a cache. A group that does not own a key answers with the group that got the key
-//! from it (Redis Cluster: `MOVED`), and the router corrects its map and tries again. It also tries
-//! again while keys are locked or frozen. It never repeats a request that may have taken effect.
+//! The router's map is only a cache. For example, if a key has moved from g1 to g2, then g1
+//! responds with the new owner (like Redis Cluster's `MOVED`), and we correct our map and retry at
+//! g2. We also retry while keys are locked or frozen, but never if the request may have taken
+//! effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +20,15 @@ use crate::state::{
 };
 use crate::types::Now;
 
-/// The longest pause before a retry doubles from the first value to the last.
+/// The maximum pause before a retry starts here, and doubles up to `BACKOFF_LAST`.
 const BACKOFF_FIRST: Duration = Duration::from_millis(2);
 const BACKOFF_LAST: Duration = Duration::from_millis(64);
 
-/// The router follows corrections of its map at once, except that it pauses after this many.
+/// The router follows redirects immediately, but pauses once per this many.
 const REDIRECTS_PER_PAUSE: u32 = 4;
 
-/// Locks and resources are not sharded. A fencing token is a log index, so it could fall in a move.
+/// The group that holds all locks and resources. We don't shard them, because a fencing token is a
+/// log index, so it could go backwards if its lock moved to another group.
 const LOCK_GROUP: GroupId = GroupId(0);
 
 pub(super) const BUSY: Outcome = Outcome::Answered(Answer::Refused(Refusal::Busy));
@@ -61,9 +63,10 @@ async fn route(task: &Task, request: &Request, deadline: Now) -> Outcome {
     attempt_with_retries(task, request, deadline).await
 }
 
-/// Repeats a request while it is refused because its keys are elsewhere, locked or frozen.
+/// Retries a request for as long as it is refused because its keys are elsewhere, locked or frozen.
 async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> Outcome {
-    // No pause reaches into the last quarter of the time, so that the client gets a definite answer.
+    // Stop retrying when a quarter of the time is left, so that the client gets a definite
+    // response.
     let give_up = deadline - deadline.saturating_sub(task.now()) / 4;
     let mut backoff = BACKOFF_FIRST;
     let mut redirects: u32 = 0;
@@ -71,11 +74,12 @@ async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> 
     loop {
         let outcome = attempt(task, request, deadline).await;
         match outcome.answer() {
-            // The router's map was outdated, and the group has answered with the owner that it knows.
+            // Our map was out of date, and the group responded with the owner that it knows.
             Some(Answer::Owner(placement)) => {
                 task.host().map.assign(&placement.range, placement.group);
                 redirects += 1;
-                // Retry at once, but pause now and then: replicas that are behind can point at each other.
+                // Retry immediately, but pause now and then: lagging replicas can point at each
+                // other.
                 if !redirects.is_multiple_of(REDIRECTS_PER_PAUSE) {
                     continue;
                 }
@@ -93,7 +97,7 @@ async fn attempt_with_retries(task: &Task, request: &Request, deadline: Now) -> 
     }
 }
 
-/// Says why shards do not offer a request.
+/// If a sharded store doesn't support this request, returns the reason.
 fn unsupported(request: &Request) -> Option<&'static str> {
     Some(match request {
         Request::Write(Change { key: Some(_), .. }) => {
@@ -115,8 +119,8 @@ fn unsupported(request: &Request) -> Option<&'static str> {
     })
 }
 
-/// Sends a request once, to the group that owns its keys by the router's map. A request without a key goes
-/// to [`LOCK_GROUP`]. Lists, and transactions that span groups, are sent to several groups.
+/// Sends a request once, to the group that owns its keys according to our map. A request without a
+/// key goes to [`LOCK_GROUP`]. Lists and cross-group transactions go to several groups.
 async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
     let partitioning = task.settings.partitioning;
     let owner = |key: &Arc<str>| task.host().map.owner(&partitioning.position(key));
@@ -145,14 +149,14 @@ async fn attempt(task: &Task, request: &Request, deadline: Now) -> Outcome {
     task.call(group, request.clone(), deadline).await
 }
 
-/// The owner of a key as far as the replicas know. It needs no leader.
+/// Finds a key's owner, as far as the replicas know. This works without a leader.
 async fn find_owner(task: &Task, key: &Arc<str>, deadline: Now) -> Placement {
     let position = task.settings.partitioning.position(key);
     if let Some(placement) = task.host().own_claim(&position) {
         return placement;
     }
 
-    // A replica that does not answer must leave time to answer from the router's map.
+    // If a replica doesn't respond, we still need time to respond from our own map.
     let deadline = deadline - deadline.saturating_sub(task.now()) / 2;
     for _ in 0..task.settings.shards {
         let group = task.host().map.owner(&position);
@@ -182,7 +186,7 @@ async fn promote(task: &Task, deadline: Now) -> Outcome {
 }
 
 impl Host {
-    /// Updates the map from this node's own replicas, which spares most requests a correction.
+    /// Updates the map from this node's own replicas, which saves most requests a redirect.
     pub(super) fn refresh_map(&mut self) {
         for group in self.groups.hosted() {
             for range in self.groups.shard(group).into_iter().flat_map(|shard| shard.ranges()) {
@@ -191,7 +195,8 @@ impl Host {
         }
     }
 
-    /// The range around a position, if a replica of this node says that its group owns it.
+    /// Returns the range containing `position`, if a replica on this node says that its group owns
+    /// that range.
     fn own_claim(&self, position: &str) -> Option<Placement> {
         for group in self.groups.hosted() {
             let Some(shard) = self.groups.shard(group) else { continue };
@@ -203,7 +208,7 @@ impl Host {
         None
     }
 
-    /// Divides the keys of a transaction among their owners, by the router's map.
+    /// Splits a transaction's keys by owning group, according to the router's map.
     fn split(&self, partitioning: Partitioning, scope: Scope) -> BTreeMap<GroupId, Scope> {
         let mut scopes = BTreeMap::<GroupId, Scope>::new();
         let owner = |key: &Arc<str>| self.map.owner(&partitioning.position(key));

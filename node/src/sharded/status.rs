@@ -7,7 +7,7 @@ use crate::replica::{Metric, Replica, Status};
 use crate::state::{GroupId, Move, MoveStage, Range, Shard};
 use crate::types::NodeId;
 
-/// The fields of a single leader's status that each group shows.
+/// The single-leader status fields that we show for each group.
 const FIELDS: [&str; 9] =
     ["role", "epoch", "leader", "voter", "received", "durable", "committed", "applied", "snapshot"];
 
@@ -50,7 +50,7 @@ impl Host {
     }
 }
 
-/// Labels the samples of a group's metric with the group, and adds them to the metric of that name.
+/// Adds a `group` label to a metric's samples, and merges them into the metric with the same name.
 fn add_group_metric(metrics: &mut Vec<Metric>, group: GroupId, mut metric: Metric) {
     for (labels, _) in &mut metric.samples {
         *labels = match labels.strip_prefix('{') {

@@ -1,8 +1,9 @@
-//! The tag at the end of every frame, log record and snapshot image: one byte that names its group.
+//! The group tag: one trailing byte that says which group a frame, log record or snapshot image
+//! belongs to.
 
 use crate::state::GroupId;
 
-/// Takes the place of a group in the frames between routers. No group has this number.
+/// The tag for frames between routers. No group has this number.
 pub(super) const ROUTER: GroupId = GroupId(u8::MAX);
 
 pub(super) fn tag(group: GroupId, payload: &mut Vec<u8>) {

@@ -1,7 +1,10 @@
-//! Tasks: procedures that ask several groups in turn, written as `async` functions.
+//! Tasks: procedures that call several groups in turn, written as `async` functions.
 //!
-//! No runtime is involved. A task is polled when a group has answered it or its timer is due, in an
+//! There is no async runtime. We poll a task when a group responds to it or its timer is due, in an
 //! order that depends only on the inputs, so the replica stays deterministic.
+//!
+//! For example, `task.call(g2, request, deadline).await` hands the request to g2 and suspends the
+//! task. When g2 replies, perhaps many batches later, we mark the task as ready and poll it again.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::btree_map::Entry;
@@ -22,17 +25,17 @@ use crate::settings::sharded::ShardedSettings;
 use crate::state::{Answer, Command, GroupId, ShardCommand, ShardMap, TransactionId};
 use crate::types::{NodeId, Now};
 
-/// How long a task that serves no client waits for a group.
+/// How long a background task waits for a group to respond.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The pause after which such a task tries again.
+/// How long a task pauses before retrying a failed step.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// At most one task with each id runs at a time.
+/// Identifies a task. At most one task with each ID runs at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TaskId {
     Client(RequestId),
-    /// The call of another node's router, by its number there.
+    /// A call from another node's router, identified by that node and its call number.
     Forwarded(NodeId, u64),
     Migration(GroupId),
     Delivery(TransactionId),
@@ -41,23 +44,23 @@ pub(super) enum TaskId {
     Housekeeping,
 }
 
-/// What the tasks of a node share.
+/// The state that a node's tasks share.
 pub(super) struct Host {
     pub(super) now: Now,
-    /// All nodes of the cluster, in ascending order.
+    /// All nodes in the cluster, in ascending order.
     pub(super) nodes: Vec<NodeId>,
     pub(super) groups: Groups,
     pub(super) forwards: Forwards,
-    /// The number of lists across groups that are being read.
+    /// The number of cross-group lists in progress.
     pub(super) lists: usize,
-    /// The router's cache of the shard map.
+    /// The router's cached shard map.
     pub(super) map: ShardMap,
     pub(super) random: Xoshiro256PlusPlus,
     pub(super) last_transaction: TransactionId,
     pub(super) waits: Waits,
 }
 
-/// What the tasks wait for.
+/// The calls and timers that tasks are waiting for.
 #[derive(Default)]
 pub(super) struct Waits {
     calls: BTreeMap<RequestId, PendingCall>,
@@ -66,7 +69,7 @@ pub(super) struct Waits {
     ready: VecDeque<TaskId>,
 }
 
-/// A request to a group whose outcome has not arrived.
+/// A request to a group that hasn't responded yet.
 struct PendingCall {
     task: TaskId,
     deadline: Now,
@@ -81,7 +84,8 @@ impl Waits {
         }
     }
 
-    /// A group drops a request after its deadline without a reply.
+    /// Fails the calls that are past their deadline, since a group drops such requests without
+    /// replying.
     pub(super) fn expire_calls(&mut self, now: Now) {
         let expired = self.calls.iter().filter(|(_, call)| call.deadline <= now);
         for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -100,7 +104,7 @@ impl Waits {
     }
 }
 
-/// The failure of a request that may have taken effect.
+/// Builds the failure for a request that may have taken effect.
 pub(super) fn unknown(message: &str) -> Outcome {
     let failure = Failure::definite(FailureKind::ForwardLost, message);
     Outcome::Failed(Failure { definite: false, ..failure })
@@ -114,7 +118,7 @@ pub(super) struct Task {
 }
 
 impl Task {
-    /// The result must be dropped before the next `await`.
+    /// Borrows the shared state. The borrow must be dropped before the next `await`.
     pub(super) fn host(&self) -> RefMut<'_, Host> {
         self.host.borrow_mut()
     }
@@ -123,8 +127,9 @@ impl Task {
         self.host().now
     }
 
-    /// Sends a request to a replica of a group, which forwards it to its leader. It is sent at once,
-    /// so several calls run in parallel, and the result need not be awaited.
+    /// Sends a request to one of a group's replicas, which forwards it to the leader. The request
+    /// is sent immediately, so several calls can run in parallel, and the caller doesn't have to
+    /// await the result.
     pub(super) fn call(&self, group: GroupId, request: Request, deadline: Now) -> Reply {
         let host = &mut *self.host();
         let outcome = Rc::new(Cell::new(None));
@@ -141,7 +146,7 @@ impl Task {
         Reply(outcome)
     }
 
-    /// Appends a command to the log of a group, like [`Task::call`].
+    /// Appends a command to a group's log, like [`Task::call`].
     pub(super) fn propose(&self, group: GroupId, command: ShardCommand) -> Reply {
         let request = Request::Write(Command::Shard(Box::new(command)).into());
         self.call(group, request, self.now() + CALL_TIMEOUT)
@@ -154,7 +159,7 @@ impl Task {
     }
 }
 
-/// The outcome of a call.
+/// A future that yields a call's outcome.
 pub(super) struct Reply(Rc<Cell<Option<Outcome>>>);
 
 impl Future for Reply {
@@ -166,7 +171,7 @@ impl Future for Reply {
 }
 
 impl Outcome {
-    /// `None` for a failure.
+    /// Returns the response, or `None` for a failure.
     pub(super) fn answer(&self) -> Option<&Answer> {
         match self {
             Outcome::Done { answer, .. } | Outcome::Answered(answer) => Some(answer),
@@ -179,7 +184,7 @@ impl Outcome {
     }
 }
 
-/// The running tasks of a node.
+/// A node's running tasks.
 pub(super) struct Tasks {
     pub(super) host: Rc<RefCell<Host>>,
     settings: Rc<ShardedSettings>,
@@ -208,7 +213,7 @@ impl Tasks {
         }
     }
 
-    /// Runs the tasks until all of them wait.
+    /// Runs the tasks until all of them are blocked.
     pub(super) fn run(&mut self) {
         loop {
             let Some(id) = self.host.borrow_mut().waits.ready.pop_front() else { return };

@@ -1,18 +1,20 @@
-//! Operations on several shards: two-phase commit with strict two-phase locking. Switches:
-//! `cross-shard-transactions`, `commit-decision`, `commit-delay`, `cross-shard-reads`,
+//! Cross-shard operations, using two-phase commit with strict two-phase locking. Implements the
+//! switches `cross-shard-transactions`, `commit-decision`, `commit-delay`, `cross-shard-reads` and
 //! `in-doubt-timeout`.
 //!
-//! The node that received the request is the coordinator. The first participant holds the decision.
-//! As in CockroachDB, it is called the *anchor*.
+//! The node that received the request is the coordinator. The first participant holds the decision;
+//! as in CockroachDB, we call it the *anchor*. For example, a transfer between accounts in g1 and
+//! g2 has g1 as its anchor:
 //!
-//! 1. **Prepare.** The anchor, and then all others, lock their keys and return the values.
-//! 2. **Decide.** The coordinator executes the transaction on these values, and appends all its
-//!    writes to the anchor's log. This entry commits the transaction, and the client gets its answer.
-//! 3. **Commit.** The anchor's leader delivers the writes to the others, which release their locks.
+//! 1. **Prepare.** First g1, then g2, locks its keys and returns their values.
+//! 2. **Decide.** The coordinator executes the transaction on these values, and appends all the
+//!    writes to g1's log. This entry commits the transaction, and the client gets its response.
+//! 3. **Commit.** The leader of g1 delivers the remaining writes to g2, which releases its locks.
 //!
-//! A participant that waits too long asks the anchor to abort, and the anchor's log orders that request
-//! and the decision. So no step depends on one node, as in Spanner (Corbett et al., 2012). The anchor
-//! must prepare first: it reports an unknown transaction as aborted, and must not commit it later.
+//! If g2 waits too long, it asks g1 to abort, and g1's log determines whether the abort or the
+//! decision came first. So no step depends on a single node, as in Spanner (Corbett et al., 2012).
+//! The anchor must prepare first, because it reports an unknown transaction as aborted, and must
+//! not commit that transaction later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,17 +30,19 @@ use crate::state::{
 };
 use crate::types::Now;
 
-/// How often a participant is asked for locks before the attempt is aborted. The anchor releases its
-/// locks first, so the next transaction often finds the other participants still locked.
+/// How many times we ask a participant for its locks before aborting the attempt. The anchor
+/// releases its locks first, so the next transaction often finds the other participants still
+/// locked.
 const PREPARE_ROUNDS: usize = 4;
 
-/// How long readers at least yield to a refused writer: more than the router's longest pause.
+/// The minimum time that readers yield to a refused writer. It is longer than the router's longest
+/// pause.
 const WRITER_PATIENCE: Duration = Duration::from_millis(150);
 
 pub(super) type Scopes = BTreeMap<GroupId, Scope>;
 pub(super) type Entries = BTreeMap<Arc<str>, Arc<str>>;
 
-/// One attempt of a transaction whose keys are in several groups.
+/// Makes one attempt at a transaction whose keys span several groups.
 pub(super) async fn transact(
     task: &Task,
     transaction: &Transaction,
@@ -59,7 +63,8 @@ pub(super) async fn transact(
     coordinate(task, scopes, evaluate, deadline).await
 }
 
-/// Reads each group at another moment, so the result can hold one half of a transaction.
+/// Reads the groups without locks. Each is read at a different moment, so the result may contain
+/// half a transaction.
 pub(super) async fn scatter_gather(
     task: &Task,
     scopes: Scopes,
@@ -75,8 +80,8 @@ pub(super) async fn scatter_gather(
     }
 }
 
-/// Collects the entries of all calls. The error is the first other outcome; it is definite, because
-/// nothing was written yet.
+/// Collects the entries from all calls. If any call returns something else, the first such outcome
+/// is the error. The error is definite, because nothing was written yet.
 async fn gather(task: &Task, calls: Vec<Reply>, entries: &mut Entries) -> Result<(), Outcome> {
     let mut result = Ok(());
     for call in calls {
@@ -89,7 +94,7 @@ async fn gather(task: &Task, calls: Vec<Reply>, entries: &mut Entries) -> Result
             refused => refused,
         };
 
-        // The remaining calls are still awaited, and each of them can correct the map.
+        // We still await the remaining calls, since each one may correct our map.
         if let Some(Answer::Owner(placement)) = error.answer() {
             task.host().map.assign(&placement.range, placement.group);
         }
@@ -102,8 +107,9 @@ fn is_busy(outcome: &Outcome) -> bool {
     outcome.answer() == BUSY.answer()
 }
 
-/// One attempt of two-phase commit. `scopes` has the participating groups, each with the keys that it
-/// must lock. `evaluate` gets the values under the locks, and returns the answer and the writes.
+/// Makes one attempt at two-phase commit. `scopes` lists the participating groups, each with the
+/// keys that it must lock. `evaluate` takes the locked values, and returns the response and the
+/// writes.
 pub(super) async fn coordinate(
     task: &Task,
     scopes: Scopes,
@@ -152,13 +158,14 @@ impl Coordinator<'_> {
         self.task.call(group, Request::Write(Command::Shard(command).into()), self.deadline)
     }
 
-    /// Locks the keys of the anchor, and adds their values to `entries`.
+    /// Locks the anchor's keys, and adds their values to `entries`.
     async fn prepare_anchor(&self, entries: &mut Entries) -> Result<(), Outcome> {
         let calls = self.scopes.keys().take(1).map(|anchor| self.prepare(*anchor)).collect();
         gather(self.task, calls, entries).await
     }
 
-    /// Does the same for all other participants in parallel. Those that are busy are asked again.
+    /// Locks the other participants' keys in parallel, and adds their values to `entries`. Retries
+    /// participants that are busy.
     async fn prepare_others(&self, entries: &mut Entries) -> Result<(), Outcome> {
         let mut unprepared: Vec<GroupId> = self.scopes.keys().skip(1).copied().collect();
         for _ in 0..PREPARE_ROUNDS {
@@ -181,11 +188,11 @@ impl Coordinator<'_> {
         if unprepared.is_empty() { Ok(()) } else { Err(BUSY) }
     }
 
-    /// Commits the writes of a prepared transaction, or aborts it. Returns the client's outcome.
+    /// Commits a prepared transaction's writes, or aborts it. Returns the outcome for the client.
     async fn decide(&self, answer: Answer, writes: Writes) -> Outcome {
         let writes_by_group = self.split_writes(&writes);
 
-        // A transaction that only reads is decided too. That proves that it held all its locks at
+        // We decide even read-only transactions, because that proves they held all their locks at
         // once.
         let decision = ShardCommand::Decide { id: self.id, writes: writes_by_group.clone() };
         if decision.validate().is_err() {
@@ -208,7 +215,7 @@ impl Coordinator<'_> {
         }
     }
 
-    /// Each participant's part of the writes, which can be empty.
+    /// Splits the writes by participant. A participant's share may be empty.
     fn split_writes(&self, writes: &Writes) -> BTreeMap<GroupId, Writes> {
         let mut parts = BTreeMap::new();
         for (group, scope) in &self.scopes {
@@ -238,13 +245,14 @@ enum Committed {
     Unknown,
 }
 
-/// Repeats a `Decide` or a `Commit` until the group answers.
+/// Retries a `Decide` or `Commit` until the group responds.
 async fn insist(task: &Task, group: GroupId, command: ShardCommand) -> Committed {
     let mut if_not_prepared = Committed::No;
     loop {
         match task.propose(group, command.clone()).await {
             Outcome::Failed(failure) if failure.definite => {}
-            // If this attempt has committed, the group can forget that before the next one arrives.
+            // This attempt may have committed, and the group may forget that before our retry
+            // arrives.
             Outcome::Failed(_) => if_not_prepared = Committed::Unknown,
             outcome if outcome.is_written() => return Committed::Yes,
             _ => return if_not_prepared,
@@ -253,8 +261,8 @@ async fn insist(task: &Task, group: GroupId, command: ShardCommand) -> Committed
     }
 }
 
-/// `commit-decision=memory`: commits one participant after the other. If this process ends in
-/// between, no node knows that the rest must commit.
+/// Implements `commit-decision=memory`: commits the participants one by one. If this process
+/// crashes partway through, no node knows that the rest must commit.
 async fn commit_from_memory(
     task: &Task,
     id: TransactionId,
@@ -280,8 +288,8 @@ async fn delay_commit(task: &Task) {
     }
 }
 
-/// At the anchor's leader: delivers a decision to the other participants, and then forgets it. The
-/// task is started again as long as the decision is in the state.
+/// Runs on the anchor's leader: delivers a decision to the other participants, then forgets it. The
+/// task is restarted for as long as the decision remains in the group's state.
 pub(super) async fn deliver(task: Task, anchor: GroupId, id: TransactionId) {
     let decision =
         task.host().groups.shard(anchor).and_then(|shard| shard.decisions().get(&id).cloned());
@@ -293,7 +301,7 @@ pub(super) async fn deliver(task: Task, anchor: GroupId, id: TransactionId) {
     let commit = |(group, writes)| task.propose(group, ShardCommand::Commit { id, writes });
     let mut is_delivered = true;
     for call in decision.into_iter().map(commit).collect::<Vec<_>>() {
-        // A participant that is no longer prepared has got the decision before.
+        // A participant that is no longer prepared must have received the decision earlier.
         is_delivered &= call.await.answer().is_some();
     }
 
@@ -304,8 +312,8 @@ pub(super) async fn deliver(task: Task, anchor: GroupId, id: TransactionId) {
     }
 }
 
-/// At a participant's leader: aborts the transactions that stay prepared for `timeout`, unless their
-/// anchor has decided to commit.
+/// Runs on a participant's leader: aborts transactions that stay prepared for `timeout`, unless
+/// their anchor has decided to commit.
 pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Duration) {
     let before = prepared_transactions(&task, group);
     task.sleep(timeout).await;
@@ -327,15 +335,15 @@ pub(super) async fn resolve_in_doubt(task: Task, group: GroupId, timeout: Durati
     }
 }
 
-/// The transactions that are prepared in this node's replica of a group, each with its anchor.
+/// A group's prepared transactions according to this node's replica, each with its anchor.
 fn prepared_transactions(task: &Task, group: GroupId) -> BTreeMap<TransactionId, GroupId> {
     let host = task.host();
     let Some(shard) = host.groups.shard(group) else { return BTreeMap::new() };
     shard.prepared().iter().map(|(id, prepared)| (*id, prepared.anchor)).collect()
 }
 
-/// At a group's leader: lets readers pass the writers that were refused up to an index and have not
-/// come again.
+/// Runs on a group's leader: stops holding back readers for writers that were refused at or before
+/// index `upto` and never retried.
 pub(super) async fn expire_waiting_writers(task: Task, group: GroupId, upto: u64) {
     task.sleep(WRITER_PATIENCE).await;
 

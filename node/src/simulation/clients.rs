@@ -1,4 +1,4 @@
-//! The simulated clients: they send the operations of a real workload, and record a history.
+//! Simulated clients, which send a real workload's operations and record a history.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,17 +16,17 @@ use crate::request::{self, FailureKind, MergeableRequest, Request, RequestId};
 use crate::state::{self, Answer, Command, Comparison, Query, Relation};
 use crate::types::{self, Now};
 
-/// Each client stays at one node.
+/// Each client always talks to the same node.
 const CLIENTS_PER_NODE: usize = 2;
 
 pub(super) struct Clients {
     header: Header,
     generator: Box<dyn Generator + Send>,
-    /// The index of an operation is the id of its request.
+    /// All operations, indexed by request ID.
     operations: Vec<Operation>,
     waiting: BTreeSet<RequestId>,
     events: u64,
-    /// Whether a damaged frame can turn an answer into one of another kind.
+    /// Whether frames can be damaged, which can turn a response into a different kind.
     expects_damage: bool,
 }
 
@@ -66,7 +66,7 @@ impl Clients {
         self.record(self.count(), node, op, true, now)
     }
 
-    /// Adds the invocation of an operation to the history. Returns the id of its request.
+    /// Adds an operation's invocation to the history. Returns its request ID.
     fn record(
         &mut self,
         client: usize,
@@ -88,7 +88,7 @@ impl Clients {
             waited: Micros(0),
             invoked,
             completed: None,
-            // The outcome stays unknown unless an answer replaces it.
+            // The outcome stays unknown until a response arrives.
             outcome: Outcome::Info(Reason::new("unanswered")),
         });
         self.waiting.insert(id.into());
@@ -113,7 +113,8 @@ impl Clients {
         self.end(id, Outcome::Fail(Reason::new("refused")), now).expect("it was just sent")
     }
 
-    /// Records an outcome, or `None` if none came. Returns the client, if it was still waiting.
+    /// Records an outcome, where `None` means that no response came. Returns the client, if it was
+    /// still waiting.
     pub(super) fn complete(
         &mut self,
         id: RequestId,
@@ -136,7 +137,7 @@ impl Clients {
         self.end(id, recorded, now)
     }
 
-    /// The outcome that the history records for an answer.
+    /// Converts a response to the outcome that the history records.
     fn judge_answer(&self, op: &Op, answer: Answer) -> Outcome {
         if matches!(answer, Answer::Refused(_)) {
             return Outcome::Fail(Reason::new("refused"));
@@ -168,7 +169,7 @@ impl Clients {
     }
 }
 
-/// The request that a client sends for an operation of the workload.
+/// Converts a workload operation to the request that a client sends.
 fn to_request(op: &Op) -> Request {
     if let Op::Transaction(transaction) = op {
         return Request::Write(Command::Transaction(to_transaction(transaction)).into());
@@ -229,7 +230,8 @@ fn to_text(value: &Value) -> Arc<str> {
     value.0.to_string().into()
 }
 
-/// Returns the answer as the error if it does not fit the operation.
+/// Converts a response to a history reply. If the response doesn't fit the operation, returns it as
+/// the error.
 fn to_reply(op: &Op, answer: Answer) -> Result<Reply, Answer> {
     Ok(match (op, answer) {
         (Op::Transaction(transaction), Answer::Transacted { succeeded, results }) => {
@@ -269,7 +271,7 @@ fn parse_value(text: &Arc<str>) -> Value {
     Value(text.parse().unwrap_or(-1))
 }
 
-/// A list is stored as a JSON array of texts. A key without a value is an empty list.
+/// A list is stored as a JSON array of strings. A key without a value is an empty list.
 fn parse_list(text: Option<Arc<str>>) -> Vec<Value> {
     let Some(text) = text else { return Vec::new() };
     let elements: Vec<Arc<str>> = serde_json::from_str(&text).expect("a list");

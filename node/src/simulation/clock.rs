@@ -1,4 +1,4 @@
-//! The monotonic clock of a simulated node, whose rate can change. No node sees the true time.
+//! A simulated node's monotonic clock, whose rate can change. No node sees the true time.
 
 use std::time::Duration;
 
@@ -6,11 +6,11 @@ use crate::types::Now;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
-    /// The true time of the last change of rate.
+    /// The true time when the rate last changed.
     since: Now,
-    /// The reading at that time.
+    /// The clock's reading at `since`.
     showed: Now,
-    /// Seconds of this clock per true second.
+    /// How many seconds this clock advances per true second.
     rate: f64,
 }
 
@@ -26,7 +26,7 @@ impl Clock {
         self.showed + at.saturating_sub(self.since).mul_f64(self.rate)
     }
 
-    /// The true time of a reading.
+    /// The true time when the clock reads `shown`.
     pub(super) fn when(&self, shown: Now) -> Now {
         if self.rate == 1.0 {
             return self.since + shown.saturating_sub(self.showed);

@@ -1,4 +1,4 @@
-//! The disk of a simulated node. As in the real log, one sync covers all batches that wait.
+//! A simulated node's disk. As in the real log, one sync covers all waiting batches.
 //!
 //! Torn records are tested in `storage/wal/`.
 
@@ -16,12 +16,12 @@ pub(crate) struct Disk {
     pub(crate) log: Vec<Record>,
     pub(super) was_purged: bool,
     pub(super) snapshot: Option<Snapshot>,
-    /// The records that were purged since the start of the process.
+    /// How many records were purged since the process started.
     purged: u64,
-    /// The number of records in the last batch of the log.
+    /// The number of records in the log's last batch.
     last_batch: usize,
     unsynced: VecDeque<Batch>,
-    /// How many of these batches the running sync covers; 0 without one.
+    /// How many `unsynced` batches the running sync covers; 0 if no sync is running.
     syncing: usize,
     /// The snapshots that are being written, with their numbers.
     unsaved: VecDeque<(u64, Snapshot)>,
@@ -30,7 +30,7 @@ pub(crate) struct Disk {
 struct Batch {
     records: Vec<Record>,
     token: Token,
-    /// The purge that follows it.
+    /// The purge to carry out after this batch.
     purge: Option<u64>,
 }
 
@@ -45,7 +45,7 @@ impl Disk {
         self.unsynced.push_back(Batch { records, token, purge: None });
     }
 
-    /// Returns whether a new sync has begun.
+    /// Starts a sync if one is needed and none is running. Returns whether it did.
     pub(super) fn begin_sync(&mut self) -> bool {
         if self.syncing > 0 {
             return false;
@@ -71,7 +71,7 @@ impl Disk {
         inputs
     }
 
-    /// The real log purges after it has written the earlier batches.
+    /// Like the real log, purges only after the earlier batches are written.
     pub(super) fn purge(&mut self, records: u64) {
         match self.unsynced.back_mut() {
             Some(batch) => batch.purge = Some(records),
@@ -91,7 +91,8 @@ impl Disk {
 
     pub(super) fn begin_save(&mut self, number: u64, snapshot: Snapshot, blocks_log: bool) {
         if blocks_log {
-            // It is on disk before any later record, and replaces the earlier ones.
+            // This snapshot reaches the disk before any later record, and replaces the earlier
+            // snapshots.
             self.unsaved.iter_mut().for_each(|(_, earlier)| earlier.clone_from(&snapshot));
             self.snapshot = Some(snapshot.clone());
         }

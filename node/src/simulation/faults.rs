@@ -8,7 +8,7 @@ use super::disk::Disk;
 use super::{Event, Notice, SERVICE, Simulated, World};
 use crate::types::NodeId;
 
-/// Which links of a node are cut.
+/// Which of a node's links are cut.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cut {
     Outgoing,
@@ -18,7 +18,7 @@ enum Cut {
 }
 
 impl<S: Simulated, E> World<S, E> {
-    /// Injects a random fault that destroys nothing that was synced. It ends by itself.
+    /// Injects a random fault that never destroys synced data. The fault heals automatically.
     pub(crate) fn inject_fault(&mut self, victim: NodeId) {
         self.drift(victim);
         match self.random.random_range(0..12) {
@@ -45,12 +45,12 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
-    /// A random share of the longest fault.
+    /// A random fraction of the longest fault duration.
     fn span(&mut self, share: std::ops::Range<f64>) -> Duration {
         self.conditions.longest_fault.mul_f64(self.random.random_range(share))
     }
 
-    /// A power failure.
+    /// Simulates a power failure, and schedules the restart.
     pub(super) fn crash(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).expect("the node exists");
         if node.replica.take().is_none() {
@@ -88,7 +88,7 @@ impl<S: Simulated, E> World<S, E> {
         self.node(id).paused_until = self.now + span;
     }
 
-    /// Cuts a node from all others or from one, in one direction or in both.
+    /// Cuts a node off from one peer or from all of them, in one direction or both.
     fn cut_off(&mut self, victim: NodeId) {
         let cut = match self.random.random_range(0..4) {
             0 => Cut::Outgoing,
@@ -117,7 +117,8 @@ impl<S: Simulated, E> World<S, E> {
         self.heal_later();
     }
 
-    /// Replaces all cuts by those between one node and all others, which drop their frames.
+    /// Replaces all current cuts with one that isolates `victim`. Frames on the cut links are
+    /// dropped.
     pub(crate) fn isolate(&mut self, victim: NodeId) {
         self.network.cuts = self.ids().flat_map(|peer| [(victim, peer), (peer, victim)]).collect();
         self.network.holds = false;
@@ -154,7 +155,7 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
-    /// Changes the rate of a node's monotonic clock.
+    /// Changes how fast a node's monotonic clock runs.
     pub(super) fn drift(&mut self, id: NodeId) {
         if self.conditions.drift == 0 {
             return;
@@ -167,7 +168,7 @@ impl<S: Simulated, E> World<S, E> {
         self.note(|| format!("the clock of {id} runs at {rate:.3}"));
         self.node(id).clock.change_rate(now, rate);
 
-        // Its timer is now due at another true time.
+        // The node's timer is now due at a different true time.
         self.sleep(id);
     }
 

@@ -1,9 +1,13 @@
-//! A simulated cluster of any [`Replica`]: time, processes, network, disks, clocks and faults, all
-//! from one seed.
+//! Simulates a cluster of any [`Replica`] type, with time, processes, network, disks, clocks and
+//! faults all driven by one seed.
 //!
-//! A test takes [`Notice`]s from the [`World`], and gives it requests, faults and events of its own.
-//! `workload.rs` does that with a real workload, so that the real checkers can judge the history.
-//! `single_leader/tests/simulation/` checks the invariants of Raft after every batch.
+//! A test takes [`Notice`]s from the [`World`], and feeds it requests, faults and the test's own
+//! events. For example, a test sends a put to n1 and calls `advance` in a loop. Simulated time
+//! jumps from event to event, such as a frame arriving or a sync finishing, until `Notice::Reply`
+//! delivers the outcome.
+//!
+//! `workload.rs` does this with a real workload, so that the real checkers can judge the history.
+//! `single_leader/tests/simulation/` checks Raft's invariants after every batch.
 
 mod clients;
 mod clock;
@@ -43,41 +47,42 @@ pub(crate) trait Simulated {
         !has_receipt
     }
 
-    /// A frame as the trace shows it.
+    /// Formats a frame for the trace.
     fn describe(&self, payload: &[u8]) -> String {
         format!("{} bytes", payload.len())
     }
 }
 
-/// What holds for a whole run.
+/// The parameters for a whole run.
 #[derive(Clone, Debug)]
 pub(crate) struct Conditions {
-    /// The initial members.
+    /// The number of initial members.
     pub(crate) nodes: u16,
-    /// Further nodes, which wait to be added.
+    /// The number of extra nodes, which wait to be added.
     pub(crate) spares: u16,
-    /// Whether there is a [`SERVICE`] from which nodes can be cut off.
+    /// Whether there is a [`SERVICE`] that nodes can be cut off from.
     pub(crate) has_service: bool,
     pub(crate) network: Latency,
     pub(crate) sync: Latency,
-    /// Of a snapshot, and of a job in another thread.
+    /// How long a snapshot or a background job takes.
     pub(crate) background: Latency,
-    /// The percentage of lost frames. As many are repeated, and twice as many are very late.
+    /// The percentage of frames that are lost. Just as many are duplicated, and twice as many
+    /// arrive very late.
     pub(crate) loss: u32,
     /// The longest pause or cut.
     pub(crate) longest_fault: Duration,
-    /// By how many percent a monotonic clock can be fast or slow.
+    /// How fast or slow a monotonic clock can run, in percent.
     pub(crate) drift: u32,
     /// Whether syncs sometimes fail, which crashes the node.
     pub(crate) failing_syncs: bool,
     pub(crate) damages_frames: bool,
 }
 
-/// A distribution of times, in microseconds.
+/// A latency distribution, in microseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Latency {
     pub(crate) usual: Range<u64>,
-    /// The percentage of times that are drawn from [`Latency::SLOW`].
+    /// The percentage of samples drawn from [`Latency::SLOW`].
     pub(crate) slow_percent: u32,
 }
 
@@ -96,12 +101,13 @@ impl Latency {
     }
 }
 
-/// What a test learns from the world. No time passes until it has taken all notices.
+/// Something that the world reports to the test. No time passes until the test has taken all
+/// notices.
 pub(crate) enum Notice<E> {
-    /// An event that the test has scheduled.
+    /// An event that the test scheduled.
     Own(E),
     Started(NodeId),
-    /// A node has ended a batch. Its replies follow.
+    /// A node finished a batch. Its replies follow.
     Stepped(NodeId),
     Reply {
         id: RequestId,
@@ -112,17 +118,17 @@ pub(crate) enum Notice<E> {
         number: u64,
         request: LockRequest,
     },
-    /// A node has lost power, and starts again later. The test may change its disk meanwhile.
+    /// A node lost power, and will restart later. The test may change its disk in the meantime.
     Crashed(NodeId),
-    /// A replica has panicked with this message. `Crashed` follows.
+    /// A replica panicked with this message. `Crashed` follows.
     Panicked(NodeId, String),
 }
 
 enum Event<E> {
     Own(E),
-    /// An input for whichever process of the node runs then.
+    /// An input for whichever process the node is running at that time.
     Input(NodeId, Input),
-    /// An event of one process of a node. It is dropped if that process has ended.
+    /// An event for one specific process. It is dropped if that process has crashed.
     Process {
         node: NodeId,
         process: u32,
@@ -132,13 +138,13 @@ enum Event<E> {
     Heal,
 }
 
-/// `E` is the type of the test's own events.
+/// The simulated cluster and its environment. `E` is the type for the test's own events.
 pub(crate) struct World<S: Simulated, E> {
     pub(crate) model: S,
     pub(crate) random: Xoshiro256PlusPlus,
     /// The number of syncs that have failed.
     pub(crate) failed_syncs: usize,
-    /// What has happened, as text; `None` unless the test asks for it.
+    /// A text log of what happened; `None` unless the test asks for it.
     pub(crate) trace: Option<Vec<String>>,
     conditions: Conditions,
     now: Now,
@@ -187,7 +193,7 @@ impl<S: Simulated, E> World<S, E> {
         NodeId(self.random.random_range(1..=self.nodes.len() as u16))
     }
 
-    /// Lets time pass until there is a notice. Returns `None` at the time `end`.
+    /// Advances time until there is a notice. Returns `None` on reaching `end`.
     pub(crate) fn advance(&mut self, end: Now) -> Option<Notice<E>> {
         while self.notices.is_empty() {
             let Some(next) = self.events.first_entry().filter(|next| next.key().0 <= end) else {
@@ -214,7 +220,7 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
-    /// Schedules an event of the test.
+    /// Schedules one of the test's own events.
     pub(crate) fn after(&mut self, delay: Duration, event: E) {
         self.schedule(delay, Event::Own(event));
     }

@@ -1,4 +1,4 @@
-//! The simulated network: it loses, delays, reorders, repeats and damages frames.
+//! The simulated network, which loses, delays, reorders, duplicates and damages frames.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::{Event, Simulated, World};
 use crate::replica::Input;
 use crate::types::NodeId;
 
-/// The address of a service outside the cluster. No node has this number.
+/// The address for a service outside the cluster. No node has this number.
 pub(crate) const SERVICE: NodeId = NodeId(0);
 
 pub(super) struct Network<E> {
@@ -26,7 +26,7 @@ impl<E> Network<E> {
 }
 
 impl<S: Simulated, E> World<S, E> {
-    /// Sends a frame of a replica. It can be reported as unsent, damaged or repeated.
+    /// Sends a replica's frame, which may be damaged, duplicated or reported as unsent.
     pub(super) fn send(
         &mut self,
         from: NodeId,
@@ -38,8 +38,8 @@ impl<S: Simulated, E> World<S, E> {
             return;
         }
 
-        // A receipt asks for a report if the frame is dropped unsent. That happens only if the sender has
-        // noticed that it has no connection.
+        // A receipt asks for a report if the frame is dropped before being sent. That only happens
+        // if the sender has noticed that its connection is down.
         let is_broken = self.replica(to).is_none() || self.network.cuts.contains(&(from, to));
         if let Some(receipt) = receipt
             && is_broken
@@ -54,7 +54,8 @@ impl<S: Simulated, E> World<S, E> {
             payload[at] = replacements[self.random.random_range(0..4)];
         }
 
-        // Frames are repeated as often as they are lost. The loss itself happens in `transmit`.
+        // We duplicate frames at the same rate as we lose them. The loss itself happens in
+        // `transmit`.
         if self.chance(self.conditions.loss) && self.model.may_repeat(&payload, receipt.is_some()) {
             let again = Input::Frame { from, payload: payload.clone() };
             self.transmit(from, to, Event::Input(to, again));
@@ -62,7 +63,7 @@ impl<S: Simulated, E> World<S, E> {
         self.transmit(from, to, Event::Input(to, Input::Frame { from, payload }));
     }
 
-    /// Sends an event of the test over a link, for example to or from the [`SERVICE`].
+    /// Sends a test event over a link, for example to or from the [`SERVICE`].
     pub(crate) fn send_own(&mut self, from: NodeId, to: NodeId, event: E) {
         self.transmit(from, to, Event::Own(event));
     }

@@ -1,5 +1,5 @@
-//! The processes of simulated nodes. Like the real event loop, each gives its replica batches of
-//! inputs, and carries out the effects.
+//! Simulated node processes. Like the real event loop, each one passes batches of inputs to its
+//! replica, and carries out the effects.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,15 +23,15 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(60);
 
 pub(super) struct Node<R> {
     pub(super) replica: Option<R>,
-    /// Counts the processes that have ended.
+    /// How many of this node's processes have crashed so far.
     pub(super) process: u32,
     pub(super) clock: Clock,
-    /// How far its wall clock is ahead, in microseconds.
+    /// How far the node's wall clock is ahead, in microseconds.
     pub(super) skew: i64,
     pub(super) paused_until: Now,
     pub(super) disk: Disk,
     pub(super) inbox: Vec<Input>,
-    /// The time of its next batch.
+    /// When the node runs its next batch.
     pub(super) wakes_at: Option<Now>,
 }
 
@@ -57,7 +57,7 @@ impl<R> Node<R> {
     }
 }
 
-/// The order in which the real event loop takes the inputs of a batch.
+/// Where an input comes from, in the order that the real event loop handles a batch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
     Network,
@@ -90,12 +90,12 @@ impl<S: Simulated, E> World<S, E> {
         self.nodes[&id].replica.as_ref()
     }
 
-    /// The replicas of the nodes that are up.
+    /// The replicas on the nodes that are up.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = &S::Replica> {
         self.nodes.values().flat_map(|node| &node.replica)
     }
 
-    /// A number that differs for each process of a node.
+    /// A number that changes each time the node restarts.
     pub(crate) fn process(&self, id: NodeId) -> u32 {
         self.nodes[&id].process
     }
@@ -149,7 +149,7 @@ impl<S: Simulated, E> World<S, E> {
         }
         self.node(id).inbox.push(input);
 
-        // A process that is not scheduled at once collects further inputs.
+        // Sometimes the process isn't scheduled immediately, so more inputs pile up.
         let delay = if self.chance(20) { self.micros(1..1_000) } else { Duration::ZERO };
         self.wake_after(id, delay);
     }
@@ -183,7 +183,7 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
-    /// Runs one batch of a node, unless this wake-up was superseded or the node is paused.
+    /// Runs one batch on a node, unless this wake-up was superseded or the node is paused.
     fn wake(&mut self, id: NodeId) {
         let now = self.now;
         let node = self.node(id);
@@ -209,8 +209,8 @@ impl<S: Simulated, E> World<S, E> {
         }
     }
 
-    /// Leaves some inputs for a later batch, as sockets that are read one after the other do. Only the
-    /// completions keep their order.
+    /// Takes a batch from the inbox. We leave some inputs for a later batch, as happens when
+    /// sockets are read one by one. Only completions stay in order.
     fn take_batch(&mut self, id: NodeId) -> Vec<Input> {
         let inbox = std::mem::take(&mut self.node(id).inbox);
         let percent = if inbox.len() > 1 && self.chance(50) { 30 } else { 100 };
@@ -229,7 +229,7 @@ impl<S: Simulated, E> World<S, E> {
         batch
     }
 
-    /// Returns the effects of a batch, or the message of a panic.
+    /// Runs a batch, and returns its effects or the panic message.
     fn step(&mut self, id: NodeId, batch: Vec<Input>) -> Result<Vec<Effect>, String> {
         self.trace_frames(id, &batch);
 
@@ -276,7 +276,7 @@ impl<S: Simulated, E> World<S, E> {
         self.wake_after(id, delay.max(Duration::from_micros(1)));
     }
 
-    /// Does in the simulation what the real event loop does with an effect.
+    /// Simulates what the real event loop does with an effect.
     fn carry_out(&mut self, id: NodeId, effect: Effect) {
         match effect {
             Effect::Send { to, payload, receipt, .. } => self.send(id, to, payload, receipt),
@@ -295,7 +295,7 @@ impl<S: Simulated, E> World<S, E> {
                 self.run_in_background(id, Event::Saved);
             }
             Effect::Compute { number, job } => {
-                // The job runs at once; only the report of its end is delayed.
+                // The job runs immediately; we only delay reporting its completion.
                 job.run();
                 if let Some(number) = number {
                     self.run_in_background(id, Event::Computed(number));

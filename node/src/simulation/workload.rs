@@ -22,31 +22,31 @@ const PHASE: Duration = Duration::from_millis(1500);
 
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The ids of the operator's requests start here, above those of the clients.
+/// Operator request IDs start here, above the clients' IDs.
 const OPERATOR: RequestId = 1 << 32;
 
 pub(crate) struct Setup {
     pub(crate) nodes: u16,
     pub(crate) workload: WorkloadSpec,
-    /// `Clock` and `LostDisk` come in addition to outages.
+    /// Which faults to inject. `Clock` and `LostDisk` also include outages.
     pub(crate) faults: Cause,
     /// See [`Conditions::drift`].
     pub(crate) drift: u32,
     pub(crate) damages_frames: bool,
     pub(crate) seed: u64,
-    /// Multiplies the phases, the timeout of clients and the times of faults, for a model whose
-    /// requests take several round trips.
+    /// A multiplier for phase lengths, client timeouts and fault times, for models whose requests
+    /// take several round trips.
     pub(crate) pace: u32,
 }
 
 /// What a test adds to the workload.
 pub(crate) trait Extension<R> {
-    /// The next request of the operator, if there is one. Its outcome is not recorded.
+    /// The operator's next request, if any. Its outcome is not recorded.
     fn operate(&self, _random: &mut Xoshiro256PlusPlus) -> Option<Request> {
         None
     }
 
-    /// Sees a replica after each of its batches.
+    /// Called with a replica after each batch that it runs.
     fn inspect(&mut self, _replica: &R) {}
 }
 
@@ -54,9 +54,9 @@ impl<R> Extension<R> for () {}
 
 pub(crate) struct Finished {
     pub(crate) history: History,
-    /// The status of each node before the final reads.
+    /// Each node's status before the final reads.
     pub(crate) statuses: Vec<serde_json::Value>,
-    /// The most records that a node has in its log at the end.
+    /// The longest log on any node at the end, in records.
     pub(crate) longest_log: usize,
 }
 
@@ -65,7 +65,7 @@ enum Event {
     Request(usize),
     Timeout(RequestId),
     Fault,
-    /// The second step of a lost disk, after this node has been cut off for a while.
+    /// The second step in a lost-disk fault, after the node `behind` has been cut off for a while.
     LoseDisk {
         behind: NodeId,
     },
@@ -101,7 +101,7 @@ pub(crate) fn run<S: Simulated>(
     if run.setup.faults != Cause::Concurrency {
         run.after_paced(50_000..200_000, Event::Fault);
     }
-    // The first request of an operator, if `extension` supplies any. `OPERATOR` is its id.
+    // The operator's first request, if `extension` supplies any. `OPERATOR` is its ID.
     run.after_paced(50_000..200_000, Event::Operate(OPERATOR));
     run.run_until(run.setup.phase());
 

@@ -1,4 +1,4 @@
-//! The outputs of the core before they are encoded as [`Effect`](crate::replica::Effect)s.
+//! The core's outputs, before they are encoded as [`Effect`](crate::replica::Effect)s.
 
 use std::sync::Arc;
 
@@ -24,8 +24,8 @@ pub(crate) enum Action {
     Purge {
         upto: u64,
     },
-    /// These entries are truncated in favor of a leader's. This node had committed up to
-    /// `committed`, so clients may have seen those.
+    /// We truncated these entries because they conflict with a leader's log. This node had
+    /// committed up to `committed`, so clients may have seen the entries up to there.
     Archive {
         entries: Vec<Entry>,
         committed: u64,
@@ -53,7 +53,7 @@ pub(crate) enum Action {
     Report(Event),
 }
 
-/// The result of a job, for the snapshot that ends with an entry.
+/// A background job's result, for the snapshot that ends at the given entry.
 #[derive(Clone, Debug)]
 pub(crate) enum Computed {
     Image(EntryId, SharedBytes),
@@ -91,7 +91,7 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// The severity and the text of its line in the log.
+    /// Returns the event's severity and log message.
     pub(crate) fn describe(&self) -> (Severity, String) {
         macro_rules! line {
             ($severity:ident, $($format:tt)+) => { (Severity::$severity, format!($($format)+)) };

@@ -1,4 +1,5 @@
-//! The core as a [`Replica`]: decodes the state found on disk, and encodes actions as effects.
+//! Wraps the core as a [`Replica`]: decodes the state found on disk, and encodes actions as
+//! effects.
 
 use std::collections::VecDeque;
 use std::io::Write;
@@ -21,19 +22,19 @@ use crate::types::{Gtid, LeaderId, NodeId, Now};
 pub(crate) struct SingleLeader {
     pub(super) core: Core,
     purge_points: PurgePoints,
-    /// Entries that earlier processes have archived.
+    /// How many entries earlier processes archived.
     archived: u64,
 }
 
 impl SingleLeader {
-    /// Creates the replica at time zero. `shard` is the initial state of a group of a sharded store.
+    /// Creates the replica at time zero. In a sharded store, `shard` is the group's initial state.
     /// Fails if the data cannot be decoded.
     pub(crate) fn open(
         startup: &Startup,
         settings: &Settings,
         shard: Option<Shard>,
     ) -> Result<Self> {
-        // A purge is given as a number of records on disk, so the recovered ones must be counted too.
+        // Purges are expressed as record counts, so we must count the recovered records too.
         let mut purge_points = PurgePoints::default();
         let mut recovered = RecoveredState::decode(startup, |record| purge_points.count(record))?;
         let Startup { me, archived, seed, .. } = *startup;
@@ -67,8 +68,8 @@ impl SingleLeader {
         self.core.is_leader()
     }
 
-    /// Works towards an [`Effect::Purge`] of all records so far, however few they are. The first
-    /// call takes a snapshot, and a later one purges.
+    /// Starts working towards an [`Effect::Purge`] of all records so far, however few there are.
+    /// The first call takes a snapshot, and a later call purges.
     pub(crate) fn compact(&mut self) {
         self.purge_points.sample_now(self.core.cx.log.last_index());
         self.core.cx.compact_early();
@@ -94,8 +95,9 @@ impl Replica for SingleLeader {
 }
 
 impl SingleLeader {
-    /// Translates an action of the protocol into an effect for the server, with its data as bytes.
-    /// Returns `None` if the action leaves nothing to do: no record can be purged, or no entry archived.
+    /// Translates a protocol action into an effect for the server, encoding its data as bytes.
+    /// Returns `None` if there is nothing to do, because there are no records to purge or no
+    /// entries to archive.
     pub(super) fn encode(&mut self, action: Action) -> Option<Effect> {
         Some(match action {
             Action::Send { to, message } => encode_send(to, &message),
@@ -113,7 +115,8 @@ impl SingleLeader {
             }
             Action::Save { number, snapshot, received, blocks_log } => {
                 let image = Job::new(move || snapshot.encode());
-                // A snapshot from the leader counts after a restart even if the log does not reach it.
+                // After a restart, a snapshot from the leader is valid even if our log ends before
+                // it.
                 Effect::Save { number, image, stands_alone: received, blocks_log }
             }
             Action::Compute { number, job } => Effect::Compute { number, job },
@@ -128,8 +131,8 @@ impl SingleLeader {
     }
 }
 
-/// A heartbeat can be replaced by the next one. A forwarded request gets a receipt, so that it
-/// fails definitely if it is never sent.
+/// Encodes a message. A queued heartbeat may be replaced by the next one. A forwarded request gets
+/// a receipt, so that it can fail definitely if it is never sent.
 fn encode_send(to: NodeId, message: &Message) -> Effect {
     let is_heartbeat = matches!(message, Message::Append { entries, .. } if entries.is_empty());
     let receipt = match message {
@@ -139,28 +142,29 @@ fn encode_send(to: NodeId, message: &Message) -> Effect {
     Effect::Send { to, payload: codec::encode(message), replaceable: is_heartbeat, receipt }
 }
 
-/// Translates an entry index into the number of records that hold no later entry.
+/// Translates a log index into how many write-ahead log records we can purge without losing a later
+/// entry.
 #[derive(Debug, Default)]
 struct PurgePoints {
     records: u64,
-    /// The highest index in those records.
+    /// The highest entry index in the records counted so far.
     highest: u64,
-    /// Oldest first.
+    /// The possible purge points, oldest first.
     samples: VecDeque<PurgePoint>,
 }
 
 /// A prefix of the write-ahead log.
 #[derive(Debug)]
 struct PurgePoint {
-    /// Its length.
+    /// The prefix's length in records.
     records: u64,
-    /// The highest index of an entry in it.
+    /// The highest entry index in the prefix.
     highest: u64,
 }
 
 impl PurgePoints {
-    /// Only whole segments are deleted, and one holds thousands of records. A simulated run has
-    /// only a few hundred.
+    /// Sampling is enough, because we only delete whole segments, and each holds thousands of
+    /// records. Tests sample more often, since a simulated run has only a few hundred.
     const SAMPLE_EVERY: u64 = if cfg!(test) { 4 } else { 256 };
 
     fn count(&mut self, record: &WalRecord) {
@@ -173,14 +177,16 @@ impl PurgePoints {
         }
     }
 
-    /// `last` is the end of the log; any higher index in the records has been truncated.
+    /// Adds a purge point at the current record. `last` is the log's last index; any higher index
+    /// in the records was truncated.
     fn sample_now(&mut self, last: u64) {
         self.highest = last;
         self.samples.retain(|point| point.highest <= last);
         self.samples.push_back(PurgePoint { records: self.records, highest: last });
     }
 
-    /// Removes the samples without an entry after `index`, and returns the length of the longest.
+    /// Removes the samples that contain no entry after `index`, and returns the longest one's
+    /// length.
     fn take_upto(&mut self, index: u64) -> Option<u64> {
         let count = self.samples.partition_point(|point| point.highest <= index);
         self.samples.drain(..count).next_back().map(|point| point.records)

@@ -1,6 +1,9 @@
-//! The limits on the memory of the protocol, in bytes, and what a node refuses at each of them.
+//! Limits on the protocol's memory use, and what a node refuses when it hits each limit.
 //!
-//! The state machine has a quota of its own (`state::QUOTA_BYTES`), and so do the two ports.
+//! For example, if a leader's followers stop responding, its uncommitted entries pile up. At 64 MiB
+//! it refuses new writes as overloaded, rather than run out of memory.
+//!
+//! The state machine has its own quota (`state::QUOTA_BYTES`), as do the client and peer ports.
 
 use super::context::Context;
 
@@ -8,16 +11,17 @@ use super::context::Context;
 /// KiB.
 pub(crate) const WAITING_MAX: usize = 16_384;
 
-/// The maximum bytes of list results built in one batch of inputs.
+/// The most bytes of list results that we build in one input batch.
 pub(crate) const LISTED_BYTES_MAX: usize = 64 << 20;
 
-/// The limits that tests lower. An entry counts with its overhead in memory.
+/// The limits that tests can lower. An entry's size includes its in-memory overhead.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Bytes that wait for the disk, for followers (etcd: `MaxUncommittedEntriesSize`) or for
-    /// their acknowledgement. Each of the three is limited separately.
+    /// The most bytes that may wait for the disk, for followers (etcd: `MaxUncommittedEntriesSize`)
+    /// or for their acknowledgement. The limit applies to each queue separately.
     pub(crate) backlog_bytes: u64,
-    /// Bytes of entries after the newest snapshot. They pile up when snapshots cannot be saved.
+    /// The most entry bytes after the newest snapshot. Entries pile up when we can't save
+    /// snapshots.
     pub(crate) log_bytes: u64,
 }
 
@@ -42,19 +46,19 @@ impl Context {
         }
     }
 
-    /// Whether the node must drop messages until its disk has caught up. The limit is twice that of
-    /// a leader, so a leader that refuses writes still hears its followers.
+    /// Whether the node must drop messages until its disk catches up. The limit is twice the limit
+    /// for writes, so a leader that is refusing writes still hears from its followers.
     pub(crate) fn is_disk_backlog_full(&self) -> bool {
         self.barrier.unflushed_bytes() >= 2 * self.limits.backlog_bytes
     }
 
-    /// Whether a follower must refuse entries until it has saved a snapshot. The limit is twice
-    /// that of a leader, so a follower always has room for all that a leader has not committed.
+    /// Whether a follower must refuse entries until it saves a snapshot. The limit is twice the
+    /// leader's, so a follower always has room for the leader's uncommitted entries.
     pub(crate) fn is_log_full(&self) -> bool {
         self.log_memory() >= 2 * self.limits.log_bytes
     }
 
-    /// Whether a snapshot is due so that the log does not reach its limit.
+    /// Whether we should take a snapshot now, to keep the log from reaching its limit.
     pub(crate) fn is_log_nearly_full(&self) -> bool {
         self.log_memory() >= self.limits.log_bytes / 4 * 3
     }

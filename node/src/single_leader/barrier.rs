@@ -1,8 +1,9 @@
-//! The durability barrier: every action that depends on the disk waits here.
+//! The durability barrier, where actions wait until the records that they depend on are on disk.
 //!
-//! The records of one batch of inputs are written together under one token. A vote, a confirmation
-//! or any other action that depends on them is held until that token is flushed. Tokens are flushed
-//! in order.
+//! We write all records from one input batch together, under one token, and tokens are flushed in
+//! order. For example, a node that votes for n2 writes the vote under token 7, and holds its reply
+//! here until token 7 is flushed. If it replied first and then crashed, it could forget the vote
+//! and vote again.
 
 use std::collections::VecDeque;
 
@@ -39,10 +40,11 @@ pub(crate) struct Barrier {
     submitted: Token,
     flushed: Token,
     held: VecDeque<(Token, AfterSync)>,
-    /// The memory of all records since the start, and of those that are on disk.
+    /// The in-memory size of all records written since startup. `flushed_bytes` is the part that is
+    /// on disk.
     written_bytes: u64,
     flushed_bytes: u64,
-    /// `written_bytes` at the end of each batch that is not on disk yet.
+    /// The value of `written_bytes` after each batch that isn't on disk yet.
     batch_ends: VecDeque<(Token, u64)>,
 }
 
@@ -59,7 +61,7 @@ impl Barrier {
         self.gathered.push(record);
     }
 
-    /// The memory of the records that are not on disk yet.
+    /// The in-memory size of all records that aren't on disk yet.
     pub(crate) fn unflushed_bytes(&self) -> u64 {
         self.written_bytes - self.flushed_bytes
     }
@@ -74,7 +76,7 @@ impl Barrier {
         self.held.len()
     }
 
-    /// The token of the last record that was written.
+    /// The token that covers the most recently written record.
     pub(crate) fn newest(&self) -> Token {
         if self.gathered.is_empty() { self.submitted } else { Token(self.submitted.0 + 1) }
     }
@@ -83,7 +85,8 @@ impl Barrier {
         token <= self.flushed
     }
 
-    /// Holds an action until all records so far are on disk. Returns it if they already are.
+    /// Holds an action until all records so far are on disk. Returns the action if they already
+    /// are.
     pub(crate) fn hold(&mut self, held: AfterSync) -> Option<AfterSync> {
         let token = self.newest();
         if self.is_flushed(token) {
@@ -107,7 +110,7 @@ impl Barrier {
         Some((std::mem::take(&mut self.gathered), self.submitted))
     }
 
-    /// Returns the actions that are now due.
+    /// Records a flush, and returns the actions that it releases.
     pub(crate) fn on_flushed(&mut self, token: Token) -> Vec<AfterSync> {
         self.flushed = self.flushed.max(token);
 

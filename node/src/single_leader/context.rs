@@ -1,4 +1,4 @@
-//! The state that a node keeps across changes of role, and its outputs.
+//! The state that a node keeps across role changes, and its outputs.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -34,9 +34,10 @@ pub(crate) struct Context {
     pub(crate) now: Now,
     pub(crate) started_at: Now,
     pub(crate) wall: WallTime,
-    /// For timeouts and identifiers.
+    /// Randomness for timeouts and identifiers.
     pub(crate) rng: Xoshiro256PlusPlus,
-    /// For `rand()` and `uuid()`. It is separate so that statements do not change any timeout.
+    /// Randomness for `rand()` and `uuid()`. It is separate, so that statements don't affect
+    /// timeouts.
     pub(crate) statement_rng: Xoshiro256PlusPlus,
 
     pub(crate) hard: HardState,
@@ -52,18 +53,18 @@ pub(crate) struct Context {
     pub(crate) snapshots: Snapshots,
     pub(crate) chain: ChainPosition,
     pub(crate) freshness: Freshness,
-    /// The premature answers of [`Bug::CompareBeforeReplication`].
+    /// The premature responses that [`Bug::CompareBeforeReplication`] computes.
     pub(crate) early_answers: BTreeMap<EntryId, Answer>,
 
     pub(crate) barrier: Barrier,
     pub(crate) actions: Vec<Action>,
     pub(crate) jobs: Jobs,
-    /// Bytes of the lists that were built in this batch.
+    /// How many bytes of list results we built in this batch.
     pub(crate) listed: usize,
     pub(crate) counters: Counters,
 }
 
-/// The jobs that run in other threads, each with the cell in which it leaves its result.
+/// Jobs running on other threads, each with the cell where it leaves its result.
 #[derive(Debug, Default)]
 pub(crate) struct Jobs {
     next: u64,
@@ -71,7 +72,8 @@ pub(crate) struct Jobs {
 }
 
 impl Context {
-    /// The state of a node at its start. Only the entries in the snapshot are known to be committed.
+    /// Builds a node's state at startup. Only the entries in the snapshot are known to be
+    /// committed.
     pub(crate) fn new(
         me: NodeId,
         initial_peers: Option<Vec<NodeId>>,
@@ -112,7 +114,7 @@ impl Context {
             counters: Counters::default(),
         };
 
-        // The log on disk does not reach the snapshot, so it must begin anew before anything is appended.
+        // The log on disk ends before the snapshot, so we must reset it before appending anything.
         if recovered.needs_reset {
             cx.barrier.write(WalRecord::Reset(cx.log.base()));
         }
@@ -120,7 +122,7 @@ impl Context {
         cx
     }
 
-    /// Submits the records of the batch to the disk, and returns all its actions.
+    /// Submits the batch's records to the disk, and returns all its actions.
     pub(crate) fn finish_batch(&mut self) -> Vec<Action> {
         self.maybe_snapshot();
         self.log.free_some();
@@ -142,7 +144,7 @@ impl Context {
         self.settings.bugs.has(bug)
     }
 
-    /// Adopts the result of a transition of [`HardState`], and writes it to the log.
+    /// Adopts a new [`HardState`], and writes it to the log.
     pub(crate) fn write_hard(&mut self, hard: HardState) {
         if hard != self.hard {
             self.check_vote(&hard);
@@ -152,14 +154,15 @@ impl Context {
         }
     }
 
-    /// The hard state as it is written to disk. A node that forgets its vote in a crash can vote
-    /// twice in one epoch.
+    /// The hard state as we write it to disk. With `durable-vote=off` or the seeded bug, we leave
+    /// out the votes, so a node can vote twice in one epoch after a crash.
     pub(crate) fn durable_hard(&self) -> HardState {
         let keeps_votes = self.settings.durable_vote && !self.has_bug(Bug::VoteNotPersisted);
         if keeps_votes { self.hard } else { self.hard.without_votes() }
     }
 
-    /// Holds an action until everything written so far is on disk. Returns it if it is due now.
+    /// Holds an action until everything written so far is on disk. Returns the action if it can run
+    /// now.
     pub(crate) fn hold(&mut self, action: AfterSync) -> Option<AfterSync> {
         if self.has_bug(Bug::AcknowledgeBeforeFsync) && action.confirms_entries() {
             return Some(action);
@@ -167,8 +170,8 @@ impl Context {
         self.barrier.hold(action)
     }
 
-    /// Marks the log as durable up to an entry once it is synced. Returns whether that happened in
-    /// this call.
+    /// Marks the log as durable up to entry `id`, once that entry is synced. Returns true if that
+    /// happened immediately.
     pub(crate) fn mark_durable_after_sync(&mut self, id: EntryId) -> bool {
         self.hold(AfterSync::Durable(id)).is_some() && self.mark_durable(id)
     }
@@ -218,7 +221,7 @@ impl Context {
         self.jobs.running.remove(&number)?.get().cloned()
     }
 
-    /// Drops a value in another thread, because freeing a large state takes long.
+    /// Drops a value on another thread, because freeing a large state is slow.
     pub(crate) fn free(&mut self, value: impl Any + Send + Sync) {
         let job = Job::new(move || {
             let _captured = &value;

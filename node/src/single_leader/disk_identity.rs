@@ -1,4 +1,4 @@
-//! The identity of a disk, which the write-ahead log stores. `membership/disk.rs` explains its use.
+//! A disk's identity, stored in the write-ahead log. `membership/disk.rs` explains what it is for.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::types::NodeId;
 
 pub(crate) type Incarnation = u64;
 
-/// The incarnation of a disk, and whether its node may vote.
+/// A disk's incarnation, and whether its node may vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskIdentity {
     /// `None` until a node has started on the disk.
@@ -18,13 +18,15 @@ pub(crate) struct DiskIdentity {
 pub(super) enum VoterStatus {
     #[default]
     NonVoter,
-    /// With the disks of the other initial members, which may still ask for them.
+    /// The node helped to start the cluster. We keep the other initial members' incarnations,
+    /// because those nodes may still ask for them.
     Bootstrapped(Vec<(NodeId, Incarnation)>),
     Admitted,
 }
 
 impl DiskIdentity {
-    /// A disk that was restored to a point in time. It votes, because all nodes are restored.
+    /// The identity for a disk restored to a point in time. It may vote, because all nodes are
+    /// restored together.
     pub(crate) fn restored() -> Self {
         DiskIdentity { incarnation: None, status: VoterStatus::Admitted }
     }

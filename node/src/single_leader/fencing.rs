@@ -1,8 +1,14 @@
-//! Which leader a node recognizes, and the changes of role that follow: `fencing`, `demote`.
+//! Decides which leader a node recognizes, and changes its role to match. Implements the switches
+//! `fencing` and `demote`.
 //!
-//! With every setting a follower follows the highest [`LeaderId`] that it has heard, so two leaders
-//! end as soon as they can communicate. Fencing makes this safe: a node that has entered an epoch
-//! refuses all leaders of earlier ones, and has that epoch on disk before it confirms anything.
+//! Under any settings, a follower follows the highest [`LeaderId`] that it has heard of, so a split
+//! brain ends as soon as the two leaders can communicate. Fencing makes this safe: once a node
+//! enters an epoch, it refuses all leaders from earlier epochs, and it has that epoch on disk
+//! before it confirms anything.
+//!
+//! For example, n1 leads epoch 4 and is paused, and n3 votes for n2 in epoch 5. When n1 wakes up
+//! and sends an entry, n3 refuses it, and n1 steps down. Without fencing, n3 might still confirm
+//! the entry, and n2 would later erase it.
 
 use super::action::Event;
 use super::election::Candidate;
@@ -14,22 +20,22 @@ use crate::settings::{Bug, Demote};
 use crate::types::LeaderId;
 
 impl Core {
-    /// Decides whether this node follows a leader from which it has got a message, and becomes its follower
-    /// if it is not yet. Returns false if the message must be ignored.
+    /// Decides whether to follow a leader that sent us a message, and becomes its follower if
+    /// necessary. Returns false if we must ignore the message.
     pub(crate) fn recognize_leader(&mut self, leader_id: LeaderId) -> bool {
         let cx = &mut self.cx;
-        // This node knows another leader of the same epoch, although the settings promise only one.
+        // We know a different leader for the same epoch, although the settings guarantee only one.
         if cx.rejects_second_leader(leader_id) {
             return false;
         }
 
         let epoch = cx.hard.epoch();
         let known = cx.hard.leader_id();
-        // A leader below the known one is always outdated. With fencing, so is any of an earlier epoch,
-        // even if this node knows no leader of its own epoch yet.
+        // A leader ranked below the one we know is always outdated. With fencing, so is any leader
+        // from an earlier epoch, even if we don't know our own epoch's leader yet.
         let is_fenced = cx.settings.fencing && leader_id.epoch < epoch;
         let is_outdated = is_fenced || leader_id < known;
-        // A bug seeded for tests, off otherwise: an outdated leader is followed too.
+        // With the seeded bug, we follow an outdated leader too.
         if is_outdated && !cx.has_bug(Bug::AcceptLowerEpoch) {
             if cx.settings.fencing {
                 cx.send(leader_id.node, Message::Refused { epoch, leader_id: known });
@@ -39,10 +45,10 @@ impl Core {
 
         let keeps_role = match &mut self.role {
             Role::Follower(follower) if follower.leader_id == leader_id => return true,
-            // The switch `demote` can keep a leader in its role although it has heard a later one.
+            // The `demote` switch can keep a leader in office even after it hears from a later one.
             Role::Leader(leader) => leader.defies(cx, leader_id),
-            // This node leads as soon as its epoch is on disk. With the switch `resume` it goes on to do
-            // so, unless the switch `demote` would make it step down at once.
+            // This node will lead as soon as its epoch is on disk. With `resume`, it goes ahead
+            // anyway, unless `demote` would make it step down immediately.
             Role::Candidate(Candidate::Persisting(_)) => {
                 cx.settings.resume && cx.settings.demote != Demote::OnContact
             }
@@ -56,7 +62,7 @@ impl Core {
         true
     }
 
-    /// Handles an epoch that a message mentions. Without fencing a leader ignores it.
+    /// Handles an epoch that a message mentions. Without fencing, a leader ignores it.
     pub(crate) fn observe_epoch(&mut self, epoch: u64) {
         if epoch > self.cx.hard.epoch() && (self.cx.settings.fencing || !self.is_leader()) {
             self.enter_epoch(epoch);
@@ -98,7 +104,8 @@ impl Core {
         self.fail_forwards(None);
     }
 
-    /// The votes for this node, or else its epoch, must be on disk.
+    /// Takes over as leader. The votes for this node must already be on disk, or, if there was no
+    /// vote, its new epoch.
     pub(crate) fn become_leader(&mut self, id: LeaderId) {
         let mut leader = Box::new(Leader::new(&mut self.cx, id));
         self.timer.has_met_leader = true;

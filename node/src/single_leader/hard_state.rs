@@ -1,14 +1,16 @@
-//! The promises of a node that must survive a crash, and the only transitions that change them.
+//! The hard state: a node's epoch, vote and Paxos promises, which must survive a crash. It changes
+//! only through the transitions in this file.
 //!
 //! No transition lowers the epoch, and a vote is cleared only when the epoch grows (Raft paper,
-//! figure 2; etcd's `raft.reset`).
+//! figure 2; etcd's `raft.reset`). For example, a node that voted for n2 in epoch 5 keeps that vote
+//! until it enters a later epoch, so it can't also vote for n3 in epoch 5.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::{LeaderId, NodeId};
 
-/// The persistent state of a node besides its log. Each transition returns the next state, which
-/// the caller must write to the log.
+/// A node's persistent state, apart from its log. Each transition returns the next state, which the
+/// caller must write to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HardState {
     epoch: u64,
@@ -24,11 +26,11 @@ pub(crate) struct HardState {
 pub(crate) struct Ballot {
     /// Greater than every number that the proposer has seen in the epoch.
     pub(crate) number: u64,
-    /// Makes the ballots of different proposers different.
+    /// Keeps different proposers' ballots distinct.
     pub(crate) proposer: NodeId,
 }
 
-/// The state of a Paxos acceptor in one epoch. Earlier epochs are refused, so it needs no others.
+/// A Paxos acceptor's state in one epoch. We refuse earlier epochs, so we only need the latest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Acceptor {
     /// The epoch whose leader is being chosen.
@@ -56,17 +58,17 @@ impl HardState {
         self.epoch
     }
 
-    /// The node's vote in that epoch.
+    /// The node's vote in the current epoch.
     pub(crate) fn voted_for(&self) -> Option<NodeId> {
         self.voted_for
     }
 
-    /// The last leader that the node has followed or been.
+    /// The last leader that the node recognized, which may be itself.
     pub(crate) fn leader_id(&self) -> LeaderId {
         self.leader_id
     }
 
-    /// The node's promise and acceptance in an epoch; empty if it has made none there.
+    /// The node's promise and acceptance in an epoch; empty if it made neither.
     pub(crate) fn acceptor(&self, epoch: u64) -> Acceptor {
         let empty = Acceptor { epoch, ..Acceptor::default() };
         if self.acceptor.epoch == epoch { self.acceptor } else { empty }

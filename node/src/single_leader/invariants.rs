@@ -1,8 +1,11 @@
-//! The safety invariants of a node (Raft paper, figure 3).
+//! A node's safety invariants (Raft paper, figure 3).
 //!
-//! A message that would break one is rejected, and the node keeps running with the data it has. If
-//! the node's own state breaks one, that is a bug: the node panics with exit code 101, as etcd
-//! does, because anything it did next could spread wrong data.
+//! We reject a message that would break an invariant, and keep running with the data that we have.
+//! For example, if we have committed entry 10 and a leader tries to replace entry 8, we keep our
+//! log and report the rejection.
+//!
+//! If our own state breaks an invariant, that is a bug. Like etcd, we panic (exit code 101),
+//! because anything that we did next could spread bad data.
 //!
 //! Weak settings and seeded bugs break some invariants on purpose; see [`Invariants`].
 
@@ -13,7 +16,7 @@ use super::hard_state::HardState;
 use crate::settings::{Anomaly, Settings, WaitPoint, predict};
 use crate::types::LeaderId;
 
-/// The invariants that the settings promise.
+/// The invariants that the settings guarantee.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Invariants {
     /// Leader completeness: a committed entry is never truncated.
@@ -43,7 +46,7 @@ impl Invariants {
 }
 
 impl Context {
-    /// Rejects a second leader of one epoch if the settings rule that out.
+    /// Rejects a second leader in the same epoch, if the settings rule that out.
     pub(crate) fn rejects_second_leader(&mut self, leader_id: LeaderId) -> bool {
         let known = self.hard.leader_id();
         let is_second =
@@ -55,8 +58,8 @@ impl Context {
         is_second
     }
 
-    /// Rejects a leader whose log differs after `index`, if this node has committed more and the
-    /// settings promise that committed entries stay.
+    /// Rejects a leader whose log differs from ours after `index`, if we have committed beyond
+    /// `index` and the settings guarantee that committed entries stay.
     pub(crate) fn rejects_truncation(&mut self, index: u64, leader_id: LeaderId) -> bool {
         let loses_commits = self.invariants.commits_stay && index < self.committed;
         if loses_commits {

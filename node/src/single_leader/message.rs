@@ -12,13 +12,15 @@ use super::log::{Entry, SharedBytes};
 use crate::request::{Outcome, Request, RequestId};
 use crate::types::{EntryId, LeaderId, NodeId};
 
-/// The limits of one `Append`; a single entry can exceed the bytes. A frame of this size passes a
-/// loopback link in about a millisecond, so it does not delay heartbeats.
+/// The most entries in one `Append`. `APPEND_BYTES_MAX` limits their size, though a single entry
+/// may exceed it. A frame that large crosses a loopback link in about a millisecond, so it doesn't
+/// delay heartbeats.
 pub(crate) const APPEND_ENTRIES_MAX: usize = 4096;
 pub(crate) const APPEND_BYTES_MAX: u64 = 1 << 20;
 
-/// In all messages, `last` is the sender's last entry, and `leader_id` is the leader that sends or
-/// receives the message. A `round` numbers a leader's heartbeats, and responses echo it.
+/// A message between nodes. In all variants, `last` is the sender's last entry, and `leader_id` is
+/// the leader that sends or receives the message. A `round` numbers a leader's heartbeats, and
+/// responses echo it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
     /// Asks whether the receiver would vote in `epoch`. It changes no state, so a node that cannot
@@ -27,7 +29,7 @@ pub(crate) enum Message {
         epoch: u64,
         last: EntryId,
     },
-    /// `asked` is the epoch of the request, and `epoch` is the sender's.
+    /// The response to `PreVote`. `asked` is the requested epoch, and `epoch` is the sender's own.
     PreVoteReply {
         asked: u64,
         epoch: u64,
@@ -49,17 +51,18 @@ pub(crate) enum Message {
     },
     Position(Position),
     RingToken(RingToken),
-    /// Confirms a token to the previous node of the ring.
+    /// Acknowledges a token to the previous node in the ring.
     RingAck {
         origin: NodeId,
         poll: u64,
     },
-    /// Asks the receiver to campaign. `epoch` is the highest that the sender has heard of.
+    /// Asks the receiver to campaign. `epoch` is the highest epoch that the sender has heard of.
     Nominate {
         epoch: u64,
     },
-    /// Raft's `AppendEntries`; a heartbeat if it has none. `confirmed` is a round that the receiver
-    /// had answered before a majority confirmed the leader again (`follower/freshness.rs`).
+    /// Raft's `AppendEntries`, or a heartbeat if `entries` is empty. `confirmed` is a round that
+    /// the receiver responded to before a majority confirmed the leader again
+    /// (`follower/freshness.rs`).
     Append {
         leader_id: LeaderId,
         round: u64,
@@ -81,12 +84,12 @@ pub(crate) enum Message {
         boot_id: u64,
         upto: EntryId,
     },
-    /// The same for the log in memory; sent with `level=received`.
+    /// The sender's in-memory log matches the leader's up to an entry. Sent with `level=received`.
     Received {
         leader_id: LeaderId,
         upto: EntryId,
     },
-    /// The same for the state machine; sent with `level=applied`.
+    /// The sender has applied the leader's log up to an entry. Sent with `level=applied`.
     Applied {
         leader_id: LeaderId,
         upto: EntryId,
@@ -107,7 +110,8 @@ pub(crate) enum Message {
         last: EntryId,
         upto: u64,
     },
-    /// Fences an outdated leader, with the sender's epoch and the last leader it has recognized.
+    /// Fences an outdated leader. Carries the sender's epoch and the last leader that it
+    /// recognized.
     Refused {
         epoch: u64,
         leader_id: LeaderId,
@@ -146,7 +150,7 @@ pub(crate) enum Message {
         epoch: u64,
         ballot: Ballot,
     },
-    /// Refuses a ballot, with the sender's epoch and its promise in that epoch.
+    /// Refuses a ballot. Carries the sender's epoch, and the ballot that it promised in that epoch.
     Nack {
         epoch: u64,
         ballot: Ballot,
@@ -156,7 +160,7 @@ pub(crate) enum Message {
         leader_id: LeaderId,
     },
     /// The sender started with an empty disk, and so did the nodes in `heard`. With `asks`, it
-    /// wants the same message back.
+    /// wants a `Bootstrap` in return.
     Bootstrap {
         incarnation: Incarnation,
         heard: Vec<(NodeId, Incarnation)>,
@@ -169,27 +173,27 @@ pub(crate) enum Message {
         votes: bool,
         response: SharedBytes,
     },
-    /// The leader counts this disk of the receiver from now on.
+    /// Tells the receiver that the leader counts its disk from now on.
     Admitted {
         leader_id: LeaderId,
         incarnation: Incarnation,
     },
-    /// A removed leader asks the receiver to campaign at once (Raft thesis, section 3.10).
+    /// A removed leader asks the receiver to campaign immediately (Raft thesis, section 3.10).
     TimeoutNow {
         leader_id: LeaderId,
     },
-    /// The committed configuration at this index lacks the receiver.
+    /// The receiver isn't in the committed configuration at this index.
     Removed {
         index: u64,
     },
-    /// With `topology=chain`: where the receiver gets entries from, and the node to which it relays
-    /// them, with the last entry that this node is known to have.
+    /// With `topology=chain`: which node the receiver gets entries from, and which node it relays
+    /// them to, along with that node's last known entry.
     ChainPosition {
         leader_id: LeaderId,
         upstream: NodeId,
         downstream: Option<(NodeId, EntryId)>,
     },
-    /// Entries of the leader, relayed by a follower. They do not show that the leader is alive.
+    /// The leader's entries, relayed by a follower. They don't prove that the leader is alive.
     Relayed {
         leader_id: LeaderId,
         prev: EntryId,
@@ -198,14 +202,14 @@ pub(crate) enum Message {
     },
 }
 
-/// A node's qualification as a leader.
+/// A node's response to a poll, which says how well it qualifies as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub(crate) poll: u64,
     pub(crate) epoch: u64,
     pub(crate) last: EntryId,
     pub(crate) uptime_ms: u64,
-    /// The leader that the node currently hears or is.
+    /// The leader that the node currently hears from, or the node itself if it leads.
     pub(crate) alive: Option<LeaderId>,
 }
 
@@ -214,11 +218,11 @@ pub(crate) struct Position {
 pub(crate) struct RingToken {
     pub(crate) origin: NodeId,
     pub(crate) poll: u64,
-    /// The nodes so far, each with its last entry.
+    /// The nodes visited so far, each with its last entry.
     pub(crate) seen: Vec<(NodeId, EntryId)>,
-    /// The highest epoch of those nodes.
+    /// The highest epoch among the visited nodes.
     pub(crate) epoch: u64,
-    /// A live leader that one of the visited nodes hears from.
+    /// A live leader that some visited node hears from.
     pub(crate) alive: Option<LeaderId>,
 }
 
@@ -231,13 +235,13 @@ pub(crate) struct SnapshotChunk {
     pub(crate) last: EntryId,
     /// An entry that the receiver has committed and the leader never had.
     pub(crate) replaces: Option<EntryId>,
-    /// The length of the whole image; 0 while the leader still encodes it.
+    /// The whole image's length; 0 while the leader is still encoding it.
     pub(crate) size: u64,
     pub(crate) offset: u64,
     pub(crate) chunk: SharedBytes,
 }
 
-/// Identifies a heartbeat round and the follower process that answered it. Round 0 means none.
+/// Identifies a heartbeat round and the follower process that responded to it. Round 0 means none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RoundId {
     pub(crate) boot_id: u64,
@@ -258,7 +262,7 @@ impl Message {
         }
     }
 
-    /// Whether a node whose disk does not vote handles the message.
+    /// Whether a node should handle this message even if its disk may not vote.
     pub(crate) fn concerns_non_voters(&self) -> bool {
         matches!(
             self,

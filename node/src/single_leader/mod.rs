@@ -1,18 +1,21 @@
-//! Single-leader replication, with its protections as switches.
+//! Single-leader replication, with a switch for each safeguard.
 //!
 //! The leader appends entries to a log and sends them to its followers. Committed entries are
-//! applied to the state machine. With all protections on this is Raft (Ongaro and Ousterhout, "In
-//! search of an understandable consensus algorithm", 2014); with others it is, for example,
-//! asynchronous replication with failover. All settings run the same code, and `docs/internals/store.md`
-//! lists where each switch is read.
+//! applied to the state machine. With all safeguards on, this is Raft (Ongaro and Ousterhout, "In
+//! search of an understandable consensus algorithm", 2014). Other settings give, for example,
+//! asynchronous replication with failover. All settings run the same code, and
+//! `docs/internals/store.md` lists where each switch is read.
 //!
-//! A [`Core`] has a [`Role`] and a [`Context`], which holds what survives a change of role. The
-//! logic of a role is in the methods of [`Leader`], [`Follower`] and [`Candidate`]. The methods of
-//! `Core` dispatch inputs, change the role, and handle what any role must handle, such as votes.
-//! `adapter.rs` encodes the typed [`Action`]s for the server; the tests use them directly.
+//! A [`Core`] has a [`Role`], and a [`Context`] for the state that survives role changes.
+//! Role-specific logic lives in [`Leader`], [`Follower`] and [`Candidate`]. `Core`'s own methods
+//! dispatch inputs, change roles, and handle what is common to all roles, such as votes.
+//! `adapter.rs` encodes the typed [`Action`]s for the server, while the tests use them directly.
 //!
-//! An *epoch* is Raft's term. An entry is *received* when it is in the log in memory, *durable*
-//! when it is on disk, *committed* when it may be applied, and *applied* when reads see it.
+//! An *epoch* is Raft's term. An entry is *received* when it is in the in-memory log, *durable*
+//! when it is on disk, *committed* when it may be applied, and *applied* when reads see it. For
+//! example, when leader n1 sends entry 8 to n2, it is received there, and becomes durable after
+//! n2's next sync. Once n1 has it on disk too, a majority of three holds it, so n1 commits and
+//! applies it. The next message tells n2 to do the same.
 
 mod action;
 mod adapter;
@@ -55,7 +58,7 @@ use log::RecoveredState;
 use message::Message;
 use routing::Requests;
 
-/// One node of the cluster, as a deterministic state machine.
+/// One node, as a deterministic state machine.
 #[derive(Debug)]
 struct Core {
     role: Role,
@@ -68,7 +71,7 @@ struct Core {
 
 #[derive(Debug)]
 enum Role {
-    /// A follower that knows no leader.
+    /// A follower that doesn't know a leader.
     Idle,
     Follower(Follower),
     Candidate(Candidate),
@@ -76,8 +79,8 @@ enum Role {
 }
 
 impl Core {
-    /// Starts a node from its disk. `initial_peers` are the other members unless the log names
-    /// them; a node that waits to be added has none.
+    /// Starts a node from its disk. `initial_peers` are the other members, unless the log has a
+    /// configuration. It is `None` for a node that is waiting to be added.
     fn new(
         me: NodeId,
         initial_peers: Option<Vec<NodeId>>,
@@ -86,11 +89,13 @@ impl Core {
         seed: u64,
         now: Now,
     ) -> Self {
-        // Forwarded requests are numbered from a random start, so that a response to an earlier process
-        // matches none of them. Both `Bug`s in this function are seeded for tests, and off otherwise.
+        // We number forwarded requests from a random start, so that a response to an earlier
+        // process matches none of them. Both `Bug`s in this function are seeded bugs, and normally
+        // off.
         let first_forward = if settings.bugs.has(Bug::ReuseRequestNumber) { 0 } else { seed };
         let disk = recovered.disk.clone();
-        // Only a node without data that is not waiting to be added can help to found the cluster.
+        // A node can help to bootstrap the cluster only if it has no data and isn't waiting to be
+        // added.
         let may_bootstrap = recovered.is_empty() && initial_peers.is_some();
 
         let mut core = Core {
@@ -107,7 +112,8 @@ impl Core {
             core.cx.apply_log_uncounted();
         }
         core.load_disk_identity(disk, may_bootstrap);
-        // Only with the switch `resume`: a node that led before its restart leads again, without votes.
+        // With `resume`, a node that was the leader before its restart leads again, without an
+        // election.
         core.resume_leadership();
         core
     }
@@ -127,15 +133,15 @@ impl Core {
                 }
             }
             Input::Saved { number, bytes } => {
-                // A snapshot from the leader is installed only once it is on disk. An own one gives
-                // `None`.
+                // We install a snapshot from the leader only once it is on disk. For our own
+                // snapshots, this returns `None`.
                 if let Some(received) = self.cx.on_saved(number, bytes) {
                     self.install_snapshot(received);
                 }
             }
             Input::Computed { number } => self.on_computed(number),
             Input::Lock { number, response } => self.on_lock_response(number, response),
-            // These two concern the requests of clients that this node has forwarded to the leader.
+            // These two inputs concern client requests that we forwarded to the leader.
             Input::Unsent(forward) => self.on_forward_unsent(forward),
             Input::LinkLost(peer) => self.fail_forwards(Some(peer)),
             Input::Closed(peer) => self.on_connection_closed(peer),
@@ -144,7 +150,7 @@ impl Core {
         }
     }
 
-    /// Handles the result of a job that has encoded or decoded a snapshot in another thread.
+    /// Handles the result from a background job that encoded or decoded a snapshot.
     fn on_computed(&mut self, number: u64) {
         match self.cx.take_computed(number) {
             Some(Computed::Image(last, image)) => {
@@ -157,7 +163,7 @@ impl Core {
         }
     }
 
-    /// Ends a batch of inputs. A leader's messages come before the write to its own log, so that
+    /// Ends a batch of inputs. A leader sends its messages before writing to its own log, so that
     /// all disks work in parallel (Raft thesis, section 10.2.1).
     fn finish(&mut self, now: Now) -> Vec<Action> {
         self.advance_clock(now);
@@ -198,7 +204,7 @@ impl Core {
         }
     }
 
-    /// Passes a valid message of another node to its handler.
+    /// Validates a message from another node, and dispatches it to its handler.
     fn receive(&mut self, from: NodeId, message: Message) {
         if !self.accepts(from, &message) {
             return;
@@ -243,7 +249,7 @@ impl Core {
                 self.on_admitted(from, leader_id, incarnation);
             }
 
-            // Requests of clients.
+            // Client requests.
             Message::Forward { id, request, timeout_ms } => {
                 self.on_forward(from, id, request, timeout_ms);
             }
@@ -257,13 +263,13 @@ impl Core {
                     self.pass_to_follower(from, leader_id, message);
                 }
             }
-            // With `topology=chain`. These count only if this node already follows that leader, and not
-            // as heartbeats: relayed entries come from another follower.
+            // With `topology=chain`. We accept these only if we already follow that leader. They
+            // don't count as heartbeats, since relayed entries come from another follower.
             Message::ChainPosition { leader_id, .. } | Message::Relayed { leader_id, .. } => {
                 self.pass_to_follower(from, leader_id, message);
             }
 
-            // The responses of followers to their leader.
+            // Followers' responses to their leader.
             Message::Alive { .. }
             | Message::Matched { .. }
             | Message::Received { .. }
@@ -327,7 +333,7 @@ impl Core {
         self.followed().is_some_and(|leader_id| leader_id.node == node)
     }
 
-    /// The leader that this node follows or is.
+    /// The current leader: the one that this node follows, or this node itself.
     fn leader_id(&self) -> Option<LeaderId> {
         match &self.role {
             Role::Leader(leader) => Some(leader.id),
@@ -339,7 +345,7 @@ impl Core {
         self.leader_id().map(|leader_id| leader_id.node)
     }
 
-    /// The epoch that clients see. Without fencing it can be lower than that of the hard state.
+    /// The epoch that clients see. Without fencing, it can be lower than the hard state's epoch.
     fn epoch(&self) -> u64 {
         self.leader_id().map_or(self.cx.hard.epoch(), |leader_id| leader_id.epoch)
     }

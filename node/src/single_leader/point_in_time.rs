@@ -1,6 +1,9 @@
-//! Point-in-time recovery: the state after some entry, computed from the snapshot and the log.
+//! Point-in-time recovery: computes the state as of some entry, from the snapshot and the log.
 //!
-//! The log does not record which entries were committed, so a late point can include writes that
+//! For example, if entry 18 deleted a key by mistake, `--replay-to 17` starts from the snapshot and
+//! applies the log up to entry 17. That fails if the snapshot is already past 17.
+//!
+//! The log doesn't record which entries were committed, so a late point can include writes that
 //! were never acknowledged.
 
 use std::fmt;
@@ -22,7 +25,7 @@ pub(crate) enum Point {
     Index(u64),
     /// Like an index, but the entry there must be this one.
     Gtid(Gtid),
-    /// The last entry before the first one that was written after this time.
+    /// Stop just before the first entry that was written after this time.
     Time(WallTime),
 }
 
@@ -79,14 +82,16 @@ pub(crate) struct ReplayOutcome {
     pub(crate) snapshot: Snapshot,
     /// The first entry that was not replayed.
     pub(crate) next: Option<Entry>,
-    /// The number of nondeterministic statements, whose results may differ from the original ones.
+    /// How many nondeterministic statements we replayed. Their results may differ from the original
+    /// ones.
     pub(crate) evaluated: u64,
-    /// As at the end of the log.
+    /// The hard state from the log's end, not from the chosen point.
     pub(crate) hard: HardState,
 }
 
 impl RecoveredState {
-    /// Statements are evaluated again, with the time of their entry.
+    /// Replays the log up to `point`. Statements are evaluated again, using their entry's
+    /// timestamp.
     pub(crate) fn replay_to(&self, point: Point) -> Result<ReplayOutcome, PointError> {
         let last = self.index_of(point)?;
 
@@ -112,7 +117,8 @@ impl RecoveredState {
         Ok(ReplayOutcome { snapshot, next, evaluated, hard: self.hard })
     }
 
-    /// The index of the last entry to replay. Fails if the snapshot and the log do not lead there.
+    /// Finds the last index to replay. Fails if we can't reach that point from the snapshot and the
+    /// log.
     fn index_of(&self, point: Point) -> Result<u64, PointError> {
         let first = self.snapshot.last.index;
         let end = self.log.last_index();
@@ -137,7 +143,8 @@ impl RecoveredState {
         if index > end {
             return Err(PointError::BeyondEnd { point, last: end });
         }
-        // A GTID also names the leader that wrote the entry, and another one may have written this index.
+        // A GTID also names the leader that wrote the entry, and a different leader may have
+        // written this index.
         if let Point::Gtid(Gtid(asked)) = point
             && let Some(found) = self.log.id_at(index)
             && found != asked
@@ -182,7 +189,7 @@ mod tests {
         })
     }
 
-    /// Seven entries, of which this many are in a snapshot.
+    /// A log with seven entries, the first `snapshot` of which are in a snapshot.
     fn log(snapshot: u64) -> RecoveredState {
         let mut state = State::default();
         let mut epochs = EpochCache::default();

@@ -1,6 +1,8 @@
-//! `--replay-to`: prints the state of a data directory at some point, or writes it to a new one.
+//! `--replay-to`: prints a data directory's state as of some point, or writes that state to a new
+//! directory.
 //!
-//! The directory is not changed. It is locked, so this fails while a node runs on it.
+//! We don't modify the source directory. We do lock it, so this fails while a node is running on
+//! it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -38,7 +40,7 @@ pub(crate) fn restore(
     Ok(report)
 }
 
-/// The report without the values: where the replay has stopped, and which entry comes next.
+/// The report without the values: where the replay stopped, and which entry comes next.
 fn describe(replayed: &ReplayOutcome) -> Value {
     let ReplayOutcome { snapshot, next, evaluated, .. } = replayed;
     let gtid = |id| Gtid(id).to_string();
@@ -57,7 +59,7 @@ fn describe(replayed: &ReplayOutcome) -> Value {
     })
 }
 
-/// Reads the log and the snapshot of a data directory.
+/// Reads a data directory's log and snapshot.
 fn read(data_dir: &Path, identity: Identity) -> Result<RecoveredState> {
     let dir = data_dir.join("log");
     ensure!(
@@ -91,11 +93,11 @@ fn values(replayed: &ReplayOutcome) -> Result<BTreeMap<Arc<str>, Arc<str>>> {
     }
 }
 
-/// Writes the state as a snapshot with an empty log. The hard state is kept, so that no epoch is
+/// Writes the state as a snapshot with an empty log. We keep the hard state, so that no epoch is
 /// used twice.
 fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()> {
     let shown = into.display();
-    // A directory that cannot be read counts as one with content.
+    // Treat an unreadable directory as non-empty.
     let has_content =
         into.exists() && fs::read_dir(into).map_or(true, |mut files| files.next().is_some());
     ensure!(
@@ -111,7 +113,7 @@ fn write(into: &Path, identity: Identity, replayed: ReplayOutcome) -> Result<()>
     // The log refers to the snapshot, so the snapshot is written first.
     if base.index > 0 {
         let image = snapshot.encode();
-        // Recovery accepts such a snapshot even if the log does not reach it.
+        // Tell recovery to accept this snapshot even if the log ends before it.
         let stands_alone = true;
         let path = into.join("snapshot");
         snapshot_file::write(&Disk::default(), &path, identity, stands_alone, &image)

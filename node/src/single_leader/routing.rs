@@ -1,7 +1,8 @@
-//! Whether a node executes a request, forwards it or refuses it: `routing`.
+//! Decides whether a node executes, forwards or refuses a request. Implements the `routing` switch.
 //!
-//! A request is forwarded once and never again. If the response may be lost, the outcome of a write
-//! is unknown.
+//! We forward a request at most once. For example, follower n2 forwards a put to leader n1. If the
+//! frame is never sent, the put fails definitely. If the connection breaks afterwards, n1 may have
+//! executed it, so we tell the client that the outcome is unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,16 +19,16 @@ use crate::settings::{Bug, Reads, Routing};
 use crate::state::{Answer, LIST_BYTES_MAX, LIST_ENTRIES_MAX, Query};
 use crate::types::{EntryId, Gtid, LeaderId, NodeId, Now, millis};
 
-/// The sender of a request, who waits for its outcome until a deadline.
+/// Who sent a request, and how long they will wait for its outcome.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller {
-    /// The node that forwarded the request; `None` for a client of this node.
+    /// The node that forwarded the request; `None` if the client is talking to us directly.
     via: Option<NodeId>,
     id: RequestId,
     pub(crate) deadline: Now,
 }
 
-/// The requests that wait at a node of any role.
+/// The requests that can be waiting at a node in any role.
 #[derive(Debug)]
 pub(crate) struct Requests {
     forwards: BTreeMap<RequestId, Forward>,
@@ -93,7 +94,7 @@ impl Core {
         }
     }
 
-    /// Answers a request that any role can answer, and leaves the others to the leader.
+    /// Serves a request if any role can, and otherwise leaves it to the leader.
     fn execute(&mut self, caller: Caller, request: Request) {
         let reads_locally = self.cx.settings.reads == Reads::Any
             || (self.cx.has_bug(Bug::StaleFollowerRead) && !self.is_leader());
@@ -135,7 +136,7 @@ impl Core {
         self.forward(caller, to, request);
     }
 
-    /// Sends a request to the leader `to`, and remembers who waits for the response.
+    /// Sends a request to the leader `to`, and remembers who is waiting for the response.
     fn forward(&mut self, caller: Caller, to: NodeId, request: Request) {
         let Core { cx, requests, .. } = self;
         if requests.forwards.len() >= WAITING_MAX {
@@ -168,7 +169,8 @@ impl Core {
         }
     }
 
-    /// Fails the forwards to one node, or all, because their responses may be lost.
+    /// Fails the requests forwarded to node `to` (or to any node, if `None`), because their
+    /// responses may be lost.
     pub(crate) fn fail_forwards(&mut self, to: Option<NodeId>) {
         let forwards = &mut self.requests.forwards;
         let lost = forwards.extract_if(.., |_, forward| to.is_none_or(|to| forward.to == to));
@@ -179,8 +181,9 @@ impl Core {
         }
     }
 
-    /// Read-your-writes at any node: waits until the index of an entry is applied, and answers only
-    /// if exactly that entry is there. Otherwise the write was lost, or never reached this log.
+    /// Read-your-writes at any node. Waits until the index in `after` is applied, and serves the
+    /// read only if exactly that entry is there. Otherwise the write was lost, or never reached
+    /// this log.
     fn read_after(&mut self, caller: Caller, query: Query, after: EntryId) {
         if after.index > self.cx.state.applied() {
             return self.queue_session_read(SessionRead { caller, query, after });
@@ -208,7 +211,7 @@ impl Core {
         self.requests.session_reads.push(read);
     }
 
-    /// Forgets the session reads that have timed out, and executes those whose index is applied.
+    /// Drops the session reads that timed out, and executes the ones whose index is now applied.
     pub(crate) fn serve_session_reads(&mut self) {
         let now = self.cx.now;
         let applied = self.cx.state.applied();
@@ -230,7 +233,7 @@ impl Core {
         }
     }
 
-    /// An upper bound on the age of the applied state, if one is known.
+    /// An upper bound on how stale the applied state is, if known.
     fn staleness(&self) -> Option<Duration> {
         match &self.role {
             Role::Leader(leader) => leader.staleness(&self.cx),
@@ -257,7 +260,7 @@ impl Core {
 }
 
 impl Context {
-    /// The part of a [`Source`] that does not depend on a leader.
+    /// Builds a [`Source`], leaving out the fields that depend on a leader.
     pub(crate) fn source(
         &self,
         role: RoleName,

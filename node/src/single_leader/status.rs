@@ -11,7 +11,7 @@ use crate::replica::{Metric, Status};
 use crate::settings::Switch;
 use crate::types::{NodeId, millis};
 
-/// Counted since the start of the process. [`Core::metrics`] describes each.
+/// Counters since the process started. [`Core::metrics`] describes each one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counters {
     pub(crate) elections_started: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Counters {
 }
 
 impl Core {
-    /// `archived` is the number of entries that earlier processes have truncated.
+    /// Builds the status. `archived` is the number of entries that earlier processes truncated.
     pub(crate) fn status(&self, archived: u64) -> Status {
         let truncated = archived + self.cx.counters.truncated;
         Status {
@@ -93,7 +93,7 @@ impl Core {
         })
     }
 
-    /// One element of `followers` in the status of a leader.
+    /// One element in a leader's `followers` status field.
     fn follower_fields(&self, node: NodeId, progress: &Progress) -> Value {
         let cx = &self.cx;
         let last = cx.log.last_index();
@@ -165,7 +165,7 @@ impl Core {
         metrics
     }
 
-    /// It is labeled with the election method, so that methods can be compared.
+    /// Counts election messages, labeled by election method so that methods can be compared.
     fn election_messages_metric(&self) -> Metric {
         let method = Switch::named("election").expect("it is a switch").get(&self.cx.settings);
         let labels = format!("{{method=\"{method}\"}}");
@@ -176,7 +176,7 @@ impl Core {
         }
     }
 
-    /// How far this node's state, and each of its followers, is behind its log.
+    /// How far this node's applied state, and each follower, lags behind this node's log.
     fn lag_metrics(&self) -> [Metric; 3] {
         let cx = &self.cx;
         let matched = || self.followers().map(|(node, progress)| (node, progress.matched()));
@@ -202,7 +202,7 @@ impl Core {
 }
 
 impl Context {
-    /// The age, by wall clocks, of the first entry in memory after an index; zero if there is none.
+    /// The wall-clock age of the first in-memory entry after `index`; zero if there is none.
     fn age_of_entry_after(&self, index: u64) -> Duration {
         let first = self.log.after(index).next();
         first.map_or(Duration::ZERO, |entry| self.wall.since(entry.written))

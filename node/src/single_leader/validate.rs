@@ -1,12 +1,13 @@
 //! The checks that a message must pass before the protocol acts on it.
 //!
 //! The peer port has no authentication, so any process that knows the cluster's name can send any
-//! bytes in the name of any node. No message may crash the node or make it exceed its memory
-//! limits. A message that no correct node can have sent is rejected, counted and logged. Dropping
-//! a message is always safe, because the network may lose it too.
+//! bytes while posing as any node. No message may crash the node or make it exceed its memory
+//! limits. If no correct node could have sent a message, we reject, count and log it: for example,
+//! an `Append` whose entries jump from index 5 to 7. Dropping a message is always safe, because the
+//! network could lose it too.
 //!
-//! This is no Byzantine fault tolerance. A forged message that a member could have sent is
-//! believed, and can change or destroy data.
+//! This is not Byzantine fault tolerance. We believe a forged message if a member could have sent
+//! it, so it can change or destroy data.
 
 use super::Core;
 use super::action::Event;
@@ -18,17 +19,17 @@ use crate::codec;
 use crate::state::{Change, MEMBERS_MAX};
 use crate::types::{EntryId, LeaderId, NodeId};
 
-/// Largest epoch and largest index. No cluster gets there, and sums of such numbers cannot
-/// overflow.
+/// The largest valid epoch or index. No real cluster gets this far, and adding two such numbers
+/// can't overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
-/// The maximum by which one message can raise a node's epoch. Without this limit, a single message
-/// could use up all epochs, and no leader could be elected again. With it, that takes 2^38
+/// The most that one message can raise a node's epoch by. Without this limit, a single message
+/// could use up all epochs, and no leader could ever be elected again. With it, that takes 2^38
 /// messages.
 pub(crate) const EPOCH_STEP_MAX: u64 = 1 << 24;
 
 impl Message {
-    /// The checks that need no state. Returns the highest epoch that the receiver may adopt from this
+    /// Runs the stateless checks. Returns the highest epoch that the receiver may adopt from this
     /// message, or 0 if it adopts none.
     fn validate(&self, from: NodeId) -> Result<u64, String> {
         check_node(from)?;
@@ -116,7 +117,7 @@ impl Core {
 
         let reachable = self.cx.hard.epoch() + EPOCH_STEP_MAX;
         if epoch > reachable {
-            // A node that really is this far behind catches up with the following messages.
+            // A node that really is this far behind will catch up over the next messages.
             self.cx.reject(from, "the epoch is too far ahead");
             self.enter_epoch(reachable);
             return false;
@@ -125,11 +126,11 @@ impl Core {
         self.cx.disk.votes() || message.concerns_non_voters()
     }
 
-    /// Filters the messages of nodes that are not in this node's configuration.
+    /// Filters messages from nodes that aren't in our configuration.
     ///
-    /// Their responses are dropped, as in etcd's `RawNode.Step`. Their requests may come from a
-    /// newer configuration, so they are only dropped while a leader is heard (Raft thesis, section
-    /// 4.2.3).
+    /// We drop their responses, as etcd's `RawNode.Step` does. Their requests may come from a newer
+    /// configuration, so we only drop requests while we are hearing from a leader (Raft thesis,
+    /// section 4.2.3).
     fn listens_to(&mut self, from: NodeId, message: &Message) -> bool {
         if self.cx.membership.contains(from) || self.follows(from) {
             return true;
@@ -176,7 +177,7 @@ fn check_entries(leader_id: LeaderId, prev: EntryId, entries: &[Entry]) -> Resul
         ensure(entry.id.leader_id.epoch <= leader_id.epoch, "an entry is newer than its leader")?;
         let change: Change = codec::decode(&entry.change.0).ok_or("an entry holds no command")?;
         change.validate()?;
-        // Postcard accepts padded numbers, but configurations are found by their first byte.
+        // Postcard accepts padded numbers, but we recognize configurations by their first byte.
         ensure(entry.change.0[0] < 0x80, "an entry is not encoded canonically")?;
     }
     Ok(())
@@ -188,7 +189,8 @@ fn check_snapshot_chunk(message: &SnapshotChunk) -> Result<(), String> {
     ensure(fits_leader, "the snapshot is newer than its leader")?;
     ensure(*size <= IMAGE_BYTES_MAX, "the snapshot is too large")?;
 
-    // An empty chunk is a heartbeat. Of the others, only the last is shorter than `CHUNK_BYTES`.
+    // An empty chunk is a heartbeat. Otherwise, only the last chunk may be shorter than
+    // `CHUNK_BYTES`.
     let expected = size.saturating_sub(*offset).min(CHUNK_BYTES as u64);
     let has_right_length = chunk.0.is_empty() || chunk.0.len() as u64 == expected;
     ensure(has_right_length, "the chunk of the snapshot has the wrong length")

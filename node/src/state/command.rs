@@ -1,4 +1,4 @@
-//! The commands and queries of the state machine, its answers, and their size limits.
+//! The state machine's commands, queries and responses, and their size limits.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,22 +19,24 @@ pub(crate) const KEY_BYTES_MAX: usize = 4 << 10;
 /// heartbeats behind it.
 pub(crate) const VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// The maximum number of entries in a list. It is built in the event loop, and this many take tens
-/// of milliseconds.
+/// The maximum number of entries in a list. We build lists in the event loop, and this many entries
+/// take tens of milliseconds.
 pub(crate) const LIST_ENTRIES_MAX: usize = 100_000;
 
-/// The maximum bytes of keys and values in a list. A forwarded list must fit into one frame.
+/// The maximum total size of keys and values in a list. A forwarded list must fit into one frame.
 pub(crate) const LIST_BYTES_MAX: usize = 8 << 20;
 
 pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 128;
 
-/// The most comparisons, and the most operations in each branch; etcd has the same default.
+/// The most comparisons in a transaction, and the most operations in each branch. etcd has the same
+/// default.
 pub(crate) const TRANSACTION_MAX: usize = 128;
 
-/// The results of a transaction are kept with its idempotency key, and travel in one frame.
+/// The size limit for a transaction's results, which we store with its idempotency key and send in
+/// one frame.
 pub(crate) const RESULTS_BYTES_MAX: usize = 1 << 20;
 
-/// The content of a log entry.
+/// A log entry's payload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Change {
     pub(crate) command: Command,
@@ -51,7 +53,7 @@ impl From<Command> for Change {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Command {
-    /// The first entry of a leader, and the marker of a new disk.
+    /// Does nothing. Used as a new leader's first entry, and as the marker for a new disk.
     Noop,
     Put {
         key: Arc<str>,
@@ -86,13 +88,13 @@ pub(crate) enum Command {
         statement: Statement,
         row: Row,
     },
-    /// The members of the cluster. Only a leader creates this.
+    /// The cluster's members. Only a leader creates this command.
     // Its position in this enum is `CONFIGURATION_TAG`.
     Configuration(Configuration),
     Shard(Box<ShardCommand>),
 }
 
-/// The first byte of an encoded configuration, so that a log can be searched without decoding it.
+/// The first byte in an encoded configuration. It lets us search a log without decoding it.
 const CONFIGURATION_TAG: u8 = 11;
 
 impl Change {
@@ -102,7 +104,7 @@ impl Change {
 }
 
 impl Command {
-    /// The key of a command that changes exactly one.
+    /// The command's key, if it changes exactly one key.
     pub(crate) fn key(&self) -> Option<&Arc<str>> {
         match self {
             Command::Put { key, .. }
@@ -146,7 +148,8 @@ impl Command {
     }
 }
 
-/// As in etcd: if all comparisons hold, `success` is executed atomically, and otherwise `failure`.
+/// A transaction, as in etcd: if all comparisons hold, we execute `success` atomically, and
+/// otherwise `failure`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Transaction {
@@ -184,7 +187,7 @@ pub(crate) enum Relation {
     Greater,
 }
 
-/// One step of a transaction. It sees the effects of earlier steps.
+/// One step in a transaction. It sees the effects of earlier steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Operation {
@@ -210,14 +213,14 @@ pub(crate) enum Query {
     Resource {
         name: Arc<str>,
     },
-    /// The changes of all keys with a prefix, from a revision on.
+    /// The changes to all keys with a prefix, starting at revision `from`.
     Changes {
         prefix: Arc<str>,
         from: u64,
     },
-    /// The part of a cross-shard read that one group has, regardless of locks.
+    /// One group's part of a cross-shard read, ignoring locks.
     Scope(Box<Scope>),
-    /// The group that owns a key. The router answers this, and no group.
+    /// Asks which group owns a key. The router handles this query itself.
     Owner {
         key: Arc<str>,
     },
@@ -234,7 +237,7 @@ pub(crate) enum Answer {
     Deleted {
         existed: bool,
     },
-    /// The value of a get, the sum of an increment, or the value that a statement wrote.
+    /// The value that a get read, an increment's new total, or the value that a statement wrote.
     Value(Option<Arc<str>>),
     Entries(Vec<(Arc<str>, Arc<str>)>),
     Appended {
@@ -245,7 +248,7 @@ pub(crate) enum Answer {
         #[serde(deserialize_with = "crate::codec::nested")]
         results: Vec<Answer>,
     },
-    /// The idempotency key was known: the index and the answer of the first execution.
+    /// We had seen the idempotency key before. Holds the first execution's index and response.
     Repeated {
         first: u64,
         #[serde(deserialize_with = "crate::codec::nested")]
@@ -263,21 +266,23 @@ pub(crate) enum Answer {
         value: Option<Arc<str>>,
         greatest: Option<u64>,
     },
-    /// All concurrent values of a key, and the context with which a write replaces them.
+    /// A key's concurrent values, and the context that a write needs to replace them.
     Siblings {
         values: Vec<Arc<str>>,
         context: Arc<str>,
     },
-    /// `events` lacks changes with a revision below `oldest`.
+    /// The changes for a watch. `events` omits changes with a revision below `oldest`.
     Changes {
         events: Vec<Event>,
         oldest: u64,
     },
-    /// A watch began before `oldest`, the first revision whose changes the node still has.
+    /// The watch asked for a revision before `oldest`, the first one whose changes the node still
+    /// has.
     Compacted {
         oldest: u64,
     },
-    /// The range of a key and its owner. From a group, it means that the request was not executed.
+    /// The range that contains a key, and its owner. When a group returns this, it didn't execute
+    /// the request.
     Owner(Box<Placement>),
 }
 

@@ -1,4 +1,4 @@
-//! The members of a cluster, as data. `single_leader/membership/` has the rules for changing them.
+//! A cluster's members, as plain data. `single_leader/membership/` has the rules for changing them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ pub(crate) const MEMBERS_MAX: usize = 31;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
-    /// A member that is no voter is a learner.
+    /// Whether the member votes. If not, it is a learner.
     pub(crate) voter: bool,
     /// `None` for an initial member, whose address every node gets on its command line.
     pub(crate) address: Option<SocketAddr>,
@@ -32,7 +32,7 @@ impl Configuration {
         self.0.get(&node).copied()
     }
 
-    /// In ascending order, like [`Configuration::voters`].
+    /// The members in ascending order, like [`Configuration::voters`].
     pub(crate) fn members(&self) -> impl Iterator<Item = (NodeId, Member)> {
         self.0.iter().map(|(node, member)| (*node, *member))
     }
@@ -41,7 +41,7 @@ impl Configuration {
         self.members().filter(|(_, member)| member.voter).map(|(node, _)| node)
     }
 
-    /// Members are added one at a time, so there is at most one.
+    /// The learner, if any. We add members one at a time, so there is at most one.
     pub(crate) fn learner(&self) -> Option<NodeId> {
         self.members().find(|(_, member)| !member.voter).map(|(node, _)| node)
     }

@@ -1,4 +1,8 @@
-//! The table of idempotency keys, which lets a client resend a write without executing it twice.
+//! The idempotency key table, which lets a client resend a write without executing it twice.
+//!
+//! For example, a client sends an increment with key `k1`, times out, and sends it again. Both
+//! entries may end up in the log, but the second finds `k1` here, and returns the first one's
+//! result without changing anything.
 //!
 //! The table is part of the replicated state, so it survives a failover. Keys expire by log index
 //! and by size, never by time, so that all replicas agree.
@@ -14,10 +18,10 @@ use crate::fnv::fnv1a;
 /// A key expires after this many entries: ten seconds at 10,000 writes per second.
 pub(crate) const IDEMPOTENCY_ENTRIES: u64 = 100_000;
 
-/// Above this size of keys and answers, the oldest expire early.
+/// When keys and responses exceed this size, the oldest expire early.
 pub(crate) const IDEMPOTENCY_BYTES: usize = 16 << 20;
 
-/// The overhead of a row in memory.
+/// The memory overhead per row.
 const ROW_BYTES: usize = 96;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,7 +33,7 @@ pub(super) struct Idempotency {
     bytes: usize,
 }
 
-/// The first execution of a change.
+/// What we remember about a change's first execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Row {
     fingerprint: u64,
@@ -40,7 +44,7 @@ struct Row {
 impl HeapSize for Row {}
 
 impl Idempotency {
-    /// Must be called before the entry at `index` is applied.
+    /// Expires old keys. Must be called before applying the entry at `index`.
     pub(super) fn forget_before(&mut self, index: u64) {
         let floor = index.saturating_sub(IDEMPOTENCY_ENTRIES);
         while let Some((&oldest, key)) = self.order.first()
@@ -54,7 +58,8 @@ impl Idempotency {
         }
     }
 
-    /// For a known key, the first answer, or a refusal if the command is a different one.
+    /// If we know the key, returns the original response, or a refusal if the command is different
+    /// this time.
     pub(super) fn recall(&self, key: &str, command: &Command) -> Option<Answer> {
         let Row { fingerprint, index, answer } = self.rows.get(key)?;
         let first = *index;
@@ -64,7 +69,7 @@ impl Idempotency {
         Some(Answer::Repeated { first, answer: Box::new(answer.clone()) })
     }
 
-    /// The key must be new.
+    /// Records a change's first execution. The key must be new.
     pub(super) fn remember(&mut self, key: Arc<str>, fingerprint: u64, index: u64, answer: Answer) {
         self.bytes += ROW_BYTES + key.len() + answer.bytes();
         self.order.insert(index, Arc::clone(&key));
@@ -101,8 +106,8 @@ impl TryFrom<Vec<(Arc<str>, Row)>> for Idempotency {
     }
 }
 
-/// Identifies a command. A resent statement is the same command even if it evaluates to another
-/// row.
+/// Hashes a command, to detect a key that is reused for a different one. A resent statement counts
+/// as the same command, even if it evaluates to a different row.
 pub(super) fn fingerprint_of(command: &Command) -> u64 {
     fnv1a(&postcard::to_allocvec(&*command.as_asked()).expect("a command encodes"))
 }

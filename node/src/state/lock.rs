@@ -1,13 +1,15 @@
-//! Locks with a time to live and a fencing token.
+//! Locks with a time to live (TTL) and a fencing token.
 //!
-//! Replicas must agree, so none of them looks at its clock. A lock ends only by a log entry: a
-//! release, or an expiry that the leader proposes (`single_leader/leader/lock_timers.rs`). An
-//! expiry has no effect if a renewal precedes it in the log.
+//! Replicas must agree, so they never look at their clocks. Only a log entry can end a lock: either
+//! a release, or an expiry that the leader proposes (`single_leader/leader/lock_timers.rs`). An
+//! expiry has no effect if a renewal got into the log first.
 //!
-//! A holder can be paused between checking its lock and writing. So each grant has a token that is
-//! higher than all earlier ones, and a resource refuses lower tokens (`resource.rs`; Kleppmann,
-//! "How to do distributed locking", 2016). The token is the index of the grant's entry. With
-//! settings that lose committed entries it can therefore repeat.
+//! A holder can be paused between checking its lock and writing. So each grant has a higher token
+//! than all earlier ones, and a resource refuses lower tokens (`resource.rs`; Kleppmann, "How to do
+//! distributed locking", 2016). For example, A gets token 12 and is paused until its lock expires.
+//! B gets token 15 and writes. When A wakes up, the resource refuses its write.
+//!
+//! The token is the grant's log index, so it can repeat under settings that lose committed entries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,21 +19,23 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{Answer, Refusal};
 
-/// The limit for the names of locks, holders and resources.
+/// The maximum length for lock, holder and resource names.
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 
-/// The maximum number of locks. A new leader starts a timer for each, and this many take a few
-/// milliseconds.
+/// The maximum number of locks. A new leader starts a timer for each lock, which takes a few
+/// milliseconds for this many.
 pub(crate) const LOCKS_MAX: usize = 10_000;
 
-/// A shorter lock would expire under a healthy holder, because a renewal takes a few round trips.
+/// The shortest TTL. A renewal takes a few round trips, so a shorter lock could expire even though
+/// its holder is healthy.
 pub(crate) const TTL_MIN: Duration = Duration::from_millis(100);
 
 pub(crate) const TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LockCommand {
-    /// If the holder already has the lock, this renews it with its old token and time to live.
+    /// Acquires a lock. If the holder already has it, this renews it, keeping the old token and
+    /// TTL.
     Acquire {
         name: Arc<str>,
         holder: Arc<str>,
@@ -47,7 +51,8 @@ pub(crate) enum LockCommand {
         holder: Arc<str>,
         token: u64,
     },
-    /// Only a leader proposes this. `renewed` is the [`Lock::renewed`] whose time has passed.
+    /// Expires a lock. Only a leader proposes this. `renewed` is the [`Lock::renewed`] value that
+    /// timed out.
     Expire {
         name: Arc<str>,
         renewed: u64,
@@ -68,10 +73,10 @@ impl LockCommand {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lock {
     pub(crate) holder: Arc<str>,
-    /// The index of the entry that granted the lock.
+    /// The fencing token: the log index where the lock was granted.
     pub(crate) token: u64,
     pub(crate) ttl_ms: u32,
-    /// The index of the last grant or renewal.
+    /// The log index where the lock was last granted or renewed.
     pub(crate) renewed: u64,
 }
 
@@ -84,7 +89,7 @@ impl Lock {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LockView {
     pub(crate) lock: Lock,
-    /// Only the leader knows this.
+    /// The time until the lock expires. Only the leader knows this.
     pub(crate) left_ms: Option<u32>,
 }
 
@@ -100,7 +105,7 @@ pub(crate) enum LockAction {
 pub(super) struct Locks(BTreeMap<Arc<str>, Lock>);
 
 impl Locks {
-    /// Applies the command of the entry at `index`.
+    /// Applies the lock command at log index `index`.
     pub(super) fn carry_out(&mut self, index: u64, command: LockCommand) -> Answer {
         let (action, succeeded) = match &command {
             LockCommand::Acquire { name, holder, ttl_ms } => {
@@ -122,7 +127,8 @@ impl Locks {
         Answer::Lock { done: Some((action, succeeded)), held: self.view(command.name()) }
     }
 
-    /// Grants a free lock, or renews one that the holder has. Returns whether it has the lock now.
+    /// Grants a free lock, or renews it if `holder` already has it. Returns whether `holder` has
+    /// the lock now.
     fn acquire(&mut self, index: u64, name: &Arc<str>, holder: &Arc<str>, ttl_ms: u32) -> bool {
         let lock = self.0.entry(Arc::clone(name)).or_insert_with(|| Lock {
             holder: Arc::clone(holder),
@@ -134,20 +140,20 @@ impl Locks {
             return false;
         }
 
-        // Keep the current time to live: a delayed request must not shorten one that the holder has
-        // been granted since.
+        // Keep the current TTL: a delayed request must not shorten a TTL that was granted in the
+        // meantime.
         lock.renewed = index;
         true
     }
 
-    /// Returns whether the holder has the lock under this token.
+    /// Renews a lock. Returns whether the holder has it under this token.
     fn renew(&mut self, index: u64, name: &str, holder: &str, token: u64) -> bool {
         let Some(lock) = self.held(name, holder, token) else { return false };
         lock.renewed = index;
         true
     }
 
-    /// Returns whether the holder had the lock under this token.
+    /// Releases a lock. Returns whether the holder had it under this token.
     fn release(&mut self, name: &str, holder: &str, token: u64) -> bool {
         let is_held = self.held(name, holder, token).is_some();
         if is_held {
@@ -156,7 +162,7 @@ impl Locks {
         is_held
     }
 
-    /// Ends a lock unless it was renewed after the entry `renewed`. Returns whether it has ended.
+    /// Expires a lock, unless it was renewed after index `renewed`. Returns whether it expired.
     fn expire(&mut self, name: &str, renewed: u64) -> bool {
         let is_expired = self.0.get(name).is_some_and(|lock| lock.renewed == renewed);
         if is_expired {
@@ -191,7 +197,7 @@ mod tests {
     struct LockFixture(State);
 
     impl LockFixture {
-        /// Returns whether the command succeeded, and the holder and token after it.
+        /// Applies a command. Returns whether it succeeded, and the holder and token afterwards.
         fn tell(&mut self, command: LockCommand) -> (bool, Option<(String, u64)>) {
             let index = self.0.applied() + 1;
             let answer = self.0.apply(index, Command::Lock(command).into());

@@ -1,8 +1,12 @@
 //! The replicated state machine: an ordered map, locks, protected resources, idempotency keys and
-//! the members of the cluster.
+//! the cluster's members.
 //!
-//! It is deterministic, except for statements that are logged as text (`statement.rs`). A snapshot
-//! is a clone, which is cheap because of copy-on-write (`pages.rs`).
+//! Every node applies the same entries in the same order, and so reaches the same state. For
+//! example, if entries 7 and 8 are both "set `x` to 1 if it is absent", then on every node entry 7
+//! succeeds and entry 8 fails. The only nondeterminism comes from statements that are logged as
+//! text (`statement.rs`).
+//!
+//! A snapshot is just a clone, which copy-on-write makes cheap (`pages.rs`).
 
 mod command;
 mod configuration;
@@ -51,9 +55,9 @@ use operation::carry_out;
 use resource::Resources;
 use watch::Values;
 
-/// A state of this size refuses commands that could add to it (etcd: `--quota-backend-bytes`). The
-/// check is made when an entry is applied, so all replicas agree. It keeps snapshots well below
-/// the largest size that a follower accepts.
+/// Once the state reaches this size, we refuse commands that could add data (etcd:
+/// `--quota-backend-bytes`). We check when applying an entry, so all replicas agree. The quota
+/// keeps snapshots well below the largest size that a follower accepts.
 pub(crate) const QUOTA_BYTES: usize = 768 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +69,7 @@ pub(crate) struct State {
     /// The last applied configuration and its index; `None` while the initial one is in effect.
     configuration: Option<(u64, Arc<Configuration>)>,
     applied: u64,
-    /// `Some` in a group of a sharded store. A snapshot encodes it after the rest.
+    /// The group's shard state, in a sharded store. A snapshot encodes it after everything else.
     #[serde(skip)]
     shard: Option<Box<Shard>>,
 }
@@ -84,7 +88,7 @@ impl State {
         self.shard()?.chunk_to_copy(&self.values, number, from)
     }
 
-    /// The index of the last entry that was applied.
+    /// The last applied log index.
     pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
@@ -143,8 +147,8 @@ impl State {
         command: Command,
         context: &mut ApplyContext<'_>,
     ) -> Answer {
-        // Only a group of a sharded store has a `shard`. It refuses keys that are locked, frozen for a
-        // move, or owned by another group.
+        // Only a group in a sharded store has a `shard`. It refuses keys that are locked, frozen
+        // for a move, or owned by another group.
         let refusal = self.shard.as_mut().and_then(|shard| shard.refuse_command(index, &command));
         if let Some(refusal) = refusal {
             return refusal;
@@ -164,7 +168,7 @@ impl State {
             }
             Command::Shard(command) => match &mut self.shard {
                 Some(shard) => shard.carry_out(&mut self.values, index, *command, is_full),
-                // A store without shards takes no part in moves or in two-phase commit.
+                // An unsharded store doesn't take part in moves or two-phase commit.
                 None => Answer::Refused(Refusal::NotPrepared),
             },
             command => carry_out(&mut self.values, command, context),
@@ -196,7 +200,8 @@ impl State {
         self.idempotency = Idempotency::default();
     }
 
-    /// Returns `None` if a list would exceed [`LIST_ENTRIES_MAX`] or [`LIST_BYTES_MAX`].
+    /// Runs a query. Returns `None` if a list would exceed [`LIST_ENTRIES_MAX`] or
+    /// [`LIST_BYTES_MAX`].
     pub(crate) fn read(&self, query: &Query) -> Option<Answer> {
         if let Some(answer) = self.shard().and_then(|shard| shard.intercept_query(query)) {
             return Some(answer);

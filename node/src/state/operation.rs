@@ -1,7 +1,11 @@
-//! Executes commands on the map. A transaction works on a draft, which is kept or dropped whole.
+//! Executes commands on the map.
 //!
-//! Values are strings. Integers are stored in decimal and lists as JSON arrays, so a plain get can
+//! Values are strings. We store integers in decimal and lists as JSON arrays, so a plain get can
 //! read both.
+//!
+//! A transaction works on a draft, which we keep or discard as a whole. For example, if it puts `a`
+//! and then increments `b`, whose value is `hello`, the increment is refused and `a` stays
+//! unchanged too.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -41,7 +45,7 @@ pub(super) fn carry_out(
             let row = statement.row(context);
             write_row(values, statement.key, row)
         }
-        // The leader has evaluated the statement, so all nodes write the same.
+        // The leader already evaluated the statement, so all nodes write the same value.
         Command::Row { statement, row } => write_row(values, statement.key, row),
         // `State::carry_out` passes these to other parts of the state.
         Command::Lock(_) | Command::Resource(_) | Command::Configuration(_) | Command::Shard(_) => {
@@ -154,7 +158,7 @@ fn holds(values: &Values, comparison: &Comparison) -> bool {
     }
 }
 
-/// The map with the uncommitted changes of a transaction.
+/// The map, overlaid with a transaction's uncommitted changes.
 struct TransactionView<'a> {
     values: &'a Values,
     /// `None` marks a deleted key.

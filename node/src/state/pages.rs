@@ -1,7 +1,9 @@
 //! An ordered map with copy-on-write pages.
 //!
-//! A snapshot is a clone that is taken in the event loop, so it must not copy every key. A clone
-//! copies only the list of pages, and a shared page is copied when it is first changed.
+//! We take snapshots by cloning the state in the event loop, so a clone must not copy every key. It
+//! copies only the list of pages, and we copy a shared page when it is first changed. For example,
+//! cloning a million keys copies a few thousand page pointers, and the next put copies one page
+//! with at most 256 entries.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -17,10 +19,10 @@ const PAGE_ENTRIES_MAX: usize = 256;
 
 type Page<K, V> = Arc<BTreeMap<K, V>>;
 
-/// `K::default()` must be the lowest key.
+/// The map. `K::default()` must be the lowest key.
 #[derive(Clone)]
 pub(crate) struct Pages<K, V> {
-    /// By lower bound. No page is empty.
+    /// The pages, indexed by their lower bound. No page is empty.
     pages: BTreeMap<K, Page<K, V>>,
     len: usize,
     bytes: usize,
@@ -73,7 +75,8 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> Pages<K, V> {
         let key_bytes = key.heap_size();
         self.bytes += key_bytes + value.heap_size();
 
-        // Pages are indexed by their lower bound, so the key belongs in the last one that is not above it.
+        // Pages are indexed by their lower bound, so the key belongs in the last page that starts
+        // at or before it.
         let Some((_, page)) = self.pages.range_mut(..=&key).next_back() else {
             // The key is below every page, so it starts a page with the lowest bound.
             self.pages.insert(K::default(), Arc::new(BTreeMap::from([(key, value)])));
@@ -144,7 +147,7 @@ impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize> FromIterator<(K, 
     }
 }
 
-/// The page boundaries do not matter.
+/// Compares the contents, ignoring page boundaries.
 impl<K: Ord + Clone + Default + HeapSize, V: Clone + HeapSize + PartialEq> PartialEq
     for Pages<K, V>
 {
@@ -163,7 +166,7 @@ impl<K: Ord + Clone + Default + HeapSize + fmt::Debug, V: Clone + HeapSize + fmt
     }
 }
 
-/// The same encoding as that of any map.
+/// Serializes like an ordinary map.
 impl<K, V> Serialize for Pages<K, V>
 where
     K: Ord + Clone + Default + HeapSize + Serialize,

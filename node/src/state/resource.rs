@@ -1,9 +1,10 @@
 //! Protected resources: values that are written with a fencing token.
 //!
-//! A resource represents what a lock protects, such as a file server. It knows nothing of locks. It
-//! refuses a token below the highest that it has seen, so a paused former holder cannot overwrite
-//! its successor's write. Resources are replicated because the check is only safe if that token is
-//! never forgotten.
+//! A resource stands for whatever a lock protects, such as a file server. It knows nothing about
+//! locks, and just refuses tokens below the highest that it has seen. For example, after a write
+//! with token 15, a paused former holder can't overwrite the value with token 12.
+//!
+//! We replicate resources because the check is only safe if the highest token is never forgotten.
 
 use std::sync::Arc;
 
@@ -16,14 +17,15 @@ use super::pages::{HeapSize, Pages};
 pub(crate) struct ResourceWrite {
     pub(crate) name: Arc<str>,
     pub(crate) value: Arc<str>,
-    /// `None` is not checked. With `resource-tokens=ignored` the leader removes all tokens.
+    /// The fencing token, or `None` to skip the check. With `resource-tokens=ignored`, the leader
+    /// removes all tokens.
     pub(crate) token: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Resource {
     value: Arc<str>,
-    /// The highest token that was checked.
+    /// The highest token seen so far.
     greatest: Option<u64>,
 }
 

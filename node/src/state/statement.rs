@@ -5,12 +5,16 @@
 //! value     = "now()" | "rand()" | "uuid()" | 'TEXT' | INTEGER | KEY ("+" | "-") INTEGER
 //! ```
 //!
-//! Words are separated by spaces. A key has letters, digits and `/ _ - . @ :`, and a quote in a
-//! string is doubled. `now()` is microseconds since 1970, `rand()` is in `[0, 1)`, and `uuid()` is
-//! a version 4 UUID. `counter k` means `set k = k + 1`, where an absent key counts as 0.
+//! Words are separated by spaces. A key consists of letters, digits and `/ _ - . @ :`. To put a
+//! quote in a string, double it. `now()` is microseconds since 1970, `rand()` is in `[0, 1)`, and
+//! `uuid()` is a version 4 UUID. `counter k` means `set k = k + 1`, where an absent key counts as
+//! 0.
 //!
-//! [`Statement::row`] evaluates a statement. `log-format` decides whether each node does that, or
-//! only the leader. A row holds the addend of a sum and not its result, because the leader may not
+//! [`Statement::row`] evaluates a statement, and `log-format` decides whether each node does that
+//! or only the leader. For example, with `log-format=statement`, `set k = now()` gives each replica
+//! a different value. With `row`, they all store the leader's.
+//!
+//! For a sum, the row holds the amount to add rather than the result, because the leader may not
 //! have applied the preceding entries yet.
 
 use std::fmt;
@@ -23,7 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::KEY_BYTES_MAX;
 
-/// The inputs of a statement that differ between nodes.
+/// The inputs to a statement that differ between nodes.
 #[derive(Debug)]
 pub(crate) struct ApplyContext<'a> {
     /// The wall clock, in microseconds since 1970.
@@ -47,7 +51,7 @@ pub(crate) enum Expression {
     Random,
     Uuid,
     Literal(Arc<str>),
-    /// The key's current value plus this.
+    /// Adds this amount to the key's current value.
     Sum(i64),
 }
 
@@ -62,7 +66,7 @@ pub(crate) enum Row {
 }
 
 impl Statement {
-    /// Whether all nodes evaluate it to the same row.
+    /// Whether all nodes evaluate the statement to the same row.
     pub(crate) fn is_deterministic(&self) -> bool {
         let value = match &self.value {
             Expression::Now | Expression::Random | Expression::Uuid => false,
@@ -140,7 +144,7 @@ impl FromStr for Statement {
     }
 }
 
-/// Parses the words behind the `=` of a statement that sets `key`.
+/// Parses the words after the `=` in a statement that sets `key`.
 fn parse_expression(key: &str, words: &[&str]) -> Result<Expression, String> {
     match words {
         ["now()"] => Ok(Expression::Now),
@@ -190,8 +194,8 @@ fn split_words(text: &str) -> Result<Vec<String>, String> {
     Ok(words)
 }
 
-/// Reads a string literal from behind its opening quote. Returns its word and the text after it;
-/// `None` if it is not closed.
+/// Reads a string literal, starting just after its opening quote. Returns the word and the
+/// remaining text, or `None` if the literal isn't closed.
 fn split_literal(mut rest: &str) -> Option<(String, &str)> {
     let mut word = String::from('\'');
     loop {

@@ -1,6 +1,6 @@
 //! The limits on commands and queries. The HTTP API and the peer port apply the same checks.
 //!
-//! Every error is a sentence for the client: the field, the limit and the actual value.
+//! Every error is a message for the client that names the field, the limit and the actual value.
 
 use super::{
     Change, Command, Configuration, Expression, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX,
@@ -8,7 +8,7 @@ use super::{
     TTL_MAX, TTL_MIN, Transaction, VALUE_BYTES_MAX,
 };
 
-/// The maximum bytes of keys and values in one transaction.
+/// The maximum total size of keys and values in one transaction.
 pub(crate) const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
 impl Change {
@@ -81,7 +81,7 @@ impl Configuration {
     }
 }
 
-/// Checks the time to live of a lock, in milliseconds, and returns it as commands hold it.
+/// Checks a lock's TTL in milliseconds, and converts it to the type that commands use.
 pub(crate) fn checked_ttl(millis: u64) -> Result<u32, String> {
     let least = TTL_MIN.as_millis();
     let most = TTL_MAX.as_millis();
@@ -144,7 +144,7 @@ fn check_transaction(transaction: &Transaction) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks the length of one of the lists in a transaction.
+/// Checks how many comparisons or operations a transaction has in `field`.
 fn check_count(field: &str, count: usize) -> Result<(), String> {
     if count > TRANSACTION_MAX {
         return Err(format!("{field}: expected at most {TRANSACTION_MAX}, got {count}"));
@@ -152,7 +152,7 @@ fn check_count(field: &str, count: usize) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks a key and its value, and returns the bytes of both.
+/// Checks a key and its value, and returns their combined size.
 pub(super) fn check_entry(key: &str, value: &str) -> Result<usize, String> {
     check_key(key)?;
     check_value(value)?;

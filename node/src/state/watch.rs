@@ -1,7 +1,8 @@
-//! The map of keys together with its recent changes, from which watches are answered.
+//! The key-value map, together with the recent changes that we serve watches from.
 //!
-//! The revision of a change is the index of its log entry. The changes are not part of a snapshot, so
-//! a node that starts from one reports the earlier revisions as compacted.
+//! A change's revision is its log index. Snapshots don't store the changes. For example, a node
+//! that restarts from a snapshot at entry 500 can serve a watch from revision 501, but reports
+//! revision 400 as compacted.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -12,14 +13,14 @@ use serde::{Deserialize, Serialize};
 use super::command::Answer;
 use super::pages::Pages;
 
-/// The size of the changes that a node keeps: about 14,000 small ones. A snapshot copies their list
-/// in the event loop, and a forwarded answer must fit into one frame.
+/// How much change history a node keeps: about 14,000 small changes. Taking a snapshot copies the
+/// list in the event loop, and a forwarded response must fit into one frame.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
 /// The bytes charged per change, in addition to its key and value.
 const EVENT_OVERHEAD: usize = 64;
 
-/// One change of a key.
+/// One change to a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) revision: u64,
@@ -46,14 +47,14 @@ pub(super) struct Values {
 struct History {
     events: VecDeque<Event>,
     bytes: usize,
-    /// The revision of the entry that is being applied.
+    /// The revision for the entry that we are applying.
     revision: u64,
     /// The first revision from which `events` is complete; `None` until an entry is applied.
     oldest: Option<u64>,
 }
 
 impl Values {
-    /// Sets the revision of the following changes.
+    /// Sets the revision for the changes that follow.
     pub(super) fn begin_revision(&mut self, revision: u64) {
         self.history.revision = revision;
         self.history.oldest.get_or_insert(revision);
@@ -87,7 +88,7 @@ impl Values {
         self.map.iter_from(prefix).take_while(move |(key, _)| key.starts_with(&**prefix))
     }
 
-    /// Returns the retained changes of the keys with a prefix, from a revision on.
+    /// Returns the retained changes to keys with a prefix, starting at revision `from`.
     pub(super) fn changes(&self, prefix: &str, from: u64, applied: u64) -> Answer {
         let History { events, oldest, .. } = &self.history;
         let start = events.partition_point(|event| event.revision < from);
@@ -147,7 +148,7 @@ mod tests {
         state.apply(state.applied() + 1, command.into());
     }
 
-    /// Returns the revisions of the changes below `w/`, and the oldest complete revision.
+    /// Returns the revisions that changed keys under `w/`, and the oldest complete revision.
     fn revisions(state: &State, from: u64) -> (Vec<u64>, u64) {
         match state.read(&Query::Changes { prefix: "w/".into(), from }) {
             Some(Answer::Changes { events, oldest }) => {

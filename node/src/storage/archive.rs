@@ -1,6 +1,6 @@
-//! `lost+found`: files of JSON lines with the data that a replica has discarded.
+//! `lost+found`: JSON Lines files with the data that a replica discarded.
 //!
-//! They are evidence for operators and tools. The node only counts their lines.
+//! They serve as evidence for operators and tools. The node itself only counts their lines.
 
 use std::fs;
 use std::io;
@@ -39,7 +39,7 @@ impl Archive {
     }
 }
 
-/// Counts the lines of all files in a directory.
+/// Counts the lines in all files in a directory.
 fn count_lines(dir: &Path) -> io::Result<u64> {
     let mut lines = 0;
     for entry in fs::read_dir(dir)? {

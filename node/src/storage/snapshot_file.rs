@@ -2,16 +2,16 @@
 //!
 //! ```text
 //!  0  "SPLITSNP"
-//!  8  version    u32 little-endian, as all numbers
+//!  8  version    u32 little-endian, like all numbers
 //! 12  node       u32
 //! 16  cluster    u64
-//! 24  received   u32   1 if another node sent it, else 0
+//! 24  received   u32   1 if it is valid without the log, as when another node sent it; else 0
 //! 28  crc32c     u32   of bytes 0..28
 //! 32  the image: see `single_leader/log/snapshot.rs`, with a version and a checksum of its own
 //! ```
 //!
-//! The file is replaced atomically. If the disk is full, the thread retries, and the log grows
-//! until it succeeds.
+//! We replace the file atomically. If the disk is full, the thread retries, and the log keeps
+//! growing until it succeeds.
 
 use std::fs;
 use std::io;
@@ -40,13 +40,13 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct SavedSnapshot {
     /// The number that was given to [`SnapshotFile::save`].
     pub(crate) number: u64,
-    /// The size of its image.
+    /// The image's size.
     pub(crate) bytes: u64,
 }
 
 pub(crate) type SaveResult = io::Result<SavedSnapshot>;
 
-/// The content of the file.
+/// The snapshot file's contents.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct SnapshotFileContent {
     /// `None` if there is no file.
@@ -54,7 +54,7 @@ pub(crate) struct SnapshotFileContent {
     pub(crate) stands_alone: bool,
 }
 
-/// The handle of the thread, which ends when this is dropped.
+/// A handle to the writer thread. Dropping it stops the thread.
 pub(crate) struct SnapshotFile {
     sender: Sender<Job>,
 }
@@ -100,8 +100,8 @@ impl SnapshotFile {
         Ok((SnapshotFile { sender }, saved))
     }
 
-    /// Queues a snapshot and returns at once. After a disk failure, which `written` reports, no
-    /// further snapshot is saved.
+    /// Queues a snapshot and returns immediately. After a disk failure, which is reported to
+    /// `written`, we save no further snapshots.
     pub(crate) fn save(
         &self,
         number: u64,
@@ -114,7 +114,7 @@ impl SnapshotFile {
     }
 }
 
-/// The state of the thread.
+/// The writer thread's state.
 struct SnapshotWriter {
     disk: Disk,
     path: PathBuf,
@@ -122,9 +122,9 @@ struct SnapshotWriter {
     jobs: Receiver<Job>,
 }
 
-/// How the attempts to write one snapshot have ended.
+/// The outcome of trying to write one snapshot.
 enum WriteOutcome {
-    /// It is on disk, or has failed for another reason than a full disk.
+    /// The snapshot is on disk, or failed for some reason other than a full disk.
     Finished(io::Result<()>),
     /// This later snapshot was queued while the disk was full.
     Superseded(Job),
@@ -136,7 +136,7 @@ impl SnapshotWriter {
     /// Saves the queued snapshots until one fails or the [`SnapshotFile`] is dropped. Each result goes to
     /// `written`, and to the callers that wait for it.
     fn run(self, written: impl Fn(SaveResult)) {
-        // The callers of the current snapshot and of those that it has superseded.
+        // The callers waiting for the current snapshot, or for one that it superseded.
         let mut waiting = Vec::new();
         let mut next = self.jobs.recv().ok();
         while let Some(Job { number, encode, stands_alone, done }) = next.take() {
@@ -144,7 +144,7 @@ impl SnapshotWriter {
             let image = encode();
             let result = match self.write_with_retries(stands_alone, &image) {
                 WriteOutcome::Finished(result) => result,
-                // A later snapshot was queued while the disk was full. It is saved instead of this one.
+                // A later snapshot was queued while the disk was full. We save that one instead.
                 WriteOutcome::Superseded(later) => {
                     next = Some(later);
                     continue;
@@ -156,7 +156,7 @@ impl SnapshotWriter {
             let outcome = result.as_ref().copied().map_err(ToString::to_string);
             written(result.map(|()| SavedSnapshot { number, bytes: image.len() as u64 }));
             for done in waiting.drain(..) {
-                // The receiver is gone if no caller waits, or if the process is ending.
+                // The receiver is gone if no caller is waiting, or if the process is exiting.
                 let _ = done.send(outcome.clone());
             }
 
@@ -167,7 +167,7 @@ impl SnapshotWriter {
         }
     }
 
-    /// Writes a snapshot, and tries again as long as the disk is full.
+    /// Writes a snapshot, retrying for as long as the disk is full.
     fn write_with_retries(&self, stands_alone: bool, image: &[u8]) -> WriteOutcome {
         loop {
             match write(&self.disk, &self.path, self.identity, stands_alone, image) {
@@ -234,7 +234,7 @@ pub(crate) fn read(path: &Path, identity: Identity) -> Result<SnapshotFileConten
     Ok(SnapshotFileContent { image: Some(bytes), stands_alone })
 }
 
-/// Checks that a header is intact, and that this version and this node wrote it.
+/// Checks that a header is intact, has our format version, and was written by this node.
 fn check_header(head: &[u8; HEADER_BYTES], identity: Identity, stands_alone: bool) -> Result<()> {
     ensure!(&head[..8] == MAGIC, "expected a snapshot, got another file");
     let version = &head[8..12];

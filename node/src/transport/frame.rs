@@ -1,13 +1,15 @@
 //! The wire format.
 //!
 //! ```text
-//! 0  length of the payload   u32 little-endian
-//! 4  crc32c of the payload   u32 little-endian
-//! 8  payload                 postcard
+//! 0  payload length   u32 little-endian
+//! 4  payload crc32c   u32 little-endian
+//! 8  payload          postcard
 //! ```
 //!
-//! The first frame of a connection is a [`Hello`]; all others are opaque. Memory for a frame is
-//! allocated as its bytes arrive, and the large frames of all connections share one budget.
+//! A connection's first frame is a [`Hello`], and all others are opaque. We allocate a frame's
+//! memory only as its bytes arrive, and large frames on all connections share one budget. For
+//! example, if a peer announces a 16 MiB frame and then sends nothing, we allocate only 64 KiB for
+//! it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,10 +28,10 @@ pub(crate) const FRAME_BYTES_MAX: usize = 16 << 20;
 
 pub(super) const HELLO_BYTES_MAX: usize = 128;
 
-/// The version of frames and messages. Nodes of different versions refuse each other.
+/// The format version for frames and messages. Nodes with different versions refuse each other.
 pub(crate) const PROTOCOL_VERSION: u16 = 10;
 
-/// The size in which a payload is read. The first piece does not count against the budget, so
+/// We read a payload in pieces of this size. The first piece doesn't count against the budget, so
 /// heartbeats and small writes never wait for it.
 const PIECE_BYTES: usize = 64 << 10;
 
@@ -38,16 +40,17 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAGIC: [u8; 8] = *b"SPLITNET";
 
-/// Hashes of what all nodes of a cluster have in common; see `server/identity.rs`.
+/// Hashes the values that all nodes in a cluster share; see `server/identity.rs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClusterId {
     pub(crate) name: u64,
     pub(crate) model: u64,
-    /// The initial members. `None` matches any: a node that was added later does not know them.
+    /// The initial members. `None` matches any value, because a node that was added later doesn't
+    /// know them.
     pub(crate) members: Option<u64>,
 }
 
-/// The first frame of a connection.
+/// The first frame on a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     magic: [u8; 8],
@@ -57,12 +60,12 @@ pub(crate) struct Hello {
     pub(crate) to: NodeId,
     /// The sender's address for clients, used in redirects.
     pub(crate) clients: SocketAddr,
-    /// The sender's address for nodes that know no other.
+    /// The sender's peer address, for nodes that have no other address for it.
     pub(crate) peers: SocketAddr,
 }
 
 impl Hello {
-    /// The receiver is set by [`Hello::addressed_to`].
+    /// Builds a hello without a receiver; set that with [`Hello::addressed_to`].
     pub(crate) fn new(
         cluster: ClusterId,
         from: NodeId,
@@ -77,7 +80,8 @@ impl Hello {
         Hello { to, ..self }
     }
 
-    /// Checks that the sender speaks this protocol, belongs to this cluster, and means this node.
+    /// Checks that the sender speaks this protocol, belongs to this cluster, and meant to connect
+    /// to this node.
     pub(super) fn check(&self, cluster: ClusterId, me: NodeId) -> Result<(), FrameError> {
         if self.magic != MAGIC {
             return Err(FrameError::Magic);
@@ -103,7 +107,7 @@ impl Hello {
     }
 }
 
-/// Each of these ends the connection.
+/// An error while reading frames. It always closes the connection.
 #[derive(Debug, Error)]
 pub(crate) enum FrameError {
     #[error("connection: {0}")]
@@ -112,7 +116,7 @@ pub(crate) enum FrameError {
     Length { limit: usize, got: usize },
     #[error("frame: expected checksum {expected:08x}, got {got:08x}")]
     Checksum { expected: u32, got: u32 },
-    /// The sender stopped in the middle of a large frame, or the budget is used up.
+    /// The sender stopped partway through a large frame, or the budget is used up.
     #[error("frame: expected progress within {PIECE_TIMEOUT:?}")]
     Stalled,
     #[error("hello: expected a splitbrain node, got something else")]
@@ -142,8 +146,8 @@ pub(crate) fn encode<T: Serialize>(payload: &T) -> Vec<u8> {
     crate::codec::frame(&crate::codec::encode(payload))
 }
 
-/// Reads one frame of at most `limit` bytes. Returns its payload and the share that it has reserved of
-/// `budget`, which limits the memory of all large frames.
+/// Reads one frame of at most `limit` bytes. Returns its payload and its reservation from `budget`,
+/// which limits the total memory for large frames.
 pub(super) async fn read(
     stream: &mut (impl AsyncRead + Unpin),
     limit: usize,
@@ -177,7 +181,8 @@ pub(super) async fn read(
     Ok((payload, reserved))
 }
 
-/// Waits for `size` bytes of the budget, and then appends that many to the payload.
+/// Reserves `size` bytes from the budget, waiting if necessary, then reads that many into the
+/// payload.
 async fn read_piece(
     stream: &mut (impl AsyncRead + Unpin),
     payload: &mut Vec<u8>,

@@ -1,11 +1,13 @@
-//! The sending end of a link: a bounded queue and the connection that drains it.
+//! A link's sending end: a bounded queue, and the connection that drains it.
 //!
-//! No frame is sent twice. When a connection breaks, the frames being written may be lost and the
-//! queued ones are dropped. Nothing is queued without a connection, because it would be outdated.
+//! We never send a frame twice. When a connection breaks, the frames being written may be lost, and
+//! we drop the queued ones. We queue nothing while disconnected, because it would be outdated by
+//! the time we could send it.
 //!
-//! A half-open connection accepts bytes indefinitely. So the link reconnects when the peer has
-//! reconnected, or when the peer stays silent although it was sent something. A wrong guess costs
-//! no more than any broken connection.
+//! A half-open connection keeps accepting bytes. For example, if n2's machine reboots without
+//! closing its sockets, our writes to n2 seem to succeed. So we reconnect when the peer opens a new
+//! connection to us, or when it doesn't respond to what we sent. A wrong guess costs no more than
+//! any other broken connection.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -26,31 +28,32 @@ use super::frame::{Hello, encode};
 use super::{Event, Inbox, LinkState, Liveness, Peer};
 use crate::types::NodeId;
 
-/// The replica limits its own window of entries; this also bounds forwards and their responses.
+/// The queue's size limit. The replica already limits its entries in flight, but this also bounds
+/// forwarded requests and their responses.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
 
 /// The bytes passed to the kernel at a time.
 const WRITE_BYTES: usize = 256 << 10;
 
-/// A write without progress for this long ends the connection.
+/// We close the connection if a write makes no progress for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
-/// A younger connection is kept when the peer connects. Otherwise two nodes would make each other
-/// reconnect forever.
+/// When the peer connects to us, we keep our own connection if it is younger than this. Otherwise
+/// two nodes would make each other reconnect forever.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
-/// A peer that was sent something and stays silent for this long gets a new connection. Healthy
-/// nodes respond many times per second, and TCP itself would take 15 minutes to give up.
+/// We reconnect if the peer doesn't respond for this long after we sent it something. Healthy nodes
+/// respond many times per second, and TCP itself would take 15 minutes to give up.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 
-/// How often the silence is checked.
+/// How often we check whether the peer is responding.
 const LISTEN_EVERY: Duration = Duration::from_millis(500);
 
-/// The delay between connection attempts doubles from the first value to the last.
+/// The delay between connection attempts starts here, and doubles up to `BACKOFF_LAST`.
 const BACKOFF_FIRST: Duration = Duration::from_millis(10);
 const BACKOFF_LAST: Duration = Duration::from_millis(150);
 
-/// Cheap to clone.
+/// A handle to an outgoing link. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     shared: Arc<Shared>,
@@ -63,10 +66,11 @@ struct Shared {
     state: Arc<LinkState>,
     /// Whether the link must not reconnect.
     retired: AtomicBool,
-    /// Whether its last connection has ended.
+    /// Whether the link's last connection has ended.
     ended: AtomicBool,
     liveness: Arc<Liveness>,
-    /// When the first unanswered frame was sent, by [`Liveness::now`]; 0 if there is none.
+    /// When we sent the first frame since last hearing from the peer, by [`Liveness::now`]; 0 if
+    /// there is none.
     reply_expected_since: AtomicU64,
 }
 
@@ -108,7 +112,7 @@ impl Link {
         link
     }
 
-    /// The current connection, or the current attempt, is the last.
+    /// Stops reconnecting once the current connection, or connection attempt, ends.
     pub(crate) fn retire(&self) {
         self.shared.retired.store(true, Relaxed);
     }
@@ -121,7 +125,7 @@ impl Link {
         self.shared.ended.load(Relaxed)
     }
 
-    /// Queues a frame. Returns the receipts of the frames that this call dropped.
+    /// Queues a frame. Returns the receipts for any frames that this call dropped.
     pub(crate) fn send(&self, payload: &[u8], replaceable: bool, receipt: Option<u64>) -> Vec<u64> {
         let mut unsent = Vec::new();
         let mut outbox = self.shared.outbox.lock();
@@ -147,14 +151,14 @@ impl Link {
         unsent
     }
 
-    /// Connects again and again, until the link is retired or the inbox is closed.
+    /// Keeps reconnecting until the link is retired or the inbox is closed.
     async fn keep_connected(self, hello: Hello, peer: Peer, inbox: Inbox) {
         let mut backoff = BACKOFF_FIRST;
         loop {
             if let Some(stream) = connect(peer.address, hello).await {
                 backoff = BACKOFF_FIRST;
                 let unsent = self.use_connection(stream, peer.node).await;
-                // The queued frames were certainly not sent. Earlier ones may be lost.
+                // The queued frames were definitely not sent. Earlier ones may be lost.
                 if !report_loss(&inbox, peer.node, unsent).await {
                     return;
                 }
@@ -170,8 +174,8 @@ impl Link {
         }
     }
 
-    /// Accepts frames while a connection lasts. Returns the receipts of those that were still
-    /// queued at its end.
+    /// Sends frames for as long as the connection lasts. Returns the receipts for the frames that
+    /// were still queued when it ended.
     async fn use_connection(&self, stream: TcpStream, peer: NodeId) -> Vec<u64> {
         info!("connected to {peer}");
         self.shared.state.connections.fetch_add(1, Relaxed);
@@ -194,7 +198,7 @@ impl Link {
         }
     }
 
-    /// Waits for a sign that the connection is half open, and returns it.
+    /// Waits for a sign that the connection is half open, and returns a description.
     async fn wait_until_half_open(&self) -> String {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let connected_at = Instant::now();
@@ -219,7 +223,7 @@ impl Link {
         }
     }
 
-    /// Starts to measure the peer's silence, unless an earlier frame is still unanswered.
+    /// Starts timing the peer's response, unless we are already waiting for one.
     fn expect_reply(&self) {
         let Shared { liveness, reply_expected_since, .. } = &*self.shared;
         let since = reply_expected_since.load(Relaxed);
@@ -259,7 +263,7 @@ impl Link {
         !buffer.is_empty()
     }
 
-    /// Empties the queue, and returns the receipts of its frames.
+    /// Sets the connection state and empties the queue. Returns the dropped frames' receipts.
     fn set_connected(&self, connected: bool) -> Vec<u64> {
         self.shared.state.connected.store(connected, Relaxed);
         let mut outbox = self.shared.outbox.lock();
@@ -289,7 +293,7 @@ impl Outbox {
     }
 }
 
-/// Reports the unsent frames of a connection, and then its loss. Returns false if the inbox is
+/// Reports a connection's unsent frames, and then that it was lost. Returns false if the inbox is
 /// closed.
 async fn report_loss(inbox: &Inbox, peer: NodeId, unsent: Vec<u64>) -> bool {
     for receipt in unsent {
@@ -324,7 +328,7 @@ async fn try_connect(address: SocketAddr, hello: Hello) -> std::io::Result<TcpSt
     Ok(stream)
 }
 
-/// The timeout restarts with every byte that the peer accepts.
+/// Writes the whole buffer. The timeout restarts whenever the peer accepts more bytes.
 async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> Result<(), String> {
     let mut rest = buffer;
     while !rest.is_empty() {

@@ -1,8 +1,8 @@
-//! All outgoing links of a node.
+//! A node's outgoing links.
 //!
-//! A member is connected as soon as it is known, and reconnected as long as it is one. Any other
-//! node gets a single connection when there is a response for it: it may be a leader that this node
-//! does not know yet, or a removed node.
+//! We connect to a member as soon as we know about it, and keep reconnecting while it remains a
+//! member. Any other node gets just one connection, when we have a response for it. For example, it
+//! may be a leader that we don't know yet, or a removed node that is still asking for votes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,19 +14,20 @@ use super::{AdvertisedAddresses, Hello, Inbox, Link, LinkState, LivenessTable, P
 use crate::state::Configuration;
 use crate::types::NodeId;
 
-/// For `/metrics`.
+/// Each link's counters, for `/metrics`.
 pub(crate) type LinkStates = Arc<Mutex<BTreeMap<NodeId, Arc<LinkState>>>>;
 
-/// The sources of peer addresses. The order of priority is `dial`, the configuration, `peers`,
+/// Where we find peer addresses. In order of priority: `dial`, the configuration, `peers`,
 /// `advertised`.
 #[derive(Debug)]
 pub(crate) struct AddressBook {
-    /// `--dial`, for example the address of a proxy.
+    /// Addresses from `--dial`, such as a proxy's.
     pub(crate) dial: BTreeMap<NodeId, SocketAddr>,
-    /// `--peer`.
+    /// Addresses from `--peer`.
     pub(crate) peers: BTreeMap<NodeId, SocketAddr>,
     pub(crate) advertised: Arc<AdvertisedAddresses>,
-    /// Whether addresses of other machines may be dialled. Hellos and log entries can name any.
+    /// Whether we may dial other machines. This matters because hellos and log entries can name any
+    /// address.
     pub(crate) allow_remote: bool,
 }
 
@@ -45,7 +46,7 @@ impl AddressBook {
 
 #[derive(Debug)]
 pub(crate) struct Links {
-    /// The same for all peers, except for the receiver.
+    /// Our hello, which is the same for all peers apart from the receiver.
     hello: Hello,
     addresses: AddressBook,
     members: Arc<Configuration>,
@@ -77,7 +78,7 @@ impl Links {
         Arc::clone(&self.states)
     }
 
-    /// Retires the links to nodes that are no members, and dials all other members.
+    /// Retires the links to non-members, and dials all other members.
     pub(crate) fn set_members(&mut self, members: Arc<Configuration>) {
         self.members = Arc::clone(&members);
 
@@ -97,7 +98,7 @@ impl Links {
         }
     }
 
-    /// Queues a frame. Returns the receipts of the frames that this call dropped.
+    /// Queues a frame. Returns the receipts for any frames that this call dropped.
     pub(crate) fn send(
         &mut self,
         to: NodeId,
@@ -134,7 +135,7 @@ impl Links {
         let liveness = self.liveness.get_or_insert(node);
         let link = Link::start(hello, Peer { node, address }, state, self.inbox.clone(), liveness);
         if !is_member {
-            // It gets a single connection, and is not dialled again when that ends.
+            // A non-member gets one connection, and we don't dial it again when that ends.
             link.retire();
         }
         self.open.insert(node, (address, link));

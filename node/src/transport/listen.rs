@@ -1,4 +1,4 @@
-//! The receiving ends of all links to this node.
+//! Accepts connections from peers, and receives their frames.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::types::NodeId;
 
-/// A connection without a hello is closed after this time.
+/// We close a connection that sends no hello within this time.
 const HELLO_WITHIN: Duration = Duration::from_secs(2);
 
 /// The maximum number of incoming connections. A peer has one, and a few stale ones for a while
@@ -29,11 +29,11 @@ const CONNECTIONS_MAX: usize = 256;
 /// The bytes read from the kernel at a time.
 const READ_BYTES: usize = 256 << 10;
 
-/// The memory of all large frames that are being read or wait in the inbox.
+/// The memory budget for all large frames that are being read or are waiting in the inbox.
 const BUDGET_BYTES: usize = 8 * FRAME_BYTES_MAX;
 
-/// At the limit, a connection that was silent for this long is closed in favor of a new one.
-/// Otherwise idle and half-open connections would lock the real peers out.
+/// At the connection limit, we close a connection that has been idle for this long to make room.
+/// Otherwise idle and half-open connections would lock out the real peers.
 const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The state that all incoming connections share.
@@ -44,7 +44,7 @@ struct Listener {
     advertised: Arc<AdvertisedAddresses>,
     liveness: LivenessTable,
     budget: Arc<Semaphore>,
-    /// The number of connections of each peer.
+    /// The number of open connections from each peer.
     open: RefCell<BTreeMap<NodeId, usize>>,
 }
 
@@ -71,7 +71,7 @@ pub(crate) async fn listen(
         let stream = match socket.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                // Out of file descriptors, for example: others may be closed meanwhile.
+                // We may be out of file descriptors, for example. Wait for some to be closed.
                 warn!("cannot accept a connection from a peer: {error}");
                 sleep(Duration::from_millis(50)).await;
                 continue;
@@ -90,10 +90,10 @@ pub(crate) async fn listen(
     }
 }
 
-/// Returns whether there is room for one more connection. At the limit, evicts the one that was
-/// silent the longest, if it is idle.
+/// Returns whether there is room for one more connection. At the limit, evicts the least recently
+/// used connection, if it is idle.
 fn make_room(connections: &mut Vec<Rc<Connection>>) -> bool {
-    // The task of a connection holds the other reference, until it ends.
+    // A connection's task holds the other reference until it ends.
     connections.retain(|connection| Rc::strong_count(connection) > 1);
     if connections.len() < CONNECTIONS_MAX {
         return true;
@@ -108,8 +108,8 @@ fn make_room(connections: &mut Vec<Rc<Connection>>) -> bool {
 }
 
 impl Listener {
-    /// Passes the frames of one connection to the inbox until it ends or is evicted. If it was the peer's
-    /// last connection, the inbox is told that too.
+    /// Passes one connection's frames to the inbox, until the connection ends or is evicted. If it
+    /// was the peer's last connection, we report that to the inbox too.
     async fn serve(self: Rc<Self>, stream: TcpStream, connection: Rc<Connection>) {
         let mut stream = BufReader::with_capacity(READ_BYTES, stream);
         let hello = match timeout(HELLO_WITHIN, self.read_hello(&mut stream)).await {
@@ -121,7 +121,7 @@ impl Listener {
 
         let from = hello.from;
         let liveness = self.register(&hello);
-        // That the peer connects anew can show that this node's own connection to it is half open.
+        // A new connection from the peer may mean that our own connection to it is half open.
         liveness.dialled();
         *self.open.borrow_mut().entry(from).or_default() += 1;
 
@@ -136,12 +136,13 @@ impl Listener {
 
         let still_open = self.count_closed(from);
         if still_open == 0 {
-            // This fails only when the process is ending.
+            // This fails only when the process is exiting.
             let _ = self.inbox.send(Event::Closed(from)).await;
         }
     }
 
-    /// Notes that a connection from a peer has closed. Returns how many of them are still open.
+    /// Records that a connection from a peer closed. Returns how many connections from that peer
+    /// are still open.
     fn count_closed(&self, peer: NodeId) -> usize {
         let mut open = self.open.borrow_mut();
         let left = *open.entry(peer).and_modify(|count| *count -= 1).or_default();
@@ -151,7 +152,8 @@ impl Listener {
         left
     }
 
-    /// The replica decides whether the sender is a member.
+    /// Reads and checks the hello. We leave it to the replica to decide whether the sender is a
+    /// member.
     async fn read_hello(&self, stream: &mut BufReader<TcpStream>) -> Result<Hello, FrameError> {
         let (payload, _) = read(stream, HELLO_BYTES_MAX, &self.budget).await?;
         let hello = decode_hello(&payload)?;

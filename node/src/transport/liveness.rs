@@ -1,7 +1,7 @@
-//! When each peer was last heard, and when it reconnects.
+//! Tracks when we last heard from each peer, and when it reconnects.
 //!
-//! The sending end of a link never receives, so it needs this to detect a half-open connection (RFC
-//! 793, section 3.4). `listen.rs` writes it, and `link.rs` reads it.
+//! A link's sending end never receives anything, so it needs this to detect a half-open connection
+//! (RFC 793, section 3.4). `listen.rs` writes it, and `link.rs` reads it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::types::NodeId;
 #[derive(Debug)]
 pub(crate) struct Liveness {
     since: Instant,
-    /// The time of the last frame, by [`Liveness::now`]; 0 for never.
+    /// When the last frame arrived, by [`Liveness::now`]; 0 for never.
     heard: AtomicU64,
     /// The number of connections that the peer has opened.
     dialled: watch::Sender<u64>,
@@ -52,7 +52,7 @@ impl Liveness {
     }
 }
 
-/// Entries are never removed. `listen.rs` limits their number.
+/// Each peer's liveness. We never remove entries, but `listen.rs` limits their number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LivenessTable(Arc<Mutex<BTreeMap<NodeId, Arc<Liveness>>>>);
 

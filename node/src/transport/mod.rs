@@ -1,8 +1,10 @@
-//! Frames between nodes, over one TCP connection per direction.
+//! Carries frames between nodes, over one TCP connection per direction.
 //!
-//! A node sends on the connections that it opened and receives on those that it accepted, so a link
-//! can be cut in one direction. A frame can be lost with its connection, but is never delivered in
-//! part or twice.
+//! A node sends on the connections that it opened, and receives on the ones that it accepted. For
+//! example, n1's heartbeats to n2 and n2's responses use different connections, so a fault can cut
+//! just one direction.
+//!
+//! A frame can be lost along with its connection, but is never delivered partially or twice.
 
 mod frame;
 mod link;
@@ -27,11 +29,11 @@ use crate::types::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Peer {
     pub(crate) node: NodeId,
-    /// This can be the address of a proxy.
+    /// The address to dial, which may be a proxy's.
     pub(crate) address: SocketAddr,
 }
 
-/// The counters of an outgoing link, for `/metrics`.
+/// An outgoing link's counters, for `/metrics`.
 #[derive(Debug, Default)]
 pub(crate) struct LinkState {
     pub(crate) connected: AtomicBool,

@@ -1,4 +1,4 @@
-//! The disks of a majority are replaced by older copies, so the new leader lacks committed entries.
+//! Replaces a majority's disks with older copies, so that the new leader lacks committed entries.
 
 use std::fs;
 use std::path::Path;
@@ -32,8 +32,8 @@ fn a_node_refuses_to_lose_what_it_has_committed_and_says_why() {
         copy(&directory(&cluster, data), &directory(&cluster, before));
         cluster.start_node(node);
     }
-    // The others will elect one of themselves, so they cannot recreate an entry of n1. On a busy
-    // machine n1 may lose its leadership before it has written one.
+    // The other two will elect one of themselves, so they can't recreate an entry that n1 wrote. On
+    // a busy machine, n1 may lose its leadership before it writes one.
     cluster.wait_for("an entry of n1", || {
         match cluster.status(1)?["role"].as_str() {
             Some("leader") => {}

@@ -13,9 +13,9 @@ fn frame(payload: &[u8]) -> Vec<u8> {
     [&length.to_le_bytes()[..], &checksum.to_le_bytes(), payload].concat()
 }
 
-/// Opens a connection to the peer port of n1 in the name of another node.
+/// Connects to n1's peer port, posing as another node.
 fn connect_as(cluster: &Cluster, from: u16) -> TcpStream {
-    // FNV-1a of the cluster's name, "test", and of its model, "leaders=one"; and no members.
+    // The FNV-1a hashes for the cluster name "test" and the model "leaders=one", and no members.
     let id = (0xf9e6_e6ef_197c_2b25_u64, 0x84e2_283c_75c9_e8ec_u64, None::<u64>);
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], 1));
     let hello = (*b"SPLITNET", 10_u16, id, from, 1_u16, address, address);

@@ -132,7 +132,7 @@ fn a_node_that_cannot_save_a_snapshot_exits_with_the_disk_failure_code_and_resta
     assert_eq!(cluster.read(follower, &acknowledged), "1");
 }
 
-/// The index of the entry that executed a request, which may have been resent.
+/// The log index where a request was executed. If it was resent, this is the first execution.
 fn done_by(answer: &Value) -> &Value {
     answer.get("repeated").unwrap_or(&answer["index"])
 }
@@ -176,7 +176,8 @@ fn without_idempotency_a_write_that_is_sent_again_after_a_failover_is_done_again
 #[test]
 fn an_operator_promotes_a_follower_and_each_acknowledgement_names_its_kind() {
     let semi_sync = ["--set", "replication=semi-sync", "--set", "fallback=after 300ms"];
-    // A leader without followers continues for twice this time, which is ample for one request.
+    // A leader without followers stays in office for twice this timeout, which is ample for one
+    // request.
     let manual = ["--profile", "raft", "--set", "election=manual", "--set", "election-timeout=3s"];
     let mut cluster = Cluster::start(&[&manual[..], &semi_sync[..]].concat());
     let acknowledgement = |cluster: &Cluster, node| {
@@ -299,7 +300,7 @@ fn a_follower_that_lost_its_disk_catches_up_and_counts_again() {
     }
 }
 
-/// Repeats a change of the members until it succeeds.
+/// Retries a membership change until it succeeds.
 fn change_members(cluster: &Cluster, node: u16, request: &str, body: &str) {
     cluster.wait_for(request, || {
         let (status, answer) = cluster.ask(node, request, body)?;
@@ -312,7 +313,8 @@ fn change_members(cluster: &Cluster, node: u16, request: &str, body: &str) {
     });
 }
 
-/// A change whose answer was lost may have been made.
+/// Whether the error says that the change was already made, as happens if an earlier response was
+/// lost.
 fn is_so_already(message: &str) -> bool {
     message.contains("is already a member") || message.contains("is not a member")
 }
@@ -335,7 +337,7 @@ fn a_node_joins_while_writes_go_on_and_takes_the_place_of_the_leader() {
     let (tell, told) = mpsc::channel();
     let mut written = Vec::new();
     std::thread::scope(|scope| {
-        // The thread ends when the channel closes, also if the test fails.
+        // The thread ends when the channel closes, even if the test fails.
         let told = told;
         let put = |count| cluster.put(follower, &format!("during/{count}"), "1").then_some(count);
         scope.spawn(move || (0..).all(|count| tell.send(put(count)).is_ok()));
@@ -466,7 +468,7 @@ fn cluster_by_lock(service: &[String]) -> Cluster {
 
 /// Pauses a leader until its successor has written. It must not return the old value afterwards.
 fn a_leader_that_slept_through_its_lease_serves_nothing_old(cluster: &Cluster) {
-    // Each attempt uses a new key, because the outcome of earlier ones is unknown.
+    // Each attempt uses a new key, because earlier attempts have an unknown outcome.
     let mut keys = (1..).map(|count| format!("x{count}"));
     let (leader, epoch, key) =
         cluster.wait_for("a leader that has written and still leads", || {

@@ -93,12 +93,12 @@ impl Cluster {
         kill(Pid::from_raw(child.id() as i32), signal).expect("the signal is sent");
     }
 
-    /// Returns the status and body of the response, if one arrives.
+    /// Sends a request, and returns the response's status and body, if one arrives.
     pub(crate) fn ask(&self, node: u16, request: &str, body: &str) -> Option<(u16, Value)> {
         self.ask_with(node, request, "", body)
     }
 
-    /// `headers` are complete lines.
+    /// Like `ask`, with extra `headers` given as complete lines.
     pub(crate) fn ask_with(
         &self,
         node: u16,

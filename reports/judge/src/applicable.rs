@@ -1,9 +1,10 @@
-//! The checks that do not apply to a run. They follow from its setup alone, so `validate` can print them.
+//! Finds the checks that don't apply to a run. They depend only on the run's setup, so `validate`
+//! can print them without running anything.
 
 use splitbrain_history::operation::Consistency;
 use splitbrain_record::{Check, CheckName, Outcome, Restart, RunSetup};
 
-/// Returns the checks that the suite or the description rules out, each with the reason.
+/// Returns the checks that the suite or the target rules out, each with the reason.
 pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     let mut checks = Vec::new();
     let mut rule_out = |name, reason: &str| {

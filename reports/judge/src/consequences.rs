@@ -1,10 +1,13 @@
-//! The usual consequences of each anomaly: what else the checkers report when they see the same flaw.
+//! The usual consequences of each anomaly: what else the checkers report when they see the same
+//! flaw.
 //!
-//! Nothing implies a phantom, a future read, a malformed response or a read of a failed write.
+//! For example, a canary that expects `lost-write` may also show stale reads and diverging
+//! replicas, and shouldn't fail because of them. No anomaly implies a phantom, a future read, a
+//! malformed response or reading a failed write.
 
 use splitbrain_history::verdict::AnomalyKind::{self, *};
 
-/// How a read of an old state appears in each workload.
+/// Anomalies that show a client read old state, across all workloads.
 const OLD_STATE: &[AnomalyKind] = &[
     StaleRead,
     FlipFlop,
@@ -27,14 +30,15 @@ const OLD_STATE: &[AnomalyKind] = &[
     G2RealTime,
 ];
 
-/// How it appears that the store has dropped or forked part of its log, and continued from an older state.
+/// Anomalies that show the store dropped or forked part of its log, and continued from an older
+/// state.
 const FORKED_LOG: &[AnomalyKind] =
     &[LostWrite, Divergence, LostUpdate, IncompatibleOrder, InconsistentOffsets];
 
-/// How it appears that a position in a stream or a sequence was used twice, or skipped.
+/// Anomalies that show a position in a stream or sequence was used twice, or skipped.
 const WRONG_POSITION: &[AnomalyKind] = &[Duplicate, OutOfOrder, PollSkip, NonmonotonicPoll];
 
-/// How it appears that a lock was granted while it was held.
+/// Anomalies that show two clients held a lock at once.
 const BROKEN_LOCK: &[AnomalyKind] =
     &[TwoHolders, LockLost, TokenOrder, StaleToken, SpuriousMismatch];
 
@@ -42,7 +46,7 @@ const BROKEN_LOCK: &[AnomalyKind] =
 const ISOLATION: &[AnomalyKind] =
     &[G0, G1a, G1b, G1c, WrongTotal, GSingle, Internal, GNonadjacent, G2, Overdraft];
 
-/// Returns the anomalies that a canary of `kind` may also show.
+/// Returns the other anomalies that a canary for `kind` may show.
 pub(crate) fn implied_by(kind: AnomalyKind) -> Vec<AnomalyKind> {
     if forks_the_log(kind) {
         return [FORKED_LOG, OLD_STATE, WRONG_POSITION, BROKEN_LOCK, isolation_from(WrongTotal)]

@@ -1,21 +1,22 @@
-//! The exit code of a command.
+//! The exit codes that commands return.
 
 use splitbrain_record::RunResult;
 
-/// The exit code of a command. Scripts and CI depend on the numbers.
+/// A command's exit code. Scripts and CI depend on the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
     /// Every run met its expectation and every gate.
     Pass = 0,
-    /// A violation was proven, a gate was broken, or a canary passed although its faults took
+    /// We proved a violation, a gate was broken, or a canary passed even though its faults took
     /// effect.
     Fail = 1,
     /// An error in the arguments or the suite; nothing was run.
     Usage = 2,
     /// No failure is proven, but there is not enough evidence.
     Undecided = 3,
-    /// A problem of the machine: a port, a program, a privilege, a full disk, or an external kill.
+    /// A problem with the machine: a port, a program, a privilege, a full disk, or an external
+    /// kill.
     Environment = 4,
     /// A bug in the harness.
     HarnessBug = 70,
@@ -26,7 +27,7 @@ pub enum ExitCode {
 }
 
 impl ExitCode {
-    /// Every code, in the order in which help lists them.
+    /// Every code, in the order the help text lists them.
     pub const ALL: [ExitCode; 8] = [
         ExitCode::Pass,
         ExitCode::Fail,
@@ -38,7 +39,7 @@ impl ExitCode {
         ExitCode::Terminated,
     ];
 
-    /// Returns the exit code for the result of a suite.
+    /// Returns the exit code for a suite's result.
     pub fn from_result(result: RunResult) -> ExitCode {
         match result {
             RunResult::Pass => ExitCode::Pass,

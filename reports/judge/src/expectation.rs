@@ -1,4 +1,8 @@
-//! The expectation of each kind of run. No check depends on a run's purpose; only this table does.
+//! Defines what we expect from each kind of run. The checks are the same whatever a run's purpose;
+//! only the expectation differs.
+//!
+//! For example, a canary that expects `lost-write` must show a lost write, may also show related
+//! anomalies such as stale reads, and doesn't need the evidence that a clean run needs.
 
 use consistency_checker::final_state::agreement;
 use splitbrain_history::verdict::AnomalyKind;
@@ -8,7 +12,8 @@ use splitbrain_record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom}
 use crate::facts::Facts;
 use crate::{consequences, tolerated};
 
-/// The evidence that makes a clean history mean something. A canary that shows its anomaly needs none of it.
+/// The evidence we need before a clean history means anything. A canary that shows its anomaly
+/// needs none of it.
 const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
     Backup,
     Operations,
@@ -27,7 +32,7 @@ const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
 /// The gates that need a working cluster after the faults.
 const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
 
-/// Returns the outcomes with which `run` passes.
+/// Returns the outcomes that let `run` pass.
 pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
     let setup = run.setup;
     let expected = setup.expectation.anomaly().map(Symptom::Anomaly);
@@ -51,13 +56,14 @@ pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
         expectation.optional.extend([FaultsTookEffect, TrafficIntoFaults]);
     }
 
-    // The plan was written for the canary. Its control may protect the data precisely by refusing the
-    // failover, the writes or the replication.
+    // The plan was written for the canary. The control may protect its data precisely by refusing
+    // to fail over, accept writes or replicate.
     if let Purpose::Control { .. } = setup.purpose {
         expectation.optional.extend([WaitsMet, Durability, Replicas, Serving]);
     }
 
-    // The audit does not restart a canary with such damage, because that could repair it.
+    // The audit skips the restart for a canary with this kind of damage, since a restart could
+    // repair it.
     let repairable = [AnomalyKind::LostWrite, AnomalyKind::Divergence].map(Symptom::Anomaly);
     if repairable.iter().any(|symptom| expectation.allows(symptom)) {
         expectation.optional.insert(Durable);

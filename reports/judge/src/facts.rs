@@ -1,4 +1,8 @@
-//! Collects what the events of a run say about each subject that the judge needs.
+//! Collects the facts that the judge needs from a run's events, so that each check doesn't have to
+//! scan the event log.
+//!
+//! For example, if an event says that n2 crashed at 4 s, we add a crash to the list and mark n2 as
+//! down. If a later event starts n2 again, it is no longer down, but the crash stays on the list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,18 +20,18 @@ use crate::measure::groups::Groups;
 use crate::measure::starvation::Starvation;
 use crate::measure::{END, Window, convergence};
 
-/// The crash of a node or of one of its workers.
+/// A crash in a node or one of its worker processes.
 pub(crate) struct Crash {
     pub node: NodeId,
-    /// `None` if only the node's log shows it.
+    /// When it crashed, or `None` if only the node's log shows the crash.
     pub at: Option<Micros>,
-    /// The number of times that the node had been started, or `None` if only its log shows the crash.
+    /// How many times the node had been started, or `None` if only its log shows the crash.
     pub start: Option<usize>,
     /// A description, such as "n1 exit code 2".
     pub what: String,
 }
 
-/// The recorded facts of one run. An optional one is `None` if the run did not get that far.
+/// The recorded facts about one run. Optional fields are `None` if the run didn't get that far.
 pub(crate) struct Facts<'a> {
     pub setup: &'a RunSetup,
     pub events: &'a [EventRecord],
@@ -37,11 +41,11 @@ pub(crate) struct Facts<'a> {
     pub background_cpu: Option<f64>,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
-    /// First the exits, then the log lines.
+    /// The crashes seen as process exits, followed by the crashes seen in logs.
     pub crashes: Vec<Crash>,
-    /// The nodes that crashed, and were not started again.
+    /// The nodes that crashed and were not restarted.
     pub down: BTreeSet<NodeId>,
-    /// The first exit since the start of the load that may or may not be a crash.
+    /// The first exit during or after the load that we can't classify as a crash or not.
     pub doubtful_exit: Option<String>,
     /// The first node that did not stop in time.
     pub overdue_stop: Option<NodeId>,
@@ -50,34 +54,34 @@ pub(crate) struct Facts<'a> {
     pub settling: Option<&'a Settling>,
     /// When and why the audit gave up on the restarted cluster.
     pub restart_failure: Option<(Micros, &'a str)>,
-    /// Whether the audit reached its deadline, which interrupts it.
+    /// Whether the audit was interrupted by its deadline.
     pub is_audit_overdue: bool,
     pub user_checks: Vec<UserCheckRecord>,
     pub commands: &'a [(String, CommandKind)],
     pub executions: Vec<&'a Execution>,
-    /// The commands' work, each with the end of its period.
+    /// The commands' activity samples, each with the time its period ended.
     pub activity: Vec<(Micros, Activity)>,
-    /// Each report with the time at which it was read.
+    /// Each assertion report, with the time we read it.
     pub assertions: Vec<(Micros, &'a Assertion)>,
     pub malformed_assertion: Option<&'a str>,
     pub backup: Option<&'a Backup>,
     pub regions: Option<&'a RegionsRecord>,
     pub network: Network<'a>,
     pub live_check: LiveCheckRecord,
-    /// The first problem of the machine or the description that disrupted the run.
+    /// The first problem with the machine or the target that disrupted the run.
     pub error: Option<String>,
-    /// The message of a panic in the harness.
+    /// The panic message, if the harness panicked.
     pub panic: Option<&'a str>,
     pub is_interrupted: bool,
     is_restarted: bool,
-    /// How often each node has been started.
+    /// How many times each node was started.
     starts: BTreeMap<NodeId, usize>,
-    /// Whether the events reach the end of the run. They do not if the harness was killed.
+    /// Whether the events cover the whole run. False if the harness was killed.
     pub is_complete: bool,
 }
 
 impl<'a> Facts<'a> {
-    /// Returns `None` if the first event is not the setup.
+    /// Collects the facts from a run's events. Returns `None` if the first event is not the setup.
     pub(crate) fn collect(events: &'a [EventRecord], history: &'a History) -> Option<Facts<'a>> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
         let end = events.last()?.us;
@@ -88,14 +92,14 @@ impl<'a> Facts<'a> {
         }
         run.is_complete &= run.faults.len() >= setup.faults;
 
-        // A node that exits before the load did not start, so nothing was tested.
+        // If a node exits before the load, it failed to start, and nothing was tested.
         if run.error.is_some() && run.load.is_none() {
             run.crashes.clear();
         }
         Some(run)
     }
 
-    /// Returns the facts before any event is noted.
+    /// Returns the initial facts, before any events.
     fn new(setup: &'a RunSetup, events: &'a [EventRecord], history: &'a History) -> Facts<'a> {
         Facts {
             setup,
@@ -133,8 +137,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Adds what one event says. `end` is the time of the last event, until which the load lasts if its
-    /// own end was not recorded.
+    /// Updates the facts with one event. `end` is the last event's time; we assume the load lasted
+    /// until then if its end wasn't recorded.
     fn note_event(&mut self, record: &'a EventRecord, end: Micros) {
         match &record.event {
             Event::Phase(Phase::Load) => self.load = Some(Window { from: record.us, to: end }),
@@ -194,7 +198,7 @@ impl<'a> Facts<'a> {
         self.faults.push(FaultRecord { sidecars, ..fault.clone() });
     }
 
-    /// Notes the exit of a node, unless the harness or a fault caused it.
+    /// Records a node's exit, unless the harness or a fault caused it.
     fn note_exit(&mut self, node: NodeId, at: Micros, status: &'a str, cause: ExitCause) {
         match cause {
             ExitCause::Crash => {
@@ -212,7 +216,7 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Once the machine has disrupted a run, a crash may be a consequence of that.
+    /// Records a crash, unless a machine problem already disrupted the run and may have caused it.
     fn note_crash(&mut self, node: NodeId, at: Option<Micros>, what: String) {
         if self.error.is_none() {
             let start = at.and(self.starts.get(&node).copied());
@@ -225,7 +229,7 @@ impl<'a> Facts<'a> {
             WorkerExit::Crashed(status) => {
                 return self.note_crash(node, Some(at), format!("a worker of {node} {status}"));
             }
-            // A script may retry its server until the other nodes are up.
+            // A startup script may keep restarting its server until the other nodes are up.
             _ if self.load.is_none() => return,
             WorkerExit::Failed(status) => status,
             WorkerExit::Unknown => "an unknown status",
@@ -241,13 +245,13 @@ impl<'a> Facts<'a> {
         !self.setup.workload.is_commands()
     }
 
-    /// Returns the classes of the faults that were injected.
+    /// Returns the fault classes that were injected.
     pub(crate) fn fault_classes(&self) -> BTreeSet<FaultClass> {
         let injected = self.faults.iter().filter(|fault| fault.requested.is_some());
         let mut classes = BTreeSet::from_iter(injected.flat_map(|fault| &fault.classes).copied());
 
-        // A disk error leads to a restart if the store exits on it. The audit's restart counts only if it
-        // went wrong, because nearly every run has one.
+        // A disk error counts as a restart if it makes the store exit. The audit's restart only
+        // counts if it failed, since nearly every run has one.
         let has_exited_on_fault = self.events.iter().any(|record| match &record.event {
             Event::Process { change: ProcessChange::Exited { cause, .. }, .. } => {
                 *cause == ExitCause::Fault
@@ -260,42 +264,43 @@ impl<'a> Facts<'a> {
         classes
     }
 
-    /// Returns the nodes that are down after a crash which does not fail the run.
+    /// Returns the nodes that are down after a tolerated crash.
     pub(crate) fn tolerably_down(&self) -> BTreeSet<NodeId> {
         &self.down & &crate::tolerated::expectation(self).may_crash
     }
 
-    /// Returns the *retired* nodes: those that are tolerably down while the rest of the cluster can be judged
-    /// without them. That needs a majority and a single leader, or else a retired node might have had the only
-    /// copy of a write.
+    /// Returns the *retired* nodes: nodes that are down after a tolerated crash, where we can judge
+    /// the rest of the cluster without them. This requires a live majority and a single leader,
+    /// since otherwise a retired node might have held a write's only copy.
     pub(crate) fn retired(&self) -> BTreeSet<NodeId> {
         let down = self.tolerably_down();
         let has_majority = 2 * down.len() < usize::from(self.setup.target.nodes);
         if has_majority && self.setup.leaders.is_one() { down } else { BTreeSet::new() }
     }
 
-    /// Returns the period of the load, which is empty if the load never began.
+    /// Returns the load period, which is empty if the load never started.
     pub(crate) fn load(&self) -> Window {
         self.load.unwrap_or_default()
     }
 
-    /// Returns the periods since the start of the load in which the harness or a node got no CPU.
+    /// Returns the periods, from the load's start on, when the harness or a node was starved of
+    /// CPU.
     pub(crate) fn starvation(&self) -> Starvation {
         Starvation::from_events(self.events, self.load().from)
     }
 
-    /// Returns the doubtful times of the run.
+    /// Returns the periods that we can't blame on the store.
     pub(crate) fn doubt(&self) -> Doubt {
         Doubt::new(self.events, &self.faults)
     }
 
-    /// Returns the load without the time for which it continued after its `duration`.
+    /// Returns the load period, excluding any time it ran past its `duration`.
     pub(crate) fn planned_load(&self) -> Window {
         let over = self.events.iter().find(|record| record.event == Event::Phase(Phase::Heal));
         self.load().within(Window { from: Micros(0), to: over.map_or(END, |record| record.us) })
     }
 
-    /// Returns whether only a part of the run took place, which is no sample of the whole.
+    /// Returns whether the run ended early. A partial run isn't representative of a full run.
     pub(crate) fn is_cut_short(&self) -> bool {
         self.is_interrupted
             || !self.is_complete
@@ -303,17 +308,18 @@ impl<'a> Facts<'a> {
             || self.live_check.stopped.is_some()
     }
 
-    /// Returns the outcome of a check whose phase the run did not reach.
+    /// Returns the outcome for a check whose phase the run never reached.
     pub(crate) fn not_reached() -> Outcome {
         Outcome::Unknown(Cause::Interrupted, "the run ended early".to_string())
     }
 
-    /// Describes a problem of our own that may have kept the store from working.
+    /// Describes a problem on our side that may have kept the store from working.
     pub(crate) fn setup_problem(&self) -> Option<String> {
         self.error.clone().or_else(|| self.network.lost_traffic())
     }
 
-    /// Returns an unknown outcome. Its cause is the setup if that may have kept the store from working.
+    /// Returns an unknown outcome. If a setup problem may have kept the store from working, we
+    /// report that instead of `cause`.
     pub(crate) fn unknown(&self, cause: Cause, why: &str) -> Outcome {
         match self.setup_problem() {
             Some(problem) => Outcome::Unknown(Cause::Setup, problem),
@@ -321,7 +327,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Returns the outcome of a missed limit. It proves something only if the store had a working setup.
+    /// Returns the outcome for a missed limit. This only counts against the store if its setup
+    /// worked.
     pub(crate) fn too_slow(&self, what: &str) -> Outcome {
         if let Some(problem) = self.setup_problem() {
             return Outcome::Unknown(Cause::Setup, problem);

@@ -1,4 +1,13 @@
-//! The one rule that turns a run's checks into its result. Nothing changes a result afterwards.
+//! The single rule that turns a run's checks into its result. Nothing changes the result
+//! afterwards. The first step that applies wins:
+//!
+//! 1. If a check is broken and we didn't expect that, the run fails.
+//! 2. If a required check is unknown, its cause sets the result, usually undecided.
+//! 3. If a canary's expected symptom is missing, the run fails.
+//! 4. Otherwise, the run passes.
+//!
+//! For example, a run with a lost write fails even if one of its faults had no effect. Without the
+//! lost write, the same run would be undecided.
 
 use splitbrain_record::{Cause, Check, CheckName, Expectation, RunRecord, RunResult, Symptom};
 
@@ -10,16 +19,17 @@ enum Decision<'a> {
     Passed,
 }
 
-/// Applies the rule of `docs/reference/results.md`.
+/// Applies the rule in `docs/reference/results.md`.
 fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
-    // Users know their own checks best, so those are named first.
+    // Users know their own checks best, so we name those first.
     let broken =
         checks.iter().filter(|check| check.outcome.is_broken() && !expectation.accepts(check));
     if let Some(check) = broken.min_by_key(|check| !check.name.is_user_defined()) {
         return Decision::Broken(check);
     }
 
-    // Any unknown check may hide a missing symptom, so none is optional then.
+    // If an expected symptom is missing, any unknown check could be hiding it, so no check is
+    // optional.
     let shown: Vec<Symptom> = checks.iter().flat_map(Check::symptoms).collect();
     let missing = expectation.must_break.iter().find(|symptom| !shown.contains(symptom));
     let required = checks.iter().filter(|check| missing.is_some() || !expectation.accepts(check));
@@ -31,7 +41,7 @@ fn fold<'a>(checks: &'a [Check], expectation: &'a Expectation) -> Decision<'a> {
     missing.map_or(Decision::Passed, Decision::Missing)
 }
 
-/// Returns the record with the result that follows from its checks and its expectation.
+/// Fills in a record's result from its checks and its expectation.
 pub(crate) fn decided(record: RunRecord) -> RunRecord {
     let (result, why) = match fold(&record.checks, &record.expectation) {
         Decision::Broken(check) => (RunResult::Fail, why_broken(check, &record.expectation)),

@@ -1,4 +1,4 @@
-//! The judge: turns the events and the history of a run into its result.
+//! The judge turns a run's events and history into its result.
 //!
 //! ```text
 //! history.jsonl --+--> checks: checkers, gates, evidence --+
@@ -6,9 +6,14 @@
 //!                 +--> expectation ------------------------+
 //! ```
 //!
-//! It does no I/O and reads no clock, so `splitbrain check` gets the same result from a run's files on any
-//! machine and any day. Start with `fold.rs`, which has the rule, and [`evaluate`], which lists the checks.
-//! [`conclude`] then turns the results of all runs into the result of a suite or a search.
+//! For example, suppose a run kills the leader, and the final reads are missing an acknowledged
+//! write. The lost-write checker's check is then broken. An ordinary run fails, but a canary that
+//! expects `lost-write` passes.
+//!
+//! The judge does no I/O and never reads the clock, so `splitbrain check` always gets the same
+//! result from a run's files, on any machine. Start with `fold.rs`, which has the rule, and
+//! [`evaluate`], which lists the checks. [`conclude`] then combines the results of all runs into
+//! the result for a suite or a search.
 
 mod applicable;
 pub mod checks;
@@ -60,12 +65,12 @@ use crate::measure::fault_coverage::{self, Hit};
 use crate::measure::main_anomaly::main_anomaly;
 use crate::measure::{MeasureInput, availability, latency, operations};
 
-/// The output of the judge for one run.
+/// The judge's output for one run.
 #[derive(Debug)]
 pub struct Evaluation {
     /// The run's entry in `summary.json`.
     pub record: RunRecord,
-    /// After a violation, the content of `minimal.jsonl`: only the operations that prove it.
+    /// After a violation, the contents of `minimal.jsonl`: just the operations that prove it.
     pub minimal: Option<String>,
 }
 
@@ -74,8 +79,9 @@ pub struct Evaluation {
 #[error("the events do not start with a run's setup")]
 pub struct MissingSetup;
 
-/// Judges one workload of a run. What follows an [`InstrumentFailed`](splitbrain_record::Event::InstrumentFailed)
-/// is evidence only if the store came through it without a symptom.
+/// Judges one of a run's workloads. Anything after an
+/// [`InstrumentFailed`](splitbrain_record::Event::InstrumentFailed) event is ignored, unless the
+/// whole run passes with no broken check.
 pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let whole = evaluate_all(events, history)?;
     let is_unharmed = whole.record.result == RunResult::Pass
@@ -92,8 +98,8 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let expectation = expectation::for_run(&run);
 
-    // The anomaly that the report shows is reduced to the few operations that prove it, and a second,
-    // brute-force checker judges those again.
+    // Reduce the anomaly that we'll report to the few operations that prove it, and have a second,
+    // brute-force checker confirm them.
     let judgements = checkers::judgements(&run);
     let main_kind = expectation.main_kind(&judgements);
     let shown = main_anomaly(&judgements, main_kind);
@@ -105,7 +111,7 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     run.faults = measured_faults(&run, &judgements);
     let hits = fault_coverage::hits(run.setup.target.nodes, events, &run.faults);
 
-    // Of several checks that could be the reason for the result, the first is named.
+    // Order matters: if several checks could explain the result, we name the first.
     let mut checks = vec![completed::check(&run, &judgements)];
     checks.extend(checkers::checks(&run, &judgements, main_kind, recheck.as_ref()));
     checks.extend(assertions::checks(&run));
@@ -134,7 +140,7 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     Ok(Evaluation { record, minimal: minimal.flatten() })
 }
 
-/// Returns the record of a run that has no files to judge. `run` says only which run that is.
+/// Returns the record for a run that has no files to judge. `run` only identifies the run.
 pub fn without_files(run: RunRecord, cause: Cause, why: String) -> RunRecord {
     let check = Check::new(CheckName::Completed, completed::RULE, Outcome::Unknown(cause, why));
     fold::decided(RunRecord {
@@ -145,8 +151,8 @@ pub fn without_files(run: RunRecord, cause: Cause, why: String) -> RunRecord {
     })
 }
 
-/// Returns the history of a cluster that must go on without its retired nodes, as if those had no clients. Nobody
-/// then expects them to serve, or to take part in the final reads.
+/// Marks the retired nodes in a history as having no clients. The cluster must carry on without
+/// them, so no check should expect them to serve requests or take part in the final reads.
 fn without_retired_nodes<'h>(events: &[EventRecord], history: &'h History) -> Cow<'h, History> {
     let mut history = Cow::Borrowed(history);
     let retired = ongoing::retired_nodes(events);
@@ -182,7 +188,7 @@ fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<
     }
 }
 
-/// Returns the faults with their effects and their measures.
+/// Returns the faults with their effects and measurements filled in.
 fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord> {
     let has_anomaly = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
     let with_effect = |fault: &FaultRecord| FaultRecord {
@@ -201,14 +207,15 @@ fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord
 
 /// Describes the consistency levels that a failed history satisfies and violates.
 fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String> {
-    // The levels are decided without the invalid answers, and would be reported as kept.
+    // The level checks ignore invalid responses, so they would wrongly report the levels as
+    // satisfied.
     if history.operations.iter().any(|op| op.outcome.as_invalid().is_some()) {
         return None;
     }
     summary::summarize_judgements(history, judgements).map(|levels| levels.to_string())
 }
 
-/// Returns a record with the facts and the measures of a run, but without checks.
+/// Returns a record with the run's facts and measurements, but no checks.
 fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
     let load = run.load();
     let ok_outside_faults = availability::percent_outside_faults(run.history, load, &run.faults);

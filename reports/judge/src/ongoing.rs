@@ -1,7 +1,8 @@
-//! The questions that the runner asks about a run in progress.
+//! Answers the runner's questions about a run in progress.
 //!
-//! The runner must know when to stop the load or the audit. It asks here, so that it uses the same
-//! definitions as the final judgement.
+//! The runner must know when to stop the load or the audit. By asking here, it uses the same
+//! definitions as the final judgement. For example, if only 7 of the required 10 reads have
+//! succeeded when the faults end, `lacks_load` tells the runner that more load would help.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ use crate::facts::Facts;
 use crate::measure::serving::{self, Service};
 use crate::{measure, measured_faults, tolerated};
 
-/// Returns whether more load could decide a check, now that all faults have ended. It runs no checker.
+/// Returns whether more load could decide a check, now that all faults have ended. Doesn't run any
+/// checkers.
 pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
     let Some(run) = Facts::collect(events, history) else { return false };
     let is_short = |check: &Check| check.outcome.cause() == Some(Cause::TooLittleLoad);
@@ -34,8 +36,9 @@ pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
     })
 }
 
-/// Returns whether the store has an anomaly, has not settled or does not serve, other than through a known
-/// bug. The audit must then stop, because its writes and its restart could repair the damage.
+/// Returns whether the store has an anomaly, has not settled or is not serving, unless a known bug
+/// explains it. If so, the audit must stop, because its writes and its restart could repair the
+/// damage.
 pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
     let history = History { complete: true, ..history };
     let Some(run) = Facts::collect(events, &history) else { return false };
@@ -60,8 +63,8 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
     symptoms.iter().any(|symptom| !tolerated.allows(symptom))
 }
 
-/// Returns whether the store has failed to recover from a fault, other than through a tolerated crash or a
-/// known bug. More load would then prove nothing.
+/// Returns whether the store failed to recover from a fault, unless a tolerated crash or a known
+/// bug explains it. If so, more load would prove nothing.
 pub fn has_failed_to_recover(events: &[EventRecord]) -> bool {
     with_facts(events, |run| {
         let tolerated = tolerated::expectation(run);
@@ -74,7 +77,8 @@ pub fn tolerably_down(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.tolerably_down())
 }
 
-/// Returns those of them that the rest of the cluster can be judged without.
+/// Returns the nodes that are down after a tolerated crash, where we can judge the rest of the
+/// cluster without them.
 pub fn retired_nodes(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.retired())
 }

@@ -1,11 +1,11 @@
-//! Recognizes a run that an overloaded machine left undecided, and that is therefore worth repeating.
+//! Detects runs that were undecided because the machine was overloaded, and so are worth repeating.
 
 use splitbrain_record::{Cause, RunRecord, RunResult};
 
-/// The share of the load that must have been starved before we blame the machine.
+/// The share of load time that must have been starved before we blame the machine.
 const STARVED_MIN: f64 = 0.02;
 
-/// Returns whether `run` is undecided, and a lack of CPU time can explain each check that it lacks.
+/// Returns whether `run` is undecided, and a lack of CPU time could explain every unknown check.
 pub fn was_overloaded(run: &RunRecord) -> bool {
     let may_be_overload =
         |cause| matches!(cause, Cause::Imprecise | Cause::TooLittleLoad | Cause::FaultMissed);

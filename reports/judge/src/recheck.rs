@@ -1,4 +1,8 @@
 //! Confirms a violation with the brute-force checker, which shares no code with the other checkers.
+//!
+//! For example, a stale read may reduce to two writes and a read. The brute-force checker searches
+//! for a legal order for just those operations. If it finds one, the two checkers disagree, which
+//! is a bug in Splitbrain.
 
 use consistency_checker::recheck::brute_force::{self, BruteForceResult};
 use consistency_checker::recheck::counterexample;
@@ -8,8 +12,8 @@ use splitbrain_record::{Opinion, Recheck};
 
 use crate::measure::main_anomaly::MainAnomaly;
 
-/// Rechecks an anomaly. Also returns its minimal history as JSON lines, if one can be built; that
-/// string is all that the brute-force checker sees.
+/// Rechecks an anomaly. Also returns its minimal history as JSON lines, if we can build one. The
+/// brute-force checker sees nothing but that string.
 pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<String>) {
     let minimal = match minimal_history(history, shown) {
         Ok(minimal) => minimal,
@@ -32,7 +36,7 @@ pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<St
     (Recheck { file: None, opinion, how }, Some(minimal))
 }
 
-/// Says whether the brute force found a legal order. `named` is the number of operations that the
+/// Says whether the brute-force search found a legal order. `named` is how many operations the
 /// anomaly names.
 fn describe_search(search: &BruteForceResult, level: Option<Level>, named: usize) -> String {
     let operations = match search.operations {

@@ -1,7 +1,8 @@
-//! Facts that a user should know, although they do not change the result.
+//! Remarks: facts that the user should know, even though they don't change the result.
 //!
-//! A test named `leader-killed` can pass without any failover, for example if the other nodes are not voters.
-//! The checkers are right to find nothing, but the user would draw the wrong conclusion from a bare PASS.
+//! A test named `leader-killed` can pass without any failover, for example if the other nodes are
+//! not voters. The checkers are right to find nothing, but the user would draw the wrong conclusion
+//! from a bare PASS.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
@@ -12,7 +13,7 @@ use crate::facts::Facts;
 use crate::measure::{Window, leaders, repeated_write};
 use crate::{tolerated, wording};
 
-/// Returns the remarks on a run, each a sentence without a full stop.
+/// Returns the remarks on a run. Each is a sentence without a final period.
 pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
     let mut remarks = Vec::new();
     if run.setup.leaders.is_one() && run.setup.target.nodes > 1 {
@@ -43,7 +44,7 @@ fn unfinished_test(run: &Facts<'_>) -> Option<String> {
     (!run.is_cut_short()).then(|| format!("{how} {} before it could report a result", test.name))
 }
 
-/// Describes the longest fault that took the leader away from its peers, if the leader never changed.
+/// If the leader never changed, describes the longest fault that separated it from its peers.
 fn missing_failover(run: &Facts<'_>) -> Option<String> {
     let removes_leader = |fault: &&FaultRecord| {
         let is_removed = |leader: &NodeId| fault.links.is_empty() || isolates(fault, *leader, run);

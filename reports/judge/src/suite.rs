@@ -1,11 +1,15 @@
-//! The one function that turns a command's plan and its recorded runs into a result.
+//! The single function that turns a command's plan and its recorded runs into a result.
 //!
-//! `run`, `check`, `merge`, `explore` and `compare` differ only in the goals that they list. The rule is:
+//! `run`, `check`, `merge`, `explore` and `compare` differ only in the goals that they list. The
+//! rule is:
 //!
-//! 1. Any run that failed fails the suite, whatever other runs showed.
-//! 2. Each goal needs a run that passed. Other runs of that goal may be undecided.
+//! 1. Any failed run fails the suite, regardless of what other runs showed.
+//! 2. Each goal needs a run that passed. Its other runs may be undecided.
 //! 3. Each required assertion must have held in some run.
-//! 4. Whatever could not be evaluated is unknown, and rules out a pass.
+//! 4. Anything we couldn't evaluate is unknown, and rules out a pass.
+//!
+//! For example, suppose a search has the goal of testing `pause`. If one run with a pause is
+//! undecided and another passes, the goal is met. If a third run fails, the whole search fails.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +21,7 @@ use splitbrain_record::{
 
 use crate::{ExitCode, wording};
 
-/// The most tests that a reason names.
+/// The maximum number of tests to name in a reason.
 const NAMED_MAX: usize = 8;
 
 /// One reason why a suite does not pass.
@@ -26,7 +30,7 @@ struct Objection {
     why: String,
 }
 
-/// Returns `suite` with the result, the exit code and the reason that follow from its plan and its runs.
+/// Fills in a suite's result, exit code and reason from its plan and its runs.
 pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
     let runs = outcomes(&suite);
 
@@ -45,8 +49,8 @@ pub fn conclude(suite: SuiteRecord) -> SuiteRecord {
     decided(suite, &objections)
 }
 
-/// Returns a suite reduced to the run `name`. The run also answers for the assertions that the suite requires,
-/// because no single run is to blame if one never held.
+/// Returns a suite reduced to the run `name`. That run also takes on the suite's required
+/// assertions, since no single run is to blame if an assertion never held.
 pub fn conclude_run(whole: SuiteRecord, name: &str) -> SuiteRecord {
     let is_fully_evaluated = whole.plan.gaps.is_empty()
         && whole.not_started().is_empty()
@@ -70,7 +74,7 @@ pub fn conclude_run(whole: SuiteRecord, name: &str) -> SuiteRecord {
     conclude(single)
 }
 
-/// Returns the most severe result. Without any result, nothing is decided.
+/// Returns the most severe result, or undecided if there are no results.
 pub fn worst(results: impl Iterator<Item = RunResult>) -> RunResult {
     results.max().unwrap_or(RunResult::Undecided)
 }
@@ -84,7 +88,7 @@ fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
     let result = result.unwrap_or(RunResult::Pass);
     let code = ExitCode::from_result(result);
 
-    // The meaning of the exit code is the reason only if there is no better one.
+    // Only fall back to the exit code's generic meaning if we have no better reason.
     let mut reasons: Vec<&str> = Vec::new();
     for Objection { why, .. } in objections.iter().filter(|objection| objection.result == result) {
         if why != code.meaning() && !reasons.contains(&why.as_str()) {
@@ -109,7 +113,8 @@ fn decided(suite: SuiteRecord, objections: &[Objection]) -> SuiteRecord {
     SuiteRecord { result, exit_code: code as u8, exit_reason, ..suite }
 }
 
-/// Objects to each run that failed or hit a bug in Splitbrain. No other run can make up for those.
+/// Returns an objection for each run that failed or hit a bug in Splitbrain. No other run can make
+/// up for these.
 fn failures(suite: &SuiteRecord, runs: &[RunOutcome]) -> Vec<Objection> {
     let mut objections = Vec::new();
     for run in runs.iter().filter(|run| run.result >= RunResult::HarnessBug) {
@@ -133,7 +138,7 @@ fn describe_failure(run: &RunRecord) -> &'static str {
     }
 }
 
-/// Objects to the goals that no run has decided.
+/// Returns objections for the goals that no run decided.
 fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
     if plan.goals.is_empty() && !plan.is_part {
         let why = "nothing was tested".to_string();
@@ -181,7 +186,8 @@ fn tests_not_started(suite: &SuiteRecord) -> Option<Objection> {
     Some(Objection { result: RunResult::Undecided, why })
 }
 
-/// Objects to required assertions that never held. In one part of a suite, that is not yet a failure.
+/// Returns an objection if a required assertion never held. If this is only one part of a split
+/// suite, that is not yet a failure.
 fn missing_assertions(plan: &SuitePlan, runs: &[RunOutcome]) -> Option<Objection> {
     let missing = AssertionCoverage::sum(runs.iter().map(|run| &run.assertions)).missing();
     if missing.is_empty() {

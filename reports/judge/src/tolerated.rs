@@ -1,7 +1,8 @@
 //! The symptoms that do not fail a run: known bugs, and nodes that refuse to run on damaged data.
 //!
-//! Both remove only the observations that match them. If n2 crashes with a known bug, the other nodes must
-//! still catch up, serve and keep their data, and a different crash of n3 still fails the run.
+//! Both only excuse the observations that match them. For example, if n2 crashes with a known bug,
+//! the other nodes must still catch up, serve requests and keep their data, and a different crash
+//! on n3 still fails the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,14 +16,14 @@ use crate::measure::END;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
 
-/// Returns all that `run` may show without failing, apart from what a canary expects.
+/// Returns everything that `run` may show without failing, apart from what a canary expects.
 pub(crate) fn expectation(run: &Facts<'_>) -> Expectation {
     let mut tolerated = Expectation::default();
     for bug in &run.setup.known {
         tolerated.may_break.extend(allowed_by(bug, run).may_break);
     }
 
-    // A known crash does not excuse a different crash of the same node.
+    // A known crash does not excuse a different crash on the same node.
     let is_known = |crash: &&Crash| run.setup.known.iter().any(|bug| explains(bug, crash, run));
     let (known, new): (Vec<&Crash>, Vec<&Crash>) = run.crashes.iter().partition(is_known);
     tolerated.may_crash.extend(known.iter().map(|crash| crash.node));
@@ -32,7 +33,7 @@ pub(crate) fn expectation(run: &Facts<'_>) -> Expectation {
     tolerated
 }
 
-/// Returns the nodes that have crashed because a fault damaged their data.
+/// Returns the nodes that crashed because a fault damaged their data.
 pub(crate) fn stopped_by_damage(run: &Facts<'_>) -> BTreeSet<NodeId> {
     let mut nodes = BTreeSet::new();
     for fault in &run.faults {
@@ -42,7 +43,7 @@ pub(crate) fn stopped_by_damage(run: &Facts<'_>) -> BTreeSet<NodeId> {
     nodes
 }
 
-/// Returns the `issue` of each known bug, and whether it explains a symptom in `checks`.
+/// Returns each known bug's `issue`, and whether the bug explains a symptom in `checks`.
 pub(crate) fn known_bugs(run: &Facts<'_>, checks: &[Check]) -> BTreeMap<String, bool> {
     let mut by_issue = BTreeMap::new();
     for bug in &run.setup.known {
@@ -90,8 +91,8 @@ fn explains(bug: &KnownBug, crash: &Crash, run: &Facts<'_>) -> bool {
     bug.symptoms.contains(&CRASH) && matches(bug, run, has_crashed)
 }
 
-/// Returns whether the run meets the conditions of a known bug. `may_log` gets a node and the number of its
-/// start, and says whether that process's log counts.
+/// Returns whether the run meets a known bug's conditions. `may_log` takes a node and its start
+/// number (1 for the first start), and says whether that process's log counts.
 fn matches(bug: &KnownBug, run: &Facts<'_>, may_log: impl Fn(NodeId, usize) -> bool) -> bool {
     let is_logged = |wanted: &String| {
         run.events.iter().any(|record| match &record.event {
@@ -102,10 +103,10 @@ fn matches(bug: &KnownBug, run: &Facts<'_>, may_log: impl Fn(NodeId, usize) -> b
     bug.under.is_subset(&run.fault_classes()) && bug.log.as_ref().is_none_or(is_logged)
 }
 
-/// Returns whether `fault` damaged a node's data, and the node has crashed only because of that.
+/// Returns whether `fault` damaged a node's data, and the damage explains all the node's crashes.
 ///
-/// Stopping is the safe response to damage, and many stores do it with a panic. A node may come across a
-/// flipped bit at any time, but it must notice missing data while it starts.
+/// Stopping is the safe response to damage, and many stores do it with a panic. A node may come
+/// across a flipped bit at any time, but it must notice missing data during startup.
 fn has_refused_damage(node: NodeId, fault: &FaultRecord, run: &Facts<'_>) -> bool {
     let Some(damaged) = fault.began() else { return false };
     let noticed_by = match fault.on_data {
@@ -114,7 +115,7 @@ fn has_refused_damage(node: NodeId, fault: &FaultRecord, run: &Facts<'_>) -> boo
         _ => return false,
     };
 
-    // A crash that only the log shows has no time, so it is judged by the node's exits.
+    // A crash that only the log shows has no timestamp, so we go by the node's exits.
     let own = Vec::from_iter(run.crashes.iter().filter(|crash| crash.node == node));
     let times = Vec::from_iter(own.iter().filter_map(|crash| crash.at));
     let is_explained = match times[..] {

@@ -1,5 +1,9 @@
-//! Summarizes a violation: how many anomalies there are, when their operations were sent, and during
-//! which fault.
+//! Summarizes a violation: how many anomalies there are, when their operations were sent, and
+//! during which fault.
+//!
+//! The checkers tell us which operations are wrong, but not why. So we look up when those
+//! operations were sent, and which faults were active or close by. For example, if 255 lost writes
+//! all went to the leader while it was partitioned, the summary names that partition.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -17,12 +21,12 @@ use crate::measure::convergence::rounds;
 use crate::measure::loss::{self, Blame};
 use crate::measure::main_anomaly::main_anomaly;
 
-/// The number of faults that a summary lists.
+/// The maximum number of faults to list in a summary.
 const FAULTS_MAX: usize = 2;
 
-/// Describes the anomalies in one sentence, such as "255 of 1 930 acknowledged writes lost and 1
-/// stale read, sent at 2.786 – 4.102 s, during fault 2 (partition of the leader n3)". Empty if
-/// there are none.
+/// Describes the anomalies in one sentence, such as "255 of 1,930 acknowledged writes lost and 1
+/// stale read, sent at 2.786 – 4.102 s, during fault 2 (partition of the leader n3)". Returns an
+/// empty string if there are none.
 pub fn describe(
     history: &History,
     judgements: &[Judgement],
@@ -48,16 +52,17 @@ pub fn describe(
     format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
 }
 
-/// A run's anomalies, as a report tells them.
+/// A run's anomalies, as a report presents them.
 #[derive(Debug)]
 pub struct Violation<'h> {
-    /// Their counts: `3 stale reads and 1 duplicate`.
+    /// The anomaly counts: `3 stale reads and 1 duplicate`.
     pub summary: String,
-    /// The operations that show the main kind of anomaly, in the order of invocation; empty if none is known.
+    /// The operations that show the main kind of anomaly, in invocation order. Empty if none are
+    /// known.
     pub operations: Vec<&'h Operation>,
-    /// What one of these operations is called: `lost write`.
+    /// What the report calls each of these operations: `lost write`.
     pub label: String,
-    /// Sentences on the faults, on shards, on convergence and on the consistency level, where they apply.
+    /// Notes on the faults, shards, convergence and consistency level, where they apply.
     pub notes: Vec<String>,
 }
 
@@ -114,7 +119,7 @@ impl<'h> Violation<'h> {
     }
 }
 
-/// Names the faults during or near which most of the anomalous operations were sent.
+/// Names the faults that were active, or close by, when most anomalous operations were sent.
 fn fault_note(
     times: &AnomalyTimes<'_>,
     faults: &[FaultRecord],
@@ -133,7 +138,7 @@ fn fault_note(
     format!("Fault: {}.", names.join(", then "))
 }
 
-/// Names the groups of the anomalous operations, and the moves of their keys.
+/// Names the anomalous operations' groups, and any moves their keys made.
 fn affected_groups(times: &AnomalyTimes<'_>, cluster: &ClusterHistory) -> Option<String> {
     let mut text = shards::counts(&times.sorted, cluster)?;
     if let Some(moves) = shards::moves(&times.sorted, cluster) {
@@ -174,7 +179,7 @@ fn end_of_watches(history: &History, judgements: &[Judgement]) -> Option<Micros>
     watches.filter_map(|watch| Some(watch.completed?.at)).max()
 }
 
-/// Returns the fault to which most of the anomalous operations are attributed.
+/// Returns the fault that we blame for the most anomalous operations.
 pub fn fault<'r>(
     run: &'r RunRecord,
     history: &History,
@@ -186,8 +191,8 @@ pub fn fault<'r>(
     run.faults.iter().find(|fault| fault.id == most.fault)
 }
 
-/// Lists the counts, lost writes first and then by size: `57 of 1 204 acknowledged writes lost and
-/// 3 stale reads`.
+/// Lists the anomaly counts, lost writes first and then by size: `57 of 1,204 acknowledged writes
+/// lost and 3 stale reads`.
 fn found(judgements: &[Judgement]) -> String {
     let phrases = wording::distinct(judgements).into_iter().map(|(kind, number)| match kind {
         AnomalyKind::LostWrite => describe_lost_writes(number, judgements),
@@ -196,23 +201,25 @@ fn found(judgements: &[Judgement]) -> String {
     wording::row(&phrases.collect::<Vec<_>>())
 }
 
-/// Formats a number of `lost-write` anomalies, in relation to the acknowledged writes if a checker counted
-/// those: `57 of 1 204 acknowledged writes lost`, or else `57 lost writes`.
+/// Formats a `lost-write` count. If a checker counted the acknowledged writes, we include that
+/// total: `57 of 1,204 acknowledged writes lost`. Otherwise it's just `57 lost writes`.
 fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
-    // In a workload of counters, `number` counts the counters that lack adds, which needs other words.
+    // In a counter workload, `number` is how many counters are missing increments, which needs
+    // different wording.
     if let Some(text) = describe_lost_adds(number, judgements) {
         return text;
     }
 
-    // Only the checker `lost-write` knows which lost writes were acknowledged, and only if it could
-    // decide. Other checkers also find lost writes that were merely read.
+    // Only the `lost-write` checker knows which lost writes were acknowledged, and only if it
+    // reached a verdict. Other checkers also find lost writes that were merely read.
     let lost_write = judgements.iter().find(|judgement| {
         judgement.checker == AnomalyKind::LostWrite.name() && judgement.verdict != Verdict::Unknown
     });
     if let Some(judgement) = lost_write
         && let Some(&acknowledged) = judgement.counts.get("acknowledged")
     {
-        // This checker found no acknowledged write missing, so all lost ones were found by others.
+        // This checker found no acknowledged write missing, so other checkers found all the lost
+        // writes.
         if judgement.found.is_empty() {
             let writes = units::counted(number, "unacknowledged write");
             return format!("{writes} read and then lost");
@@ -227,9 +234,10 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     wording::anomalies(number, AnomalyKind::LostWrite)
 }
 
-/// Formats the losses of counters: `at least 7 of 300 acknowledged increments lost in 2 counters`. The checker of
-/// sums reports one anomaly for each of these `counters`, however many adds it lacks. Returns `None` unless
-/// that checker failed and counted the adds.
+/// Formats lost increments: `at least 7 of 300 acknowledged increments lost in 2 counters`. The
+/// sums checker reports one anomaly per affected counter, however many increments it is missing,
+/// and `counters` is that count. Returns `None` unless the sums checker failed and counted the
+/// increments.
 fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String> {
     let judgement = judgements
         .iter()
@@ -246,9 +254,10 @@ fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String>
 struct AnomalyTimes<'h> {
     /// Whether the operations are lost writes.
     are_lost: bool,
-    /// Whether the times are those of the writes behind divergences, instead of the final reads.
+    /// Whether the operations are the writes behind a divergence, rather than the final reads that
+    /// revealed it.
     are_unreplicated: bool,
-    /// Ordered by invocation, and never empty.
+    /// The operations, ordered by invocation. Never empty.
     sorted: Vec<&'h Operation>,
 }
 
@@ -260,14 +269,14 @@ impl<'h> AnomalyTimes<'h> {
         expected: Option<AnomalyKind>,
     ) -> Option<AnomalyTimes<'h>> {
         let main = main_anomaly(judgements, expected)?;
-        // A total does not show which adds are lost, and so not when they were sent.
+        // A total doesn't show which increments were lost, so we can't tell when they were sent.
         if main.judgement.checker == sums::NAME {
             return None;
         }
         let kind = main.anomaly.kind;
         let are_lost = kind == AnomalyKind::LostWrite;
 
-        // The final reads come long after the damage, so the write that they miss tells its time.
+        // The final reads come long after the damage, so we date it by the writes that they missed.
         let sorted = match kind {
             AnomalyKind::Divergence => unreplicated_writes(history, judgements),
             AnomalyKind::StaleRead | AnomalyKind::Resurrected => {
@@ -317,8 +326,8 @@ impl<'h> AnomalyTimes<'h> {
         loss::unexplained(&self.sorted, faults, cluster, self.are_writes())
     }
 
-    /// Says when the anomalous operations were sent relative to the faults, beginning with the fault to
-    /// which most are attributed: `2 of 3 before any fault; during fault 1 (partition of the leader n3)`.
+    /// Says when the anomalous operations were sent relative to the faults, starting with the most
+    /// blamed fault: `2 of 3 before any fault; during fault 1 (partition of the leader n3)`.
     fn attribution(&self, faults: &[FaultRecord], cluster: &ClusterHistory) -> String {
         let mut blamed = self.blamed(faults, cluster);
         blamed.sort_by_key(|blame| Reverse(blame.count));
@@ -347,17 +356,17 @@ impl<'h> AnomalyTimes<'h> {
     }
 }
 
-/// Returns the lost writes in the order of invocation.
+/// Returns the lost writes in invocation order.
 fn lost_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
-    // Only the checker `lost-write` knows which of them were acknowledged.
+    // Only the `lost-write` checker knows which lost writes were acknowledged.
     let acknowledged = loss::lost_writes(judgements).filter(|lost| !lost.is_empty());
     let all =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     in_order(history, acknowledged.unwrap_or_else(|| all.flatten().copied().collect()))
 }
 
-/// Returns the operations at which anomalies of this kind became visible. A checker may blame a much earlier
-/// write, which was still in order when it was sent.
+/// Returns the operations where anomalies of this kind became visible. A checker may blame a much
+/// earlier write, even though nothing was wrong yet when it was sent.
 fn witnesses<'h>(
     history: &'h History,
     judgement: &Judgement,
@@ -377,7 +386,8 @@ fn witnesses<'h>(
     )
 }
 
-/// Returns the last write in each counterexample of this kind, if all of them end with a final read.
+/// Returns the last write in each counterexample of this kind, if every counterexample ends with a
+/// final read.
 fn missed_by_final_reads<'h>(
     history: &'h History,
     judgement: &Judgement,
@@ -411,7 +421,8 @@ pub struct Resurrection<'h> {
 }
 
 impl<'h> Resurrection<'h> {
-    /// Looks for one among the final reads of a counterexample, which need not include the delete.
+    /// Looks for a resurrected value among a counterexample's final reads. The counterexample
+    /// doesn't have to include the delete.
     pub fn behind(anomaly: &Anomaly, history: &'h History) -> Option<Resurrection<'h>> {
         let precedes = |first: &Operation, second: &Operation| {
             first.completed.is_some_and(|end| end.at < second.invoked.at)
@@ -424,7 +435,7 @@ impl<'h> Resurrection<'h> {
                 || history.operations.iter().filter(|other| other.op.key() == read.op.key());
             let write = of_key().find(|write| write.op.written_value() == Some(Some(value)))?;
 
-            // If the key was written again, the missing write tells more than the delete.
+            // If the key was written again, the missing write is more informative than the delete.
             let acknowledged =
                 of_key().filter(|other| other.op.is_acknowledged_write(&other.outcome));
             let delete = acknowledged.rev().find(|other| precedes(other, read))?;
@@ -434,7 +445,7 @@ impl<'h> Resurrection<'h> {
     }
 }
 
-/// Returns the writes that only one side of a divergence has applied.
+/// Returns the writes that only one side applied in a divergence.
 fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Operation> {
     let mut ids = Vec::new();
     let mut differing: BTreeSet<Value> = BTreeSet::new();
@@ -461,7 +472,7 @@ fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Ve
     in_order(history, ids)
 }
 
-/// Returns the values in the reply of a successful read.
+/// Returns the values that a successful read returned.
 fn values_read(history: &History, read: OperationId) -> Option<BTreeSet<Value>> {
     match history.operations.get(read.0 as usize)?.reply()? {
         Reply::Read(value) => Some(value.iter().copied().collect()),

@@ -1,4 +1,4 @@
-//! Phrases for anomalies and faults, shared by the reason of a result and by the reports.
+//! Phrases for anomalies and faults, used both in a result's reason and in the reports.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use splitbrain_record::{Convergence, FaultRecord, process_name, units};
 
 use crate::measure::main_anomaly::{is_part_of_resurrection, main_anomaly, rank};
 
-/// Formats a number of anomalies: `57 lost writes`.
+/// Formats an anomaly count: `57 lost writes`.
 pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
     let (singular, plural) = match kind {
         AnomalyKind::LostWrite => ("lost write", "lost writes"),
@@ -81,9 +81,9 @@ pub fn anomalies(number: u64, kind: AnomalyKind) -> String {
     if number == 1 { format!("1 {singular}") } else { format!("{} {plural}", units::count(number)) }
 }
 
-/// Counts the anomalies of each kind. Two checkers may find the same ones, so the count is the
-/// maximum over the checkers. If a checker is named after the kind, its count wins: other checkers
-/// also count as lost the writes that were read but never acknowledged.
+/// Counts the anomalies by kind. Two checkers may find the same anomalies, so we take the maximum
+/// over the checkers. If a checker is named after the kind, its count wins. For example, checkers
+/// other than `lost-write` also count writes as lost that were read but never acknowledged.
 pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
     let mut found = BTreeMap::new();
     for (kind, number) in judgements.iter().flat_map(|judgement| &judgement.found) {
@@ -100,14 +100,15 @@ pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
     found
 }
 
-/// Like [`found`], but counts each loss once, and puts the most telling kind first. A read that merely
-/// misses a lost write is not also a stale read.
+/// Like [`found`], but counts each loss once, and puts the most informative kind first. A read that
+/// merely misses a lost write doesn't also count as a stale read.
 pub fn distinct(judgements: &[Judgement]) -> Vec<(AnomalyKind, u64)> {
     let lost =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     let lost = BTreeSet::from_iter(lost.flatten());
 
-    // Checkers list only some of many anomalies. If those all follow from the loss, no other is proven here.
+    // If there are many anomalies, checkers only list some. If the loss explains all the listed
+    // stale reads, we have no proof of any others.
     let listed = judgements.iter().flat_map(|judgement| &judgement.anomalies);
     let stale = listed.filter(|anomaly| anomaly.kind == AnomalyKind::StaleRead);
     let (explained, others): (Vec<_>, Vec<_>) =
@@ -167,12 +168,12 @@ pub fn victims(fault: &FaultRecord) -> String {
     }
 }
 
-/// Formats a time with its faults: `at 3.200 s, during fault 1 (kill of n2)`.
+/// Formats a time along with the faults around it: `at 3.200 s, during fault 1 (kill of n2)`.
 pub(crate) fn when(at: Micros, faults: &[FaultRecord]) -> String {
     format!("at {}, {}", units::moment(at), faults_at(at, faults))
 }
 
-/// Names the faults that were active at a time or, if none was, the last one before it.
+/// Names the faults that were active at `at` or, if there were none, the last fault before then.
 pub fn faults_at(at: Micros, faults: &[FaultRecord]) -> String {
     let begun = || faults.iter().filter(|fault| fault.began().is_some_and(|began| began <= at));
 
@@ -191,7 +192,7 @@ pub fn faults_at(at: Micros, faults: &[FaultRecord]) -> String {
     }
 }
 
-/// Quotes the first of these assertion messages, and counts the rest.
+/// Quotes the first few assertion messages, and counts the rest.
 pub fn messages(messages: &[String]) -> String {
     const QUOTED_MAX: usize = 10;
 
@@ -203,7 +204,7 @@ pub fn messages(messages: &[String]) -> String {
     row(&items)
 }
 
-/// Formats a victim of a fault: `n1`, `the leader n3`, or `the leader n3 of g1`.
+/// Formats a fault's victim: `n1`, `the leader n3`, or `the leader n3 of g1`.
 fn victim(fault: &FaultRecord, node: NodeId) -> String {
     if !fault.leaders.contains(&node) {
         return process_name(&fault.sidecars, node);
@@ -243,8 +244,8 @@ pub fn row(items: &[String]) -> String {
     }
 }
 
-/// Describes a convergence: `1.20 s`, `not in 30.0 s; the nodes still differed on 3 of 8 keys`, or
-/// why it is unknown.
+/// Describes how the nodes converged: `1.20 s`, `not in 30.0 s; the nodes still differed on 3 of 8
+/// keys`, or why we don't know.
 pub(crate) fn convergence(convergence: Option<&Convergence>, reads_locally: bool) -> String {
     match convergence {
         Some(Convergence::After { at_most, .. }) => units::duration(*at_most),
@@ -260,7 +261,7 @@ pub(crate) fn convergence(convergence: Option<&Convergence>, reads_locally: bool
     }
 }
 
-/// Describes the last comparison of nodes that did not converge.
+/// Describes the last comparison between nodes that did not converge.
 pub(crate) fn difference(differing: u64, of: u64) -> String {
     match differing {
         0 => "the nodes' data was still changing".to_string(),

@@ -1,14 +1,15 @@
-//! Combines the results of the workloads of one run, each of which was judged on its own history.
+//! Combines the results from a run's workloads. Each workload was judged on its own history.
 
 use std::cmp::Reverse;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_record::RunRecord;
 
-/// Returns the record with the worst result, with the others as its `alongside`. `others` has the further
-/// workloads by their subdirectories.
+/// Returns the record with the worst result, and puts the other records in its `alongside`.
+/// `others` holds the additional workloads, each with its subdirectory.
 ///
-/// A crash fails every workload, so of equal results one with an anomaly counts, and else the first.
+/// A crash fails every workload, so ties are common. We prefer a record with an anomaly, and then
+/// the first record.
 pub fn with_workloads(first: RunRecord, others: Vec<(String, RunRecord)>) -> RunRecord {
     let mut records = vec![first];
     for (subdirectory, record) in others {

@@ -1,7 +1,8 @@
-//! Judges recorded runs of the cluster tests, most of which are long tests. See `scripts/dev/record-toy-runs.py`.
+//! Judges runs recorded from the cluster tests, most of which are long tests. See
+//! `scripts/dev/record-toy-runs.py`.
 //!
-//! `toy-runs.txt` lists each recording's outcomes, so that a diff shows which check a change has moved. Run the
-//! test with `SPLITBRAIN_UPDATE_CASES=1` to rewrite it.
+//! `toy-runs.txt` lists each recording's outcomes, so a diff shows which checks a change affected.
+//! Run the test with `SPLITBRAIN_UPDATE_CASES=1` to regenerate it.
 
 use std::fs::{self, File};
 use std::io;

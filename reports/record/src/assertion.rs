@@ -1,4 +1,4 @@
-//! Assertions that nodes and the user's commands report.
+//! Assertions reported by nodes and by the user's commands.
 
 use std::collections::BTreeSet;
 
@@ -9,20 +9,20 @@ use splitbrain_history::operation::NodeId;
 
 use super::CheckName;
 
-/// One report of an assertion.
+/// One assertion report.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Assertion {
-    /// The message, which identifies it.
+    /// The message, which identifies the assertion.
     pub message: String,
     /// What the report says.
     pub state: AssertionState,
-    /// The process that reported it.
+    /// The process that sent the report.
     pub reporter: Reporter,
     /// For a failure, its place in the source code, as `FILE:LINE`.
     pub location: Option<String>,
-    /// For a failure, the start of its details, as JSON.
+    /// For a failure, the first part of its details, as JSON.
     pub details: Option<String>,
 }
 
@@ -30,13 +30,14 @@ pub struct Assertion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AssertionState {
-    /// It should hold at least once: it was only declared, or is a false "sometimes" assertion.
+    /// The assertion should hold at least once, but hasn't yet: it was only declared, or is a
+    /// "sometimes" assertion that was false.
     Awaited,
-    /// A "sometimes" assertion was true, or a "reachable" one was reached.
+    /// A "sometimes" assertion was true, or a "reachable" assertion was reached.
     Reached,
     /// An "always" assertion was true.
     Held,
-    /// An "always" assertion was false, or an "unreachable" one was reached.
+    /// An "always" assertion was false, or an "unreachable" assertion was reached.
     Failed,
 }
 
@@ -50,7 +51,7 @@ pub enum Reporter {
     Execution(u32),
 }
 
-/// The circumstances in which an assertion or a command did not hold.
+/// Where and when an assertion or a command failed to hold.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -59,21 +60,22 @@ pub struct Incident {
     pub check: CheckName,
     /// When the assertion was read, or the command ended.
     pub at: Micros,
-    /// The name of the node or the command.
+    /// The node's or command's name.
     pub process: String,
-    /// [`Assertion::location`].
+    /// See [`Assertion::location`].
     pub location: Option<String>,
-    /// [`Assertion::details`], or the names of a command's failed tests.
+    /// For an assertion, [`Assertion::details`]. For a command, the names of its failed tests.
     pub details: Option<String>,
-    /// The exit code of a command that failed.
+    /// The exit code, if a command failed.
     pub exit_code: Option<u16>,
     /// The directory with the process's output, relative to the run directory.
     pub directory: String,
-    /// The last lines of a command's output.
+    /// A command's last lines of output.
     pub output: Vec<String>,
 }
 
-/// The assertions that should hold at least once, over one run or many. All are given by their messages.
+/// Tracks the assertions that should hold at least once, over one run or many. Assertions are
+/// identified by their messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AssertionCoverage {
@@ -112,7 +114,8 @@ impl AssertionCoverage {
             .collect()
     }
 
-    /// Returns the required assertions that never held. If none was reported at all, that includes `*`.
+    /// Returns the required assertions that never held. This includes `*` if no assertion was
+    /// reported at all.
     pub fn missing(&self) -> Vec<String> {
         if self.awaited.is_empty() && self.held.is_empty() {
             return Vec::from_iter(self.required.iter().cloned());

@@ -8,7 +8,7 @@ use splitbrain_history::operation::NodeId;
 
 use super::link::{Link, Party};
 
-/// Traffic that reached a node without passing a proxy.
+/// Traffic that reached a node without going through a proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bypass {
@@ -21,15 +21,16 @@ pub enum Bypass {
         /// The protocol and address, such as `TCP, 127.0.0.9:2380`.
         way: String,
     },
-    /// Direct connections to a node's peer address that closed before their process was identified.
+    /// Direct connections to a node's peer address that closed before we could identify their
+    /// process.
     Unidentified {
         /// The node that accepted.
         to: NodeId,
-        /// Its peer address.
+        /// The node's peer address.
         address: SocketAddr,
     },
-    /// Connections from a process that belongs to no node, client or running command, such as a daemon
-    /// that a command has left behind. It may carry data between nodes.
+    /// Connections from a process that belongs to no node, client or running command, such as a
+    /// daemon that a command left behind. The process may be carrying data between nodes.
     Process {
         /// The node that accepted.
         to: NodeId,
@@ -40,12 +41,12 @@ pub enum Bypass {
     Datagrams {
         /// The receiving node.
         to: NodeId,
-        /// Its UDP address.
+        /// The node's UDP address.
         address: SocketAddr,
     },
-    /// Operations of a driver that succeeded although their proxy carried no byte.
+    /// A driver's operations succeeded, even though its proxy carried no traffic.
     Driver {
-        /// The node of these operations.
+        /// The node that the operations were sent to.
         to: NodeId,
     },
 }
@@ -62,7 +63,7 @@ impl Bypass {
         }
     }
 
-    /// Returns whether this traffic may belong to one of the links, in either direction.
+    /// Returns whether this traffic may belong to any of `links`, in either direction.
     pub fn evades(&self, links: &[Link]) -> bool {
         let (from, to) = self.parties();
         let is_sender = |party| from.map_or(party != Party::Clients, |from| from == party);

@@ -1,6 +1,8 @@
 //! A check: one requirement on a run, and its outcome.
 //!
-//! Checkers, gates, invariants, user checks and evidence requirements all have this type.
+//! Checkers, gates, invariants, user checks and evidence requirements all use this type. For
+//! example, a `recovery` gate has the rule "<= 3 s", and its outcome is `Held` if the store
+//! recovered in 1.2 s.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,13 +17,13 @@ use super::{CheckName, RunResult, Symptom};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Check {
-    /// Its name.
+    /// The check's name.
     pub name: CheckName,
     /// The requirement in words, such as "<= 3 s".
     pub rule: String,
-    /// Whether the run met it.
+    /// Whether the run met the requirement.
     pub outcome: Outcome,
-    /// The numbers behind the outcome, if it is a measured gate.
+    /// The numbers behind the outcome, for a measured gate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measurement: Option<Measurement>,
 }
@@ -32,7 +34,7 @@ impl Check {
         Check { name, rule: rule.into(), outcome, measurement: None }
     }
 
-    /// Returns the anomalies of a broken checker, or the name of any other broken check.
+    /// Returns a broken checker's anomalies or, for any other broken check, its name.
     pub fn symptoms(&self) -> Vec<Symptom> {
         let Outcome::Broken(proof) = &self.outcome else { return Vec::new() };
         if proof.anomalies.is_empty() {
@@ -42,27 +44,28 @@ impl Check {
     }
 }
 
-/// The outcome of a check. Each text is for people, and no logic reads it.
+/// A check's outcome. The strings are only for display; no logic depends on them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     /// The run met the requirement.
     Held(String),
-    /// The run provably did not.
+    /// The run provably did not meet the requirement.
     Broken(Proof),
-    /// The run does not show either.
+    /// We can't tell whether the run met the requirement.
     Unknown(Cause, String),
-    /// The suite or the description rules the check out, whatever happens in the run.
+    /// The suite or the target rules the check out, regardless of what happens in the run.
     NotApplicable(String),
 }
 
 impl Outcome {
-    /// Returns the outcome of a broken check that is not a checker.
+    /// Returns a broken outcome for a check that is not a checker.
     pub fn broken(summary: impl Into<String>) -> Outcome {
         Outcome::Broken(Proof { summary: summary.into(), ..Proof::default() })
     }
 
-    /// Returns the outcome of an evidence requirement. Missing evidence never breaks a check.
+    /// Returns the outcome for an evidence requirement. Missing evidence makes a check unknown,
+    /// never broken.
     pub fn evidence(is_enough: bool, cause: Cause, observed: impl Into<String>) -> Outcome {
         let observed = observed.into();
         if is_enough { Outcome::Held(observed) } else { Outcome::Unknown(cause, observed) }
@@ -97,7 +100,7 @@ impl Outcome {
     }
 }
 
-/// What shows that a check is broken. A checker's counterexample is in its judgement.
+/// The proof that a check is broken. For a checker, the counterexample is in its judgement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Proof {
@@ -111,18 +114,18 @@ pub struct Proof {
     pub crashed: BTreeSet<NodeId>,
 }
 
-/// Why the outcome of a check is unknown. An earlier cause often brings later ones with it, so the reason
-/// for a result names the earliest. `docs/reference/results.md` gives the remedy for each.
+/// Why a check's outcome is unknown. A cause early in this list often leads to the later ones, so a
+/// result's reason names the earliest. `docs/reference/results.md` gives the remedy for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
     /// Splitbrain panicked or contradicted itself.
     HarnessBug,
-    /// The machine or the description kept the run from taking place as planned.
+    /// A problem with the machine or the target kept the run from going as planned.
     Setup,
     /// The run ended early.
     Interrupted,
-    /// A fault did not begin, take effect or end as planned.
+    /// A fault did not start, take effect or end as planned.
     FaultMissed,
     /// A checker or a user check reached no verdict.
     CheckerLimit,
@@ -147,7 +150,7 @@ impl Cause {
         Cause::Imprecise,
     ];
 
-    /// Returns the result of a run that this cause keeps from passing.
+    /// Returns a run's result when this cause keeps it from passing.
     pub fn result(self) -> RunResult {
         match self {
             Cause::HarnessBug => RunResult::HarnessBug,
@@ -163,7 +166,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The limit of a gate, and the bounds of the measured value.
+/// A gate's limit, and the bounds on the measured value.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Measurement {
@@ -177,13 +180,13 @@ pub struct Measurement {
     pub at_most: Option<f64>,
 }
 
-/// The unit of a [`Measurement`].
+/// A [`Measurement`]'s unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unit {
     /// A duration.
     Microseconds,
-    /// A share from 0 to 100.
+    /// A percentage, from 0 to 100.
     Percent,
     /// A count.
     Count,

@@ -12,12 +12,12 @@ macro_rules! check_names {
         gates { $($(#[$gate_doc:meta])* $gate:ident $gate_name:literal,)* }
         evidence { $($(#[$evidence_doc:meta])* $evidence:ident $evidence_name:literal,)* }
     ) => {
-        /// The name of a check.
+        /// A check's name.
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum CheckName {
             /// A checker, such as `linearizable`.
             Checker(String),
-            /// An invariant of the nodes' status.
+            /// An invariant on the nodes' status.
             Invariant(Invariant),
             /// A limit on a measure.
             Gate(Metric),
@@ -25,16 +25,16 @@ macro_rules! check_names {
             User(String),
             /// An assertion, written `assert:MESSAGE`.
             Assertion(String),
-            /// The exit codes of a command in the user's workload, written `command:NAME`.
+            /// The exit codes from a command in the user's workload, written `command:NAME`.
             Command(String),
             $($(#[$gate_doc])* $gate,)*
             $($(#[$evidence_doc])* $evidence,)*
         }
 
         impl CheckName {
-            /// The gates that a suite need not list.
+            /// The gates that apply without a suite listing them.
             pub const BUILT_IN: &[CheckName] = &[$(CheckName::$gate,)*];
-            /// The requirements that a run tested enough.
+            /// The checks that require a run to have tested enough.
             pub const EVIDENCE: &[CheckName] = &[$(CheckName::$evidence,)*];
         }
 
@@ -73,9 +73,9 @@ check_names! {
         KnownBugs "known-bugs",
     }
     evidence {
-        /// The run took place as planned, to its end.
+        /// The run went as planned, all the way to the end.
         Completed "completed",
-        /// The network carried the nodes' traffic, and none evaded the faults.
+        /// The network carried the nodes' traffic, and no traffic bypassed the faults.
         Network "network",
         /// Every assertion line could be read.
         AssertionLines "assertion-lines",
@@ -87,7 +87,7 @@ check_names! {
         CompareAndSet "compare-and-set",
         /// Clients reached every node.
         Nodes "nodes",
-        /// Every group of a sharded store was tested.
+        /// Every group in a sharded store was tested.
         Groups "groups",
         /// Every fault took effect.
         FaultsTookEffect "faults-took-effect",
@@ -97,9 +97,9 @@ check_names! {
         TrafficIntoFaults "traffic-into-faults",
         /// The store was serving when each fault hit it.
         ServedAroundFaults "served-around-faults",
-        /// Every fault ended as its `until` asks.
+        /// Every fault ended as its `until` specifies.
         WaitsMet "waits-met",
-        /// The faults met an entry of `require`.
+        /// The faults satisfied an entry in `require`.
         Coverage "coverage",
         /// A backup was restored.
         Backup "backup",
@@ -107,9 +107,9 @@ check_names! {
         Regions "regions",
         /// The final reads got responses.
         FinalReads "final-reads",
-        /// Writes met the faults, and were read back.
+        /// Writes overlapped with the faults, and were read back.
         Durability "durability",
-        /// The data was read after a restart of all nodes.
+        /// The data was read after restarting all nodes.
         Durable "durable",
         /// Several replicas were compared.
         Replicas "replicas",
@@ -146,7 +146,8 @@ impl CheckName {
 impl FromStr for CheckName {
     type Err = Infallible;
 
-    /// Takes any unlisted name for a checker's, because checkers can be named after a consistency level.
+    /// Treats any unlisted name as a checker name, because checkers can be named after a
+    /// consistency level.
     fn from_str(text: &str) -> Result<CheckName, Infallible> {
         if let Some(name) = CheckName::user_defined(text) {
             return Ok(name);

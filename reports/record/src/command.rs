@@ -1,32 +1,33 @@
-//! The commands of the user's own workload, and their executions.
+//! The commands in the user's own workload, and their executions.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 
-/// When a command runs. All but `Line` are the kinds of command in an Antithesis test template.
+/// Determines when a command runs. All kinds except `Line` come from Antithesis test templates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommandKind {
-    /// Alone, before the load.
+    /// Runs alone, before the load.
     First,
-    /// Repeatedly, beside other parallel drivers.
+    /// Runs repeatedly, alongside other parallel drivers.
     ParallelDriver,
-    /// Repeatedly, while no other driver runs.
+    /// Runs repeatedly, while no other driver is running.
     SerialDriver,
-    /// Once, as the run's only driver.
+    /// Runs once, as the run's only driver.
     SingletonDriver,
-    /// Once, as the run's only driver, and the run waits for its end. This is the command line in `run`.
+    /// Runs once, as the run's only driver, and the run waits for it to finish. This is the command
+    /// line in `run`.
     Line,
-    /// Repeatedly, beside any driver.
+    /// Runs repeatedly, alongside any driver.
     Anytime,
-    /// On the healed cluster, unless a command was killed.
+    /// Runs on the healed cluster, unless a command was killed.
     Finally,
-    /// On the healed cluster.
+    /// Runs on the healed cluster.
     Eventually,
 }
 
 impl CommandKind {
-    /// Each kind with the prefix of its file names.
+    /// Each kind, with its file name prefix.
     pub const PREFIXES: [(&str, CommandKind); 7] = [
         ("first_", CommandKind::First),
         ("parallel_driver_", CommandKind::ParallelDriver),
@@ -37,71 +38,73 @@ impl CommandKind {
         ("eventually_", CommandKind::Eventually),
     ];
 
-    /// Returns whether such commands generate the load.
+    /// Returns whether commands of this kind generate the load.
     pub fn is_driver(self) -> bool {
         matches!(self, Self::ParallelDriver | Self::SerialDriver) || self.is_only_driver()
     }
 
-    /// Returns whether such a command is the only driver of its run, and runs once.
+    /// Returns whether a command of this kind runs once, as its run's only driver.
     pub fn is_only_driver(self) -> bool {
         matches!(self, Self::SingletonDriver | Self::Line)
     }
 
-    /// Returns whether such commands run under faults.
+    /// Returns whether commands of this kind run under faults.
     pub fn is_in_load(self) -> bool {
         self.is_driver() || self == Self::Anytime
     }
 
-    /// Returns whether such commands examine the healed cluster.
+    /// Returns whether commands of this kind examine the healed cluster.
     pub fn is_final(self) -> bool {
         matches!(self, Self::Finally | Self::Eventually)
     }
 }
 
-/// One execution of a command.
+/// A single command execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Execution {
-    /// Its number in the run, from one.
+    /// The execution's number within the run, starting at 1.
     pub number: u32,
     /// The command's file name.
     pub name: String,
     /// The command's kind.
     pub kind: CommandKind,
-    /// When it began, from the start of the run.
+    /// When the command started, relative to the run's start.
     pub began: Micros,
-    /// When it ended.
+    /// When the command ended.
     pub ended: Micros,
-    /// How it ended.
+    /// How the command ended.
     pub end: ExecutionEnd,
-    /// The tests that failed, if it left a JUnit file.
+    /// The tests that failed, if the command left a JUnit file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_tests: Vec<String>,
-    /// The tests that this file reports as errors, which in pytest means that a fixture failed.
+    /// The tests that the JUnit file reports as errors. In pytest, this means that a fixture
+    /// failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken_tests: Vec<String>,
-    /// The last lines of its output, unless it succeeded and failed no assertion.
+    /// The command's last lines of output. Empty if it succeeded and failed no assertion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub output: Vec<String>,
 }
 
 impl Execution {
-    /// The directory that holds those of all executions, relative to the run directory.
+    /// The parent directory for all execution directories, relative to the run directory.
     pub const PARENT: &str = "commands";
 
-    /// Returns its own directory, relative to the run directory.
+    /// Returns this execution's directory, relative to the run directory.
     pub fn directory(&self) -> String {
         format!("{}/{:05}-{}", Self::PARENT, self.number, self.name)
     }
 
-    /// Returns whether it exited with code 0, and reported no bad test. A pipe can hide a test runner's exit code.
+    /// Returns whether the command exited with code 0, and reported no failed or broken tests. We
+    /// check both, since a pipe can hide a test runner's exit code.
     pub fn succeeded(&self) -> bool {
         self.end == ExecutionEnd::Exited(0)
             && self.failed_tests.is_empty()
             && self.broken_tests.is_empty()
     }
 
-    /// Returns whether it exited by itself, and did not succeed.
+    /// Returns whether the command exited on its own, and did not succeed.
     pub fn failed(&self) -> bool {
         matches!(self.end, ExecutionEnd::Exited(_)) && !self.succeeded()
     }
@@ -111,46 +114,47 @@ impl Execution {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExecutionEnd {
-    /// It exited with this code. As in a shell, signal N gives 128 + N.
+    /// The command exited with this code. As in a shell, signal N gives 128 + N.
     Exited(u16),
-    /// A fault killed it, or the run ended early.
+    /// A fault killed the command, or the run ended early.
     Killed,
-    /// It was still working when the load ended, and we stopped it.
+    /// The command was still working when the load ended, so we stopped it.
     Stopped,
-    /// It had gone silent or was overdue when the load ended, so it may have been stuck on the store.
+    /// The command had gone quiet or was overdue when the load ended, so it may have been stuck
+    /// waiting for the store.
     Stuck,
-    /// It had to run to its end, but exceeded the workload's `timeout`.
+    /// The command had to run to completion, but exceeded the workload's `timeout`.
     TimedOut,
 }
 
 impl ExecutionEnd {
-    /// Returns whether we ended the command, although nothing was wrong with it.
+    /// Returns whether we ended the command even though nothing was wrong with it.
     pub fn is_cut_short(self) -> bool {
         matches!(self, ExecutionEnd::Killed | ExecutionEnd::Stopped)
     }
 }
 
-/// Work that the commands did between `since` and the time of this event.
+/// The work that the commands did between `since` and this event's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Activity {
-    /// The start of the period, from the start of the run.
+    /// When the period started, relative to the run's start.
     pub since: Micros,
     /// What was counted.
     pub unit: ActivityUnit,
-    /// How many there were; at least one.
+    /// How many units we counted. At least one.
     pub count: u64,
 }
 
-/// What counts as the work of commands.
+/// How we count the commands' work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ActivityUnit {
     /// A message that reached a node or a service.
     Request,
-    /// A change to a file of an embedded database.
+    /// A change to an embedded database's files.
     FileOperation,
-    /// A sample in which a command was running. This is all that we know if its traffic is out of our sight.
+    /// A sample in which a command was running. This is all we have if we can't see its traffic.
     Sample,
 }
 
@@ -169,14 +173,14 @@ impl ActivityUnit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandStats {
-    /// Its file name.
+    /// The command's file name.
     pub name: String,
-    /// The number of its executions.
+    /// How many times the command ran.
     pub executions: u64,
-    /// The number that exited with code 0.
+    /// How many executions exited with code 0.
     pub ok: u64,
-    /// The number that a fault or the end of the load cut short.
+    /// How many executions were cut short by a fault or by the load ending.
     pub killed: u64,
-    /// The duration of the longest one.
+    /// The longest execution's duration.
     pub longest: Option<Micros>,
 }

@@ -1,4 +1,5 @@
-//! Comparisons of the nodes' data, and their result. `measure/convergence.rs` defines how it is measured.
+//! Comparisons between the nodes' data, and their result. `measure/convergence.rs` defines how we
+//! measure convergence.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
@@ -8,33 +9,33 @@ use splitbrain_history::operation::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaComparison {
-    /// The time before its first read.
+    /// The time just before the round's first read.
     pub began: Micros,
-    /// The time after its last read.
+    /// The time just after the round's last read.
     pub ended: Micros,
-    /// The number of keys that were compared. Each element of a set or list counts as a key.
+    /// How many keys were compared. Each element in a set or list counts as a key.
     pub compared: u64,
-    /// The number of those on which the nodes differed.
+    /// How many keys the nodes differed on.
     pub differing: u64,
-    /// The nodes that did not answer every read.
+    /// The nodes that did not respond to every read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<NodeId>,
-    /// After the heal: whether any node answered differently than in an earlier round.
+    /// After the heal: whether any node's response changed since an earlier round.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changed: bool,
 }
 
-/// Whether and when the nodes came to hold the same data. Durations count from `from`, the time at
-/// which the load had ended and the last fault was healed.
+/// Whether and when the nodes converged on the same data. Durations are relative to `from`, the
+/// point when the load had ended and the last fault was healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the variants document their fields")]
 pub enum Convergence {
-    /// They converged after at least `at_least` and at most `at_most`.
+    /// The nodes took between `at_least` and `at_most` to converge.
     After { from: Micros, at_least: Micros, at_most: Micros },
-    /// They had not converged after `at_least`. In the last round they differed on `differing` of `of`
-    /// keys; if on none, their data was still changing.
+    /// The nodes had not converged after `at_least`. In the last round, they differed on
+    /// `differing` out of `of` keys. If `differing` is 0, their data was still changing.
     Never { from: Micros, at_least: Micros, differing: u64, of: u64 },
-    /// The nodes in `silent` did not answer.
+    /// The nodes in `silent` did not respond.
     Unknown { silent: Vec<NodeId> },
 }

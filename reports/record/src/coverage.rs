@@ -1,18 +1,18 @@
-//! Fault coverage: which faults took effect, on which roles, and in which states of the cluster.
-//! `measure/fault_coverage.rs` defines how it is counted.
+//! Fault coverage: which faults took effect, on which roles, and in which cluster states.
+//! `measure/fault_coverage.rs` defines how we count it.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The coverage of the faults of one kind and form.
+/// The coverage for one fault kind and form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoverageRecord {
     /// The kind, such as `partition`.
     pub fault: String,
-    /// The form, such as `isolate`; empty for a kind of one form.
+    /// The form, such as `isolate`. Empty if the kind has only one form.
     pub form: String,
     /// The number of planned faults.
     pub planned: u64,
@@ -23,13 +23,13 @@ pub struct CoverageRecord {
     pub cells: Vec<CoverageCell>,
 }
 
-/// One cell of the coverage matrix.
+/// One cell in the coverage matrix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoverageCell {
-    /// The role of a victim when the fault was requested.
+    /// A victim's role when the fault was requested.
     pub victim: VictimRole,
-    /// The state of the cluster at that time.
+    /// The cluster's state when the fault was requested.
     pub cluster: ClusterState,
     /// The number of faults.
     pub count: u64,
@@ -54,7 +54,7 @@ pub enum VictimRole {
 }
 
 impl VictimRole {
-    /// Every role, in the order of reports.
+    /// Every role, in the order that reports list them.
     pub const ALL: [VictimRole; 5] = [
         VictimRole::Leader,
         VictimRole::Follower,
@@ -93,7 +93,7 @@ pub enum ClusterState {
 }
 
 impl ClusterState {
-    /// Every state, in the order of reports.
+    /// Every state, in the order that reports list them.
     pub const ALL: [ClusterState; 4] = [
         ClusterState::Steady,
         ClusterState::Electing,

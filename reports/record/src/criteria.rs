@@ -19,7 +19,7 @@ pub struct Gate {
     pub metric: Metric,
     /// How the measured value must compare with the bound.
     pub comparison: Comparison,
-    /// The bound, in the unit of the metric.
+    /// The bound, in the metric's unit.
     pub bound: Bound,
 }
 
@@ -117,7 +117,7 @@ impl Metric {
         matches!(self, Metric::Availability)
     }
 
-    /// Returns an example of a rule in the syntax of suites.
+    /// Returns an example rule, in suite syntax.
     pub fn example(self) -> &'static str {
         match self {
             Metric::Recovery | Metric::Unavailability => "<= 3s",
@@ -151,7 +151,7 @@ impl FromStr for Metric {
 
 serde_as_string!(Metric);
 
-/// The comparison operator of a gate.
+/// A gate's comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Comparison {
@@ -168,7 +168,7 @@ pub enum Comparison {
 }
 
 impl Comparison {
-    /// The sign of each operator. `<=` precedes `<`, so that a parser can take the first match.
+    /// Each operator's symbol. `<=` comes before `<`, so that a parser can take the first match.
     pub const SIGNS: [(&str, Comparison); 5] = [
         ("<=", Comparison::AtMost),
         (">=", Comparison::AtLeast),
@@ -196,13 +196,13 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// The bound of a gate.
+/// A gate's bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Bound {
     /// A duration.
     Time(Micros),
-    /// A share, in hundredths of a percent.
+    /// A share in basis points, so 9990 is 99.9 %.
     Share(u16),
     /// A count.
     Count(u64),

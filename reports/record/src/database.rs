@@ -1,4 +1,4 @@
-//! The summary of `run --url`, in an operator's terms.
+//! The summary for `run --url`, in an operator's terms.
 
 use std::fmt;
 
@@ -8,10 +8,10 @@ use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
 use super::{Interval, LatencyRecord};
 
-/// Where a connection string has led, according to the server.
+/// What a connection string actually connected us to, according to the server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The server's own address or name, which differs from the URL's behind a proxy.
+    /// The server's own address or name. Behind a proxy, this differs from the URL's host.
     pub host: String,
     /// The database, or the cluster's ID if the store has no databases.
     pub database: String,
@@ -37,21 +37,21 @@ pub struct DatabaseRecord {
     pub hosts: Vec<String>,
     /// The number of acknowledged writes.
     pub acknowledged_writes: u64,
-    /// How many of them were lost; `None` if that is unknown.
+    /// How many acknowledged writes were lost, or `None` if we don't know.
     pub lost_writes: Option<u64>,
-    /// The time that the lost writes span (RPO); `None` if none is known to be lost.
+    /// The time that the lost writes span (RPO), or `None` if no write is known to be lost.
     pub recovery_point: Option<Micros>,
-    /// The number of requests, without those that only probed a standby.
+    /// The number of requests, excluding requests that only probed a standby.
     pub requests: u64,
-    /// How many of them got an error or no response.
+    /// How many requests got an error or no response.
     pub failed_requests: u64,
-    /// Their most frequent error.
+    /// The most frequent error among the failed requests.
     pub main_error: Option<String>,
-    /// The latency before the failover, or of the whole test if there was none.
+    /// The latency before the failover, or over the whole test if there was no failover.
     pub latency: LatencyRecord,
     /// The failover that `--inject` caused; `None` if there was none.
     pub failover: Option<FailoverRecord>,
-    /// SQL's isolation levels from the weakest up; empty with `--inject`.
+    /// SQL's isolation levels, weakest first. Empty with `--inject`.
     pub isolation: Vec<IsolationRecord>,
 }
 
@@ -59,7 +59,7 @@ pub struct DatabaseRecord {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FailoverRecord {
-    /// The host that began to accept writes; `None` if the URLs do not show one.
+    /// The host that started accepting writes, or `None` if we can't tell from the URLs.
     pub new_primary: Option<String>,
     /// Whether several hosts still acted as the primary when the test ended.
     pub split_brain: bool,

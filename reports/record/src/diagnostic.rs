@@ -1,10 +1,11 @@
-//! The form of an error that tells the user what to do next.
+//! An error type that tells the user what to do next.
 
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-/// An error with a message and a help text. It prints as the message, and `= help: ...` in a line below.
+/// An error with a message and a help text. It prints as the message, followed by `= help: ...` on
+/// the next line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}\n  = help: {help}")]
 pub struct Diagnostic {
@@ -15,7 +16,7 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
-    /// Creates an error from anything that prints.
+    /// Creates an error from any displayable message and help text.
     pub fn new(message: impl Display, help: impl Display) -> Diagnostic {
         Diagnostic { message: message.to_string(), help: help.to_string() }
     }

@@ -1,4 +1,9 @@
-//! The lines of `events.jsonl`: everything that happens in a run except the operations of clients.
+//! The lines in `events.jsonl`, which record everything that happens in a run except client
+//! operations.
+//!
+//! For example, killing n1 logs `Fault` events as the injection starts and becomes active, a
+//! `Process` event when n1 exits, and a `Role` event when n2 takes over as leader. The judge later
+//! reconstructs the run from these events and the history alone.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
@@ -14,39 +19,41 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EventRecord {
-    /// The time since the start of the run, on the same clock as the history.
+    /// The time since the run started, on the same clock as the history.
     pub us: Micros,
     /// The event.
     pub event: Event,
 }
 
-/// An event of a run.
+/// Something that happened during a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Event {
-    /// The first event: what is run, and the criteria by which it is judged.
+    /// The first event: what we are running, and the criteria for judging it.
     Setup(Box<RunSetup>),
     /// The run entered a phase.
     Phase(Phase),
-    /// Another machine is ready to run nodes. Its events get their times when they reach the harness.
+    /// Another machine is ready to run nodes. Its events are timestamped when they reach the
+    /// harness.
     Host {
-        /// Its name.
+        /// The machine's name.
         name: String,
-        /// Its nodes, sidecars and services.
+        /// The nodes, sidecars and services on the machine.
         nodes: Vec<NodeId>,
-        /// How many microseconds its wall clock is ahead of the harness's, give or take half a round trip.
+        /// How many microseconds the machine's wall clock is ahead of ours, give or take half a
+        /// round trip.
         clock_offset_us: i64,
-        /// The shortest round trip to it.
+        /// The shortest round trip to the machine.
         round_trip: Micros,
     },
-    /// The driver has logged in to a database that the user runs. Nothing has been written yet.
+    /// The driver logged in to a database that the user runs. Nothing has been written yet.
     Connected {
         /// The node that stands for the URL.
         node: NodeId,
         /// What the server reports.
         identity: crate::Identity,
     },
-    /// A process of the target changed its state.
+    /// One of the target's processes changed state.
     Process {
         /// The node or sidecar.
         node: NodeId,
@@ -55,73 +62,76 @@ pub enum Event {
         /// The change.
         change: ProcessChange,
     },
-    /// A process that a node had started itself exited, and no fault explains that.
+    /// A node's child process exited, and no fault explains it.
     WorkerExited {
         /// The node.
         node: NodeId,
         /// The process id.
         pid: u32,
-        /// How it exited.
+        /// How the process exited.
         exit: WorkerExit,
     },
-    /// A node still ran when `timeouts.stop` was over. Nothing restarts it if it exits after the heal.
+    /// A node was still running when `timeouts.stop` expired. If it exits after the heal, nothing
+    /// restarts it.
     StopOverdue {
         /// The node.
         node: NodeId,
     },
-    /// A node reported a different role, epoch or leader than at the previous poll. In a sharded
-    /// store this is the highest role among its replicas, without epoch and leader.
+    /// A node reported a different role, epoch or leader than in the previous poll. In a sharded
+    /// store, this is the highest role among the node's replicas, with no epoch or leader.
     Role {
         /// The node.
         node: NodeId,
-        /// Its role; `Silent` if it did not answer.
+        /// The node's role, or `Silent` if it did not respond.
         role: Role,
-        /// Its epoch (Raft's term), if it reports one.
+        /// The node's epoch (Raft's term), if it reports one.
         epoch: Option<u64>,
-        /// The node that it considers the leader.
+        /// Who the node considers the leader.
         leader: Option<NodeId>,
     },
-    /// A node of a sharded store reported other groups or roles than before, or answers again.
+    /// A node in a sharded store reported different groups or roles than before, or is responding
+    /// again.
     Replicas {
         /// The node.
         node: NodeId,
-        /// All its replicas; none if it holds no data.
+        /// All the node's replicas. Empty if it holds no data.
         replicas: Vec<ReplicaRecord>,
     },
-    /// A node confirmed that it has become the leader.
+    /// A node confirmed that it became the leader.
     Led(Leadership),
     /// A node reported a lower epoch than at the previous poll.
     EpochFell(Decrease),
     /// A node reported a lower committed position than at the previous poll.
     CommitFell(Decrease),
-    /// A sharded store named the owner of a key for the first time, or named another one.
+    /// A sharded store reported a key's owner for the first time, or reported a new owner.
     Owner {
         /// The key.
         key: Key,
-        /// The group that owns it.
+        /// The group that owns the key.
         group: GroupId,
-        /// For a move, the time at which the former owner was last confirmed.
+        /// For a move, when we last confirmed the previous owner.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         moved_after: Option<Micros>,
     },
-    /// A node enters a function regularly. Only the recording of a sweep over stall points has these.
+    /// A node regularly enters this function. Only logged in the recording run for a stall point
+    /// sweep.
     FunctionRan {
         /// The node.
         node: NodeId,
-        /// Whether it was a leader.
+        /// Whether the node was a leader.
         is_leader: bool,
-        /// The name of the function.
+        /// The function's name.
         function: String,
     },
-    /// For the first time, a node changed its data directory while it was serving. Only runs with a
-    /// power cut look for that.
+    /// A node changed its data directory for the first time while serving. We only watch for this
+    /// in runs with a power failure.
     DataChanged {
         /// The node.
         node: NodeId,
     },
     /// A node stored the load's writes in a file outside its data directory.
     KeysOutsideData {
-        /// The file's path, relative to the run directory if it is in there.
+        /// The file's path, relative to the run directory if it is inside it.
         file: String,
     },
     /// A fault reached its next step.
@@ -131,34 +141,34 @@ pub enum Event {
         /// The step.
         step: FaultStep,
     },
-    /// The final record of a planned fault, without the measures that the judge adds.
+    /// A planned fault's final record, without the measurements that the judge adds.
     FaultEnded(Box<FaultRecord>),
-    /// A node has applied everything that was committed when a fault was healed.
+    /// A node finished applying everything that was committed when a fault was healed.
     CaughtUp {
         /// The fault.
         fault: FaultId,
         /// The node.
         node: NodeId,
     },
-    /// The replication lag of a node changed.
+    /// A node's replication lag changed.
     Lag {
         /// The node.
         node: NodeId,
-        /// The group in which it lags.
+        /// The group in which the node lags.
         #[serde(default, skip_serializing_if = "GroupId::is_default")]
         group: GroupId,
         /// The age of the oldest committed entry that the node has not applied.
         behind: Micros,
-        /// The lag in log positions, in the unit of the store.
+        /// The lag in log positions, in the store's own unit.
         positions: u64,
-        /// The lag that the node itself reports, if it does.
+        /// The lag that the node itself reports, if any.
         reported: Option<Micros>,
     },
     /// A proxy dropped a connection from a process that does not belong to the run.
     UnknownPeer {
-        /// The name of the listener that it reached.
+        /// The listener that the connection reached.
         link: String,
-        /// A description of the process.
+        /// Describes the connecting process.
         caller: String,
     },
     /// The live check found its first violation.
@@ -174,7 +184,7 @@ pub enum Event {
     StoppedEarly(StopRecord),
     /// The planned backup and its restore ended.
     Backup(Backup),
-    /// All operations of the load have ended.
+    /// All load operations have ended.
     LoadEnded {
         /// The number of arrivals that timed out waiting for a free client.
         shed: u64,
@@ -183,7 +193,7 @@ pub enum Event {
     },
     /// The result of waiting for the healed cluster.
     Settling(Settling),
-    /// The nodes' data was compared: a sample during the load, or all of it after the heal.
+    /// We compared the nodes' data: a sample during the load, or all data after the heal.
     Compared(ReplicaComparison),
     /// The cluster did not come back from the audit's restart, for this reason.
     RestartFailed(String),
@@ -191,11 +201,11 @@ pub enum Event {
     AuditTimedOut,
     /// The user's workload has these commands.
     Commands(Vec<(String, CommandKind)>),
-    /// One of them ended.
+    /// One of the user's commands ended.
     Executed(Execution),
-    /// The commands of the user's workload have used the store.
+    /// The user's commands used the store.
     Activity(crate::Activity),
-    /// A process reported an assertion. Repeated reports of the same state are left out.
+    /// A process reported an assertion. We omit repeated reports with the same state.
     Assertion(Assertion),
     /// The first assertion line that could not be read, with its file and the reason.
     MalformedAssertion(String),
@@ -203,22 +213,22 @@ pub enum Event {
     Check(UserCheckRecord),
     /// Traffic bypassed the proxies at some time during the load.
     Bypass(Bypass),
-    /// The network differed from a real one at some time during the run.
+    /// The network differed from a real network at some point during the run.
     Network(NetworkFinding),
     /// The planned and the measured delays between regions.
     Regions(RegionsRecord),
-    /// The log of a node has a line that the description lists under `crash`.
+    /// A node's log has a line that the target lists under `crash`.
     CrashLogged {
         /// The node.
         node: NodeId,
-        /// The first such line.
+        /// The first matching line.
         line: String,
     },
-    /// A node's log contains the `log` of a known bug.
+    /// A node's log contains a known bug's `log` text.
     KnownBugLogged {
         /// The node.
         node: NodeId,
-        /// The start of the node after which it logged the text. The first start is 1.
+        /// Which start of this node logged the text, counting from 1.
         start: usize,
         /// The text that the known bug names.
         text: String,
@@ -230,38 +240,40 @@ pub enum Event {
         /// The line.
         line: String,
     },
-    /// The harness got no CPU for this long, up to now. Its clients, timers and proxies stood still.
+    /// The harness got no CPU for this long, ending now. Its clients, timers and proxies were
+    /// stalled.
     Starved(Micros),
-    /// A Kubernetes port-forward was broken for this long, up to now, so our clients could not reach a pod.
+    /// A Kubernetes port-forward was broken for this long, ending now, so our clients could not
+    /// reach a pod.
     PortForwardBroken(Micros),
-    /// A thread of a node was runnable but had no processor.
+    /// One of a node's threads was runnable, but had to wait for a CPU.
     NodeStarved {
         /// The node that waited longest.
         node: NodeId,
-        /// Its run-queue delay.
+        /// The node's run-queue delay.
         waited: Micros,
-        /// The length of the interval, up to now, in which that was measured.
+        /// The measurement interval's length. The interval ends now.
         during: Micros,
     },
     /// A signal ended the run early.
     Interrupted,
-    /// This error of the environment ended the run early.
+    /// This environment error ended the run early.
     Aborted(String),
-    /// One of our instruments has died, or could not behave like the real thing. Nothing that was observed
-    /// since counts against the store.
+    /// One of our instruments died, or couldn't behave like the real thing. Nothing we observe from
+    /// then on counts against the store.
     InstrumentFailed {
         /// The error, with advice.
         why: String,
-        /// It happened at most this long before the event.
+        /// The failure happened at most this long before the event.
         within: Micros,
     },
-    /// A thread of the harness panicked during the run, with this message.
+    /// A harness thread panicked during the run, with this message.
     Panicked(String),
-    /// A remark for people. No logic reads it.
+    /// A human-readable note. No logic depends on it.
     Note(String),
 }
 
-/// The outcome of a backup and its restore.
+/// The outcome of taking and restoring a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Backup {
@@ -270,11 +282,11 @@ pub enum Backup {
         /// The number of keys in the copy.
         keys: u64,
     },
-    /// It failed with this error.
+    /// The backup or restore failed with this error.
     Failed(String),
 }
 
-/// The outcome of waiting until every node of the healed cluster has applied all committed entries.
+/// The outcome of waiting for every node in the healed cluster to apply all committed entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Settling {
@@ -282,24 +294,25 @@ pub enum Settling {
     After(Micros),
     /// All nodes were ready, but none reports a log position or a lag.
     NoPositions,
-    /// One primary serves. After the user's own failover, the other nodes need not come back.
+    /// One primary is serving. After the user's own failover, the other nodes don't have to come
+    /// back.
     HasPrimary,
     /// The cluster did not settle in time.
     Never {
         /// The nodes that were down, behind, or did not follow the leader.
         behind: Vec<NodeId>,
-        /// A description of their states.
+        /// Describes the state of those nodes.
         why: String,
     },
 }
 
-/// The phases of a run, in order.
+/// A run's phases, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// Processes are being started.
     Start,
-    /// Every node answers, and all agree on the leader.
+    /// Every node responds, and all agree on the leader.
     Ready,
     /// Clients send operations, and faults are injected.
     Load,
@@ -315,54 +328,55 @@ pub enum Phase {
     Rewrite,
     /// All nodes are killed and restarted.
     Restart,
-    /// They are ready again. The final state is read once more, and some keys are written.
+    /// The nodes are ready again. We read the final state once more, and write some keys.
     Restarted,
     /// All processes are gone. This is the last event.
     Stopped,
 }
 
-/// A change in the state of a process.
+/// A change in a process's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessChange {
-    /// It was started.
+    /// The process was started.
     Started,
-    /// It exited.
+    /// The process exited.
     Exited {
         /// The wait status, such as "exit code 1" or "signal SIGKILL".
         status: String,
-        /// The cause of the exit.
+        /// Why the process exited.
         cause: ExitCause,
     },
-    /// The kernel reported it as stopped.
+    /// The kernel reported the process as stopped.
     Stopped,
-    /// It was continued.
+    /// The process was resumed.
     Continued,
 }
 
-/// The cause of the exit of a process.
+/// Why a process exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitCause {
     /// A signal from the harness.
     Requested,
-    /// The process itself, whatever its exit code.
+    /// The process exited on its own, with any exit code.
     Crash,
-    /// A fault after which exiting with an error is correct, such as a failing disk.
+    /// A fault where exiting with an error is the correct response, such as a failing disk.
     Fault,
     /// A SIGKILL that the harness did not send, most likely from the OOM killer, or a full results disk.
     Environment,
 }
 
-/// The exit of a process behind a node's main process. A text is the wait status.
+/// How a node's child process exited. The strings hold the wait status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorkerExit {
-    /// It panicked or died of a program error.
+    /// The process panicked or died from a program error.
     Crashed(String),
-    /// It served the clients, and ended with an error or by a signal. Its supervisor may have caused that.
+    /// The process was serving clients, and exited with an error or a signal. Its supervisor may
+    /// have caused this.
     Failed(String),
-    /// It served the clients, and the kernel does not tell how it ended.
+    /// The process was serving clients, and the kernel doesn't tell us how it exited.
     Unknown,
 }
 
@@ -376,30 +390,30 @@ pub enum Role {
     Follower,
     /// A candidate in an election.
     Candidate,
-    /// The node answers, but its status has no role.
+    /// The node responds, but its status has no role.
     Up,
-    /// The node did not answer.
+    /// The node did not respond.
     Silent,
 }
 
-/// A step of a fault. An injected fault goes through all steps but `Skipped`.
+/// A step in a fault's life cycle. An injected fault goes through every step except `Skipped`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultStep {
-    /// The injection began.
+    /// The injection started.
     Requested {
-        /// The nodes that it targets, after roles were resolved.
+        /// The nodes that the fault targets, after resolving roles.
         victims: Vec<NodeId>,
-        /// The links that it affects.
+        /// The links that the fault affects.
         links: Vec<Link>,
     },
-    /// The kernel or the proxies confirmed that it is active.
+    /// The kernel or the proxies confirmed that the fault is active.
     InForce,
-    /// The heal began.
+    /// The heal started.
     HealRequested,
-    /// The kernel or the proxies confirmed that it is over.
+    /// The kernel or the proxies confirmed that the fault is over.
     Healed,
-    /// It was not injected.
+    /// The fault was not injected.
     Skipped {
         /// The reason.
         reason: String,

@@ -1,4 +1,9 @@
-//! What a run is expected to show. Tests, canaries, controls and runs with known bugs differ only in this.
+//! What a run is expected to show. This is the only difference between tests, canaries, controls
+//! and runs with known bugs.
+//!
+//! For example, a lost-write canary has `lost-write` in `must_break`, so it fails if no write is
+//! lost. A test with a known stale-read bug has `stale-read` in `may_break`, so it can pass either
+//! way.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,13 +17,13 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement};
 
 use super::{Check, CheckName, Outcome};
 
-/// The outcomes with which a run passes. By default, every applicable check must hold.
+/// The outcomes that let a run pass. By default, every applicable check must hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
     /// The symptoms that must appear.
     pub must_break: BTreeSet<Symptom>,
-    /// Further symptoms that may appear.
+    /// Additional symptoms that may appear.
     pub may_break: BTreeSet<Symptom>,
     /// The nodes that may crash and stay down, because of a known bug or because a fault damaged their data.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -33,7 +38,7 @@ impl Expectation {
         self.must_break.contains(symptom) || self.may_break.contains(symptom)
     }
 
-    /// Returns whether a run can pass with this check.
+    /// Returns whether a run can pass with this check's outcome.
     pub fn accepts(&self, check: &Check) -> bool {
         if check.outcome.is_unknown() {
             return self.optional.contains(&check.name);
@@ -41,7 +46,7 @@ impl Expectation {
         self.unexpected(check).is_empty()
     }
 
-    /// Returns the symptoms of `check` that fail a run.
+    /// Returns the symptoms in `check` that would fail the run.
     pub fn unexpected(&self, check: &Check) -> Vec<Symptom> {
         if let Outcome::Broken(proof) = &check.outcome
             && !proof.crashed.is_empty()
@@ -52,8 +57,8 @@ impl Expectation {
         check.symptoms().into_iter().filter(|symptom| !self.allows(symptom)).collect()
     }
 
-    /// Returns the kind of anomaly with which a report leads: an unexpected one before the expected one.
-    /// Returns `None` if nothing is expected or allowed.
+    /// Returns the anomaly kind that a report should lead with, preferring an unexpected kind over
+    /// the expected kind. Returns `None` if nothing is expected or allowed.
     pub fn main_kind(&self, judgements: &[Judgement]) -> Option<AnomalyKind> {
         if self.must_break.is_empty() && self.may_break.is_empty() {
             return None;
@@ -78,7 +83,7 @@ pub enum Symptom {
 }
 
 impl Symptom {
-    /// Returns the kind of anomaly, if this is one.
+    /// Returns the anomaly kind, if this symptom is an anomaly.
     pub fn anomaly(&self) -> Option<AnomalyKind> {
         if let Symptom::Anomaly(kind) = self { Some(*kind) } else { None }
     }

@@ -1,4 +1,9 @@
-//! The record of a fault: what was planned, when it was active, and whether it took effect.
+//! A fault's record: what was planned, when it was active, and whether it took effect.
+//!
+//! For example, suppose we kill n1 for 2 s. `requested` is when we start the kill, and `in_force`
+//! is when n1 is confirmed dead. Two seconds later, `heal_requested` is when we start the restart,
+//! and `healed` is when the fault is confirmed to be over. The judge later adds the outage, the
+//! recovery time and any lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,109 +17,113 @@ use thiserror::Error;
 
 use super::{FaultKind, GroupId, Interval, Link};
 
-/// The number of a fault in its plan, from one.
+/// A fault's number in its plan, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FaultId(pub u32);
 
-/// The record of one planned fault. Times count from the start of the run, except `planned`.
+/// The record for one planned fault. Times are relative to the run's start, except `planned`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultRecord {
-    /// Its number in the plan.
+    /// The fault's number in the plan.
     pub id: FaultId,
-    /// Its kind, such as `kill`.
+    /// The fault's kind, such as `kill`.
     pub kind: FaultKind,
-    /// A description of its parameters, such as "leader, for 1s".
+    /// The fault's parameters in words, such as "leader, for 1s".
     pub description: String,
-    /// Its form, such as `isolate` for a partition; empty if the kind has only one.
+    /// The fault's form, such as `isolate` for a partition. Empty if the kind has only one form.
     #[serde(default)]
     pub form: String,
-    /// The classes of its kind.
+    /// The classes that this kind of fault belongs to.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub classes: BTreeSet<FaultClass>,
-    /// The nodes that it hit.
+    /// The nodes that the fault hit.
     pub victims: Vec<NodeId>,
-    /// The names of the victims that are sidecars or services, such as `sentinel-1`.
+    /// Names for the victims that are sidecars or services, such as `sentinel-1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sidecars: BTreeMap<NodeId, String>,
     /// The victims that were leaders when they were hit.
     pub leaders: Vec<NodeId>,
-    /// The victims for which another fault ended this one by killing them, each with that fault.
+    /// The victims that another fault killed, ending this fault for them. Maps each victim to that
+    /// other fault.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub killed_by: BTreeMap<NodeId, FaultId>,
-    /// In a sharded store, the group in which its victims were chosen by their role.
+    /// In a sharded store, the group in which we chose the victims by role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupId>,
     /// In a sharded store, the groups that each victim led when it was hit.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub led: BTreeMap<NodeId, Vec<GroupId>>,
-    /// The links that it affected.
+    /// The links that the fault affected.
     pub links: Vec<Link>,
-    /// Its effect on those links.
+    /// What the fault did to its links.
     #[serde(default)]
     pub on_links: OnLinks,
-    /// Its effect on stored data, if it has one.
+    /// What the fault did to stored data, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_data: Option<OnData>,
-    /// Whether its victims may shut down or start while it is active. Not every host reports that.
+    /// Whether the victims may shut down or start while the fault is active. Not every host reports
+    /// these events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_restart: bool,
-    /// Whether it was chosen randomly from a `mix`, in which case it may be skipped.
+    /// Whether the fault was drawn randomly from a `mix`, in which case it may be skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_mix: bool,
-    /// Whether it has no evidence of its own, so that it counts only if clients noticed it.
+    /// Whether the fault provides no evidence itself, and so only counts if clients noticed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_client_evidence: bool,
-    /// Its planned start, from the start of the load; `None` if it waits for a condition.
+    /// The planned start, relative to the load's start. `None` if the fault waits for a condition.
     pub planned: Option<Micros>,
-    /// The result of its wait for `when` or `trigger`, if it has one.
+    /// The result of waiting for `when` or `trigger`, if the fault has either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_wait: Option<WaitResult>,
-    /// The result of its wait for `until`, if it has one and became active.
+    /// The result of waiting for `until`, if the fault has one and became active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_wait: Option<WaitResult>,
-    /// The event that fired it, if it has a trigger.
+    /// The event that fired the fault, if it has a trigger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<TriggerRecord>,
-    /// The time at which the injection began.
+    /// When the injection started.
     pub requested: Option<Micros>,
-    /// The time at which it was confirmed to be active.
+    /// When the fault was confirmed to be active.
     pub in_force: Option<Micros>,
-    /// The time at which the heal began.
+    /// When the heal started.
     pub heal_requested: Option<Micros>,
-    /// The time at which it was confirmed to be over.
+    /// When the fault was confirmed to be over.
     pub healed: Option<Micros>,
-    /// The time from `healed` until the last retransmission that was then pending; `None` if none was.
+    /// The TCP backoff: the time from `healed` until the last retransmission that was pending at
+    /// that point. `None` if none was pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backoff: Option<Micros>,
-    /// The evidence that it took effect, or why there is none.
+    /// The evidence that the fault took effect, or why there is none.
     pub effect: Effect,
-    /// A failure of the target during the injection or the heal.
+    /// How the target failed during the injection or the heal, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<TargetFailure>,
-    /// The time at which that failure ended the fault.
+    /// When the target's failure ended the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<Micros>,
-    /// Its longest outage, as `measure/outage.rs` defines it; `None` if it never began.
+    /// The fault's longest outage, as defined in `measure/outage.rs`. `None` if the fault never
+    /// started.
     pub unavailable: Option<Interval>,
-    /// In a sharded store, the group that had this outage.
+    /// In a sharded store, the group that had the longest outage.
     #[serde(default, skip_serializing_if = "GroupId::is_default")]
     pub unavailable_group: GroupId,
-    /// Its recovery, as `measure/recovery.rs` defines it; `None` if it was not healed.
+    /// The recovery time, as defined in `measure/recovery.rs`. `None` if the fault was not healed.
     pub recovered_after: Option<Interval>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,
 }
 
 impl FaultRecord {
-    /// Returns its start, which is when the injection began; `None` if it never became active.
+    /// Returns when the injection started, or `None` if the fault never became active.
     pub fn began(&self) -> Option<Micros> {
         self.in_force.and(self.requested.or(self.in_force))
     }
 
-    /// Returns whether it takes a node, a disk or a link away. Other faults, such as a delay or a wrong
-    /// clock, may be harmless, so they cast doubt on an outage but never account for it.
+    /// Returns whether the fault takes away a node, a disk or a link. Other faults, such as a delay
+    /// or a wrong clock, may be harmless, so they make an outage doubtful but never explain it.
     pub fn is_blocking(&self) -> bool {
         if self.links.is_empty() {
             return self.kind.blocks();
@@ -122,17 +131,17 @@ impl FaultRecord {
         matches!(self.on_links, OnLinks::Cut | OnLinks::CutByTurns)
     }
 
-    /// Returns the time from which the store can recover: the heal, plus the backoff of TCP.
+    /// Returns the earliest time when the store can recover: the heal, plus TCP's backoff.
     pub fn ended(&self) -> Option<Micros> {
         Some(self.healed? + self.backoff.unwrap_or_default())
     }
 
-    /// Whether it is an operator's task, which may change any group and any membership.
+    /// Whether the fault is an operator task, which may change any group and any membership.
     pub fn is_task(&self) -> bool {
         self.kind == FaultKind::Task
     }
 
-    /// Returns the record of a fault that has not begun. Until it does, it counts as skipped.
+    /// Returns the record for a fault that has not started. It counts as skipped until it does.
     pub fn pending(id: FaultId, kind: FaultKind) -> FaultRecord {
         FaultRecord {
             id,
@@ -207,14 +216,14 @@ impl fmt::Display for FaultClass {
     }
 }
 
-/// The result of waiting for the moment at which a fault begins or ends.
+/// The result of waiting for the right moment to start or end a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WaitResult {
     /// The moment came.
     Met,
-    /// Only acknowledgements were missing, and the store had stopped giving them, as a safe store
-    /// must under this fault. The situation that the suite describes was tested.
+    /// We were only waiting for acknowledgements, and the store had stopped giving them, as a safe
+    /// store must under this fault. This still tests the situation that the suite describes.
     WritesRefused,
     /// The event did not happen. The text says what was seen instead.
     NoEvent(String),
@@ -223,7 +232,7 @@ pub enum WaitResult {
 }
 
 impl WaitResult {
-    /// Returns why the wait did not test what the suite says; `None` if it did.
+    /// Returns why the wait failed to test what the suite describes, or `None` if it succeeded.
     pub fn why_unmet(&self) -> Option<&str> {
         match self {
             WaitResult::Met | WaitResult::WritesRefused => None,
@@ -232,15 +241,15 @@ impl WaitResult {
     }
 }
 
-/// The effect of a fault on stored data.
+/// What a fault does to stored data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnData {
     /// Calls on the files in the data directory fail or are slow.
     Disturbed,
-    /// Syncs do not return, and then the data directory loses what was not synced.
+    /// Syncs hang, and then the data directory loses its unsynced data.
     UnsyncedLost,
-    /// The data directory may lose what was synced.
+    /// The data directory may lose synced data.
     Damaged,
     /// Synced data changes in place, which a node may notice at any later time.
     Corrupted,
@@ -256,37 +265,37 @@ impl OnData {
         !matches!(self, OnData::DestroyedByCommand | OnData::Moved)
     }
 
-    /// Returns whether a node may lose what it had synced.
+    /// Returns whether a node may lose data that it had synced.
     pub fn is_destructive(self) -> bool {
         matches!(self, OnData::Damaged | OnData::Corrupted | OnData::DestroyedByCommand)
     }
 }
 
-/// The event on which a fault began.
+/// The event that triggered a fault.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TriggerRecord {
-    /// The node at which it happened.
+    /// The node where the event happened.
     pub node: NodeId,
     /// What the node did, such as "became the leader".
     pub what: String,
-    /// The time at which the harness saw it.
+    /// When the harness saw the event.
     pub at: Micros,
     /// The system call, if the event was one.
     pub call: Option<CallRecord>,
 }
 
-/// A system call on files.
+/// A file system call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallRecord {
-    /// Its family, such as `sync`.
+    /// The call's family, such as `sync`.
     pub name: String,
-    /// Its files, relative to the data directory: one, or the old and the new name.
+    /// The call's files, relative to the data directory: either one file, or the old and new names.
     pub files: Vec<String>,
 }
 
-/// The effect of a fault on its links.
+/// What a fault does to its links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum OnLinks {
@@ -303,20 +312,20 @@ pub enum OnLinks {
     Packets,
 }
 
-/// The observed effect of a fault.
+/// A fault's observed effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
-    /// It took effect, with this evidence.
+    /// The fault took effect, with this evidence.
     Seen(String),
-    /// It was injected, but there is no evidence of an effect, for this reason.
+    /// The fault was injected, but there is no evidence that it took effect, for this reason.
     None(String),
-    /// It was not injected, for this reason.
+    /// The fault was not injected, for this reason.
     Skipped(String),
 }
 
-/// A failure of the target, such as a node that does not answer after a restart. Unlike an error of
-/// the machine or of a user's command, it counts against the target.
+/// A failure in the target, such as a node that does not respond after a restart. Unlike an error
+/// in the machine or in a user's command, this counts against the target.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -324,9 +333,9 @@ pub enum Effect {
 pub struct TargetFailure {
     /// One line, such as "n2 did not answer for 15 s".
     pub summary: String,
-    /// The line of the node's log that most likely names the cause.
+    /// The line in the node's log that most likely names the cause.
     pub log_line: Option<String>,
-    /// Further lines, each preceded by a newline, such as the tail of the log.
+    /// Additional lines, such as the log's tail. Each is preceded by a newline.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub details: String,
 }

@@ -1,7 +1,8 @@
 //! The kinds of fault, and what the judge and the reports need to know about each.
 //!
-//! To add a fault, start with a variant here. The compiler then asks for its row below, its entry in the
-//! registry and its parameters in the matrix. Reports describe it by its noun, unless you give it a better phrase.
+//! To add a fault, start with a variant here. The compiler will then ask for its row below, its
+//! registry entry and its parameters in the matrix. Reports refer to the fault by its noun, unless
+//! you give it a better phrase.
 
 use std::fmt;
 use std::str::FromStr;
@@ -78,13 +79,13 @@ pub enum FaultKind {
 /// How a fault ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEnding {
-    /// We undo it, as when we reconnect a link.
+    /// We undo the fault, for example by reconnecting a link.
     Heal,
-    /// Its victims are down, and we restart them.
+    /// The victims are down, and we restart them.
     Restart,
-    /// We undo it, and restart the victims that have exited because of it.
+    /// We undo the fault, and restart any victims that it caused to exit.
     RestartIfExited,
-    /// It is a single action, so there is nothing to undo.
+    /// The fault is a one-off action, so there is nothing to undo.
     ByItself,
 }
 
@@ -139,17 +140,18 @@ impl FaultKind {
         self.about().0
     }
 
-    /// Returns what an operator would call it, such as "slow disk".
+    /// Returns what an operator would call the fault, such as "slow disk".
     pub fn noun(self) -> &'static str {
         self.about().1
     }
 
-    /// Returns how it ends.
+    /// Returns how the fault ends.
     pub fn ending(self) -> FaultEnding {
         self.about().2
     }
 
-    /// Returns whether it takes something away, as a kill does. A wrong clock or a slow disk may be harmless.
+    /// Returns whether the fault takes something away, like a kill does. A wrong clock or a slow
+    /// disk may be harmless.
     pub fn blocks(self) -> bool {
         matches!(self.about().3, Impact::Blocks)
     }

@@ -1,4 +1,5 @@
-//! The groups of a sharded store: the replicas that share one log, such as a Raft group or a partition.
+//! Groups in a sharded store. A group is the set of replicas that share one log, such as a Raft
+//! group or a partition.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -13,12 +14,12 @@ use splitbrain_history::operation::NodeId;
 
 use super::Role;
 
-/// The name of a group, as the store reports it.
+/// A group's name, as the store reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupId(&'static str);
 
 impl GroupId {
-    /// The only group of a store that is not sharded. Its name is empty.
+    /// The only group in a store that is not sharded. Its name is empty.
     pub const DEFAULT: GroupId = GroupId("");
 
     /// Returns the group with this name. Names are interned, because there are few of them.
@@ -35,7 +36,8 @@ impl GroupId {
         self.0.is_empty()
     }
 
-    /// Returns ` in group g1` for the end of a sentence, and nothing for the default group.
+    /// Returns e.g. ` in group g1` to append to a sentence, or an empty string for the default
+    /// group.
     pub fn suffix(self) -> String {
         if self.is_default() { String::new() } else { format!(" in group {self}") }
     }
@@ -70,17 +72,17 @@ impl FromStr for GroupId {
 
 serde_as_string!(GroupId);
 
-/// The role of a node in one group.
+/// A node's role in one group.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicaRecord {
     /// The group.
     pub group: GroupId,
-    /// The node's role in it.
+    /// The node's role in the group.
     pub role: Role,
-    /// Its epoch, if it reports one.
+    /// The node's epoch, if it reports one.
     pub epoch: Option<u64>,
-    /// The node that it considers the leader.
+    /// Who the node considers the leader.
     pub leader: Option<NodeId>,
 }

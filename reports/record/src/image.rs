@@ -1,4 +1,7 @@
-//! A crash image: the nodes' data as a crash at one moment of a recorded run would have left it.
+//! A crash image: the nodes' data as a crash would have left it at one moment in a recorded run.
+//!
+//! For example, an image may simulate a power failure just before n2 renames `db.tmp` to `db`. We
+//! then start a cluster on that data, and check that it recovers.
 
 use std::fmt;
 
@@ -7,15 +10,15 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 
-/// What happens to all nodes at the moment of an image, from the mildest to the hardest.
+/// The kind of crash that an image simulates on all nodes, from mildest to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Crash {
     /// SIGKILL. The files keep every change.
     Kill,
-    /// A power failure on ext4 or XFS, which loses all that was not synced.
+    /// A power failure on ext4 or XFS, which loses all unsynced data.
     PowerFailure,
-    /// A power failure that loses only some of the unsynced sectors.
+    /// A power failure that loses only some unsynced sectors.
     TornWrite,
     /// A power failure on a file system that guarantees no more than POSIX: a new name is lost unless its own
     /// directory was synced.
@@ -48,30 +51,30 @@ impl fmt::Display for Crash {
     }
 }
 
-/// Describes a crash image, and how to start the cluster on it. Times are those of the recorded run.
+/// Describes a crash image, and how to start the cluster on it. Times refer to the recorded run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CrashImage {
     /// The kind of crash.
     pub crash: Crash,
-    /// Its time.
+    /// When the crash happens.
     pub at: Micros,
     /// The node that was about to change its files.
     pub node: NodeId,
-    /// That change, such as `rename of db.tmp to db`.
+    /// The change that the node was about to make, such as `rename of db.tmp to db`.
     pub operation: String,
-    /// The node's last few file operations before it, oldest first.
+    /// The node's last few file operations before the crash, oldest first.
     pub preceding: Vec<String>,
     /// What the node had not synced, such as `412 bytes of wal/0.wal`.
     pub unsynced: Vec<String>,
     /// Whether the node was running one of the target's tasks.
     pub is_in_task: bool,
 
-    /// The start of the load, or `at` if it had not begun.
+    /// When the load started, or `at` if it hadn't started yet.
     pub load_began: Micros,
     /// The nodes that had been started.
     pub started: Vec<NodeId>,
-    /// The node that restarts only once the others have a leader, and the longest time that it waits for that.
+    /// A node that only restarts once the others have a leader, and the longest it waits for that.
     pub late: Option<(NodeId, Micros)>,
     /// Selects the sectors that survive a torn write.
     pub seed: u64,

@@ -1,4 +1,7 @@
-//! A measured duration, of which only bounds are known.
+//! A measured duration for which we only know bounds.
+//!
+//! For example, if writes failed from 2 s to 3 s, and the nearest successes were at 1.9 s and 3.2
+//! s, the outage lasted at least 1 s and at most 1.3 s.
 
 use std::fmt;
 
@@ -7,26 +10,26 @@ use splitbrain_history::Micros;
 
 use crate::units;
 
-/// The bounds of a duration. Doubt, such as another fault or a starved machine, only moves them apart.
+/// Bounds on a duration. Doubt, such as another fault or a starved machine, only ever widens them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Interval {
-    /// The part that is proven, and for which only the store can be responsible.
+    /// The lower bound: the time that we can prove, and can only blame on the store.
     pub at_least: Micros,
-    /// The longest that it can have been; `None` if its end was not observed.
+    /// The upper bound, or `None` if we never saw the duration end.
     pub at_most: Option<Micros>,
 }
 
 impl Interval {
-    /// No time at all.
+    /// A zero duration.
     pub const ZERO: Interval = Interval::exactly(Micros(0));
 
-    /// Returns a duration without doubt.
+    /// Returns an exactly known duration.
     pub const fn exactly(time: Micros) -> Interval {
         Interval { at_least: time, at_most: Some(time) }
     }
 
-    /// Returns the bounds of the longer of two durations.
+    /// Returns bounds on the longer of two durations.
     pub fn longer(self, other: Interval) -> Interval {
         Interval {
             at_least: self.at_least.max(other.at_least),

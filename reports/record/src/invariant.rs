@@ -1,4 +1,5 @@
-//! The invariants of consensus that are checked on the status of the nodes, and what is recorded for them.
+//! The consensus invariants that we check against the nodes' status, and the observations we record
+//! for them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -27,7 +28,7 @@ impl Invariant {
     pub const ALL: [Invariant; 3] =
         [Invariant::ElectionSafety, Invariant::MonotonicEpoch, Invariant::MonotonicCommit];
 
-    /// Returns its name in descriptions, which is also that of its gate.
+    /// Returns the invariant's name in target files, which is also its gate's name.
     pub fn name(self) -> &'static str {
         match self {
             Invariant::ElectionSafety => "election-safety",
@@ -37,7 +38,7 @@ impl Invariant {
     }
 }
 
-/// A node reported in two consecutive answers that it leads a group in an epoch.
+/// A node reported in two consecutive responses that it leads a group in an epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Leadership {
@@ -50,7 +51,7 @@ pub struct Leadership {
     pub epoch: u64,
 }
 
-/// A number in a node's status was lower than in the answer to the previous poll.
+/// A number in a node's status was lower than in the previous poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decrease {

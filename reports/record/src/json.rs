@@ -1,6 +1,7 @@
 //! Reads and writes `summary.json` and `events.jsonl`.
 //!
-//! Both carry a version, and a file of another version is rejected rather than misread.
+//! Both files carry a version number, so that we can reject other versions rather than misread
+//! them. For example, `events.jsonl` has a version header, followed by one event per line:
 //!
 //! ```text
 //! {"events":4}
@@ -16,16 +17,16 @@ use thiserror::Error;
 
 use crate::{EVENTS_VERSION, EventRecord, SCHEMA_VERSION, SuiteRecord};
 
-/// The longest accepted line of `events.jsonl`. Real lines are far shorter.
+/// The longest line that we accept in `events.jsonl`. Real lines are far shorter.
 const EVENT_LINE_MAX: u64 = 1 << 20;
 
-/// An error in a file of records. The caller adds the name of the file.
+/// An error reading a record file. The caller adds the file name.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The reader failed.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// The file has another schema version.
+    /// The file has a different schema version.
     #[error(
         "expected schema version {expected}, got {found}\n  \
          = help: use the release of splitbrain that wrote the file"
@@ -36,7 +37,7 @@ pub enum ReadError {
         /// The version in the file.
         found: u64,
     },
-    /// The file has no version, so it is another kind of file.
+    /// The file has no version, so it must be some other kind of file.
     #[error(
         "this is not {what}: expected {expected}\n  = help: give a suite directory, such as runs/latest"
     )]
@@ -49,9 +50,9 @@ pub enum ReadError {
     /// A line, or the whole file, is not a valid record.
     #[error("line {line}, column {column}: {problem}\n  = help: {help}")]
     Malformed {
-        /// The line, from one.
+        /// The line number, starting at 1.
         line: usize,
-        /// The column in bytes, from one.
+        /// The column in bytes, starting at 1.
         column: usize,
         /// The error message.
         problem: String,
@@ -105,7 +106,7 @@ pub fn read_suite(mut from: impl Read) -> Result<SuiteRecord, ReadError> {
     serde_json::from_str(&text).map_err(malformed)
 }
 
-/// The first line of `events.jsonl`.
+/// The header line in `events.jsonl`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EventsHeader {
@@ -124,7 +125,7 @@ pub fn write_event(record: &EventRecord, mut to: impl Write) -> io::Result<()> {
     to.write_all(b"\n")
 }
 
-/// Reads `events.jsonl`. An incomplete last line, which a killed run leaves, is ignored.
+/// Reads `events.jsonl`. Ignores an incomplete last line, which a killed run may leave behind.
 pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError> {
     let mut events = Vec::new();
     for line in 1.. {
@@ -135,7 +136,7 @@ pub fn read_events(mut from: impl BufRead) -> Result<Vec<EventRecord>, ReadError
             break;
         }
 
-        // A line without a newline is either the end of the file, or longer than the limit.
+        // A line without a newline is either the last in the file, or longer than the limit.
         let is_cut_off = bytes.last() != Some(&b'\n') && read as u64 != EVENT_LINE_MAX;
         let parsed = if line == 1 { read_header(&bytes) } else { read_event(&bytes, line) };
         match parsed {
@@ -161,7 +162,7 @@ fn read_header(bytes: &[u8]) -> Result<Option<EventRecord>, ReadError> {
 fn read_event(bytes: &[u8], line: usize) -> Result<Option<EventRecord>, ReadError> {
     let parsed = serde_json::from_slice(bytes).map(Some);
 
-    // Earlier releases wrote the event `state`, on which no result depends.
+    // Earlier releases wrote a `state` event. No result depends on it, so skip it.
     let is_state = |json: serde_json::Value| json["event"]["state"].is_string();
     if parsed.is_err() && serde_json::from_slice(bytes).is_ok_and(is_state) {
         return Ok(None);

@@ -40,7 +40,7 @@ pub struct KnownBug {
 }
 
 impl KnownBug {
-    /// Returns the anomalies among its symptoms.
+    /// Returns the anomalies among the bug's symptoms.
     pub fn anomalies(&self) -> impl Iterator<Item = AnomalyKind> {
         self.symptoms.iter().filter_map(Symptom::anomaly)
     }
@@ -102,7 +102,7 @@ fn symptoms_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "anyOf": [one, { "type": "array", "items": one }] })
 }
 
-/// Refuses the empty text, which every log contains.
+/// Rejects an empty string, since it would match every log.
 fn log_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     match Option::<String>::deserialize(deserializer)? {
         Some(text) if text.trim().is_empty() => Err(D::Error::custom("`log` cannot be empty")),

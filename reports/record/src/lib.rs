@@ -1,8 +1,12 @@
-//! The formats of a run directory: the events of a run, and the results in `summary.json`.
+//! The file formats in a run directory: a run's events, and the results in `summary.json`.
 //!
 //! The harness writes the events. The judge turns them into results, which the reports and CI read.
+//! For example, if n2 crashes, the harness appends an `Event::Process` to `events.jsonl`. The judge
+//! sees the crash, and writes a `RunRecord` whose `no-crash` check is broken. The reports then show
+//! that run as failed.
 //!
-//! Start with [`Event`] and [`RunRecord`]. [`units`], [`page`] and [`Diagnostic`] format text for all crates.
+//! Start with [`Event`] and [`RunRecord`]. [`units`], [`page`] and [`Diagnostic`] format text for
+//! all crates.
 
 /// Implements `Serialize` and `Deserialize` through `Display` and `FromStr`.
 macro_rules! serde_as_string {

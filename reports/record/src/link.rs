@@ -9,14 +9,14 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use splitbrain_history::operation::NodeId;
 
-/// An endpoint of a link.
+/// One end of a link.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum Party {
-    /// A node of the target.
+    /// One of the target's nodes.
     Node(NodeId),
-    /// All clients. The clients of one node share its two client links.
+    /// All clients. A node's clients share the same two links to and from that node.
     Clients,
 }
 

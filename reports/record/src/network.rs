@@ -1,4 +1,4 @@
-//! The network between the nodes of a run, and where it differed from a real one.
+//! The network between a run's nodes, and how it differed from a real network.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +18,7 @@ pub enum NetworkPath {
     Pods,
     /// TCP proxies.
     Proxies {
-        /// The reason why there is no switch.
+        /// Why we aren't using the switch.
         why: String,
     },
 }
@@ -33,32 +33,33 @@ impl fmt::Display for NetworkPath {
     }
 }
 
-/// Something that the network of a run did, and a real one would not have done.
+/// Something that our network did during a run, which a real network would not have done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum NetworkFinding {
-    /// A node looked for another node in its own namespace.
+    /// A node tried to reach another node inside its own network namespace, for example on
+    /// localhost.
     UnreachableNode {
         /// The node that was refused.
         from: NodeId,
         /// The node that listens on that port.
         to: NodeId,
-        /// The address that refused.
+        /// The address that refused the connection.
         address: SocketAddr,
     },
-    /// A node looked for a program of the machine in its own namespace.
+    /// A node tried to reach a program on the machine from inside its own network namespace.
     UnreachableService {
         /// The node that was refused.
         from: NodeId,
-        /// The address that refused.
+        /// The address that refused the connection.
         address: SocketAddr,
     },
-    /// A node on one host listened at a port to which no tunnel leads from the others.
+    /// A node on one host listened on a port that the other hosts have no tunnel to.
     UnreachablePort {
-        /// The address of the port.
+        /// The port's address.
         address: SocketAddr,
     },
-    /// A node sent datagrams to the address of a proxy.
+    /// A node sent datagrams to a proxy's address.
     DroppedUdp {
         /// The sender, if only one node is given that address.
         from: Option<NodeId>,
@@ -67,19 +68,19 @@ pub enum NetworkFinding {
     },
     /// The nodes exchanged bytes, but no write reached a second node before the load.
     NoReplication,
-    /// The switch dropped frames for lack of room.
+    /// The switch dropped frames because it ran out of buffer space.
     Overflow {
-        /// Their number.
+        /// How many frames were dropped.
         frames: u64,
     },
-    /// A node listened at a port without a proxy. Short connections to it may have gone unnoticed.
+    /// A node listened on a port without a proxy. We may have missed short connections to it.
     UnproxiedPort {
         /// The node that listened.
         node: NodeId,
-        /// The number of the port.
+        /// The port number.
         port: u16,
     },
-    /// A container gave itself an address, whose packets do not pass the switch.
+    /// A container gave itself an extra address, whose packets don't go through the switch.
     AddedAddress {
         /// The node in the container.
         node: NodeId,
@@ -90,13 +91,15 @@ pub enum NetworkFinding {
     SharedListener,
     /// A proxy accepted a connection between nodes just after its node had closed the port.
     LateRefusal,
-    /// A proxy acknowledged the bytes of the open direction of a one-way cut.
+    /// A proxy acknowledged bytes in the open direction of a one-way cut.
     OneWayCut,
-    /// A proxy acknowledged the bytes of a slow link between nodes without a delay.
+    /// A proxy acknowledged bytes on a slow link between nodes without delaying the
+    /// acknowledgement.
     SlowLink,
-    /// A tunnel between hosts acknowledged the bytes of a half-open connection.
+    /// A tunnel between hosts acknowledged bytes on a half-open connection.
     HalfOpenTunnel,
-    /// A connection to a pod lasted through a partition, from an address that the harness cannot attribute.
+    /// A connection to a pod survived a partition, and came from an address that the harness can't
+    /// identify.
     UncutCaller {
         /// The pod.
         node: NodeId,
@@ -106,7 +109,8 @@ pub enum NetworkFinding {
 }
 
 impl NetworkFinding {
-    /// Returns advice if the finding means that the store could not talk; `None` for any other.
+    /// Returns advice if the finding means that the store could not communicate, or `None`
+    /// otherwise.
     pub fn remedy(&self) -> Option<&'static str> {
         match self {
             NetworkFinding::UnreachableNode { .. } => Some(

@@ -1,6 +1,10 @@
-//! The width of the page, and how lines that are too long for it are broken.
+//! Tracks the page width, and breaks lines that are too long for it.
 //!
-//! The width is a thread-local setting, because nearly every function of `text` needs it.
+//! For example, on a 60-column terminal, prose wraps between words, and a long `splitbrain replay`
+//! command continues after a backslash so that it can still be pasted. In a file or a pipe, the
+//! command stays on one line.
+//!
+//! The width is a thread-local setting, because nearly every function in `text` needs it.
 
 use std::cell::Cell;
 
@@ -10,26 +14,26 @@ const NARROWEST: usize = 60;
 /// The maximum page width. Longer lines are hard to read.
 const WIDEST: usize = 120;
 
-/// How much further than its first line the rest of a broken line is indented.
+/// The extra indentation for a broken line's continuation lines.
 const HANGING_INDENT: usize = 4;
 
-/// Ends a line of a command that continues on the next line.
+/// Ends a command line that continues on the next line.
 const CONTINUATION: &str = " \\";
 
 thread_local! {
-    /// The columns of the screen; `None` for a file or a pipe.
+    /// The screen width in columns, or `None` for a file or a pipe.
     static COLUMNS: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// The columns for prose, tables and timelines.
+/// Returns the width in columns for prose, tables and timelines.
 pub fn width() -> usize {
     COLUMNS.get().map_or(WIDTH, |columns| columns.min(WIDEST))
 }
 
-/// Calls `lay_out` with the screen width set to `columns` (at least 60), which no line exceeds.
+/// Calls `lay_out` with the screen width set to `columns` (at least 60). No line will be wider.
 ///
-/// `None` is for a file or a pipe: the page has [`WIDTH`] columns, and commands and paths stay on
-/// one line, so that `grep` finds them.
+/// Pass `None` for a file or a pipe. The page then has [`WIDTH`] columns, and commands and paths
+/// stay on one line, so that `grep` finds them.
 pub fn with_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
     let before = COLUMNS.replace(columns.map(|columns| columns.max(NARROWEST)));
     let text = lay_out();
@@ -37,11 +41,11 @@ pub fn with_width<T>(columns: Option<usize>, lay_out: impl FnOnce() -> T) -> T {
     text
 }
 
-/// The columns of a report in a file or a pipe. Commands and paths can be longer there.
+/// The report width in a file or a pipe. Commands and paths may exceed it.
 pub const WIDTH: usize = 100;
 
-/// Wraps `text` to the width of the page. The first line begins with `first`, and the others are
-/// indented as far. Words are not broken.
+/// Wraps `text` to the page width, without breaking words. The first line starts with `first`, and
+/// the other lines are indented to match.
 pub fn wrapped(first: &str, text: &str) -> Vec<String> {
     wrapped_to(first, text, width())
 }
@@ -58,12 +62,12 @@ pub fn wrapped_to(first: &str, text: &str, width: usize) -> Vec<String> {
     textwrap::wrap(&text, options).into_iter().map(Into::into).collect()
 }
 
-/// Breaks every line of `text` that is wider than the screen. `text` must have no escape codes.
+/// Breaks every line in `text` that is wider than the screen. `text` must not contain escape codes.
 pub fn fitted(text: &str) -> String {
     text.split('\n').flat_map(fit).collect::<Vec<_>>().join("\n")
 }
 
-/// Breaks a line at blanks, and within a word only if the word alone is wider than the screen.
+/// Breaks a line at spaces. Only breaks a word if the word alone is wider than the screen.
 pub fn fit(line: &str) -> Vec<String> {
     let Some(limit) = COLUMNS.get() else { return vec![line.to_string()] };
     if length(line.trim_end()) <= limit {
@@ -82,8 +86,8 @@ pub fn fit(line: &str) -> Vec<String> {
     lines.filter(|line| !line.trim().is_empty()).map(Into::into).collect()
 }
 
-/// A shell command after a label. If it is too long for the screen, it continues after a backslash,
-/// so that it can still be copied.
+/// Formats a shell command after a label. If it is too long for the screen, we continue it after a
+/// backslash, so that it can still be copied.
 pub fn command(label: &str, command: &str) -> Vec<String> {
     let whole = format!("{label}{command}");
     match COLUMNS.get() {
@@ -92,14 +96,13 @@ pub fn command(label: &str, command: &str) -> Vec<String> {
     }
 }
 
-/// Distributes the arguments of a shell command over lines of at most `limit` columns. The first line
-/// begins with `label`, and all but the last end with a backslash.
+/// Spreads a shell command's arguments over lines of at most `limit` columns. The first line starts
+/// with `label`, and every line but the last ends with a backslash.
 fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = label.to_string();
     for (index, argument) in arguments.iter().enumerate() {
-        // The line may be broken after any argument but the last, so those leave room for the
-        // backslash.
+        // We may break the line after any argument but the last, so leave room for the backslash.
         let is_last = index + 1 == arguments.len();
         let room = if is_last { limit } else { limit - CONTINUATION.len() };
 
@@ -111,12 +114,12 @@ fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String>
 
         lines.push(line + CONTINUATION);
         if let Some(spare) = room.checked_sub(length(argument)) {
-            // Align the argument with the start of the command, if it fits there.
+            // Align the argument with the command's start, if it fits there.
             let indent = if length(label) <= spare { length(label) } else { HANGING_INDENT };
             line = " ".repeat(indent.min(spare)) + argument;
         } else {
-            // The argument is longer than a line. The shell joins its pieces only if no blank
-            // separates them.
+            // The argument is longer than a line. The shell only joins its pieces if there is no
+            // space between them.
             let mut pieces = pieces(argument, limit - CONTINUATION.len());
             line = pieces.pop().unwrap_or_default();
             lines.extend(pieces.into_iter().map(|piece| piece + "\\"));
@@ -127,12 +130,12 @@ fn break_command(label: &str, arguments: &[String], limit: usize) -> Vec<String>
     lines
 }
 
-/// The arguments of a command as they are written, with their quotes.
+/// Splits a command into its arguments as written, keeping their quotes.
 fn arguments(command: &str) -> Vec<String> {
     let mut arguments: Vec<String> = Vec::new();
     for word in command.split(' ') {
         match arguments.last_mut() {
-            // The previous argument has an unclosed quote, so the blank belongs to it.
+            // The previous argument has an unclosed quote, so the space belongs to it.
             Some(open) if shlex::split(open).is_none() => *open = format!("{open} {word}"),
             _ => arguments.push(word.to_string()),
         }
@@ -140,7 +143,7 @@ fn arguments(command: &str) -> Vec<String> {
     arguments
 }
 
-/// Cuts one argument into separately quoted pieces of at most `room` columns.
+/// Splits one argument into separately quoted pieces of at most `room` columns.
 fn pieces(argument: &str, room: usize) -> Vec<String> {
     let value = shlex::split(argument).map_or_else(|| argument.to_string(), |words| words.concat());
     let mut pieces: Vec<String> = Vec::new();
@@ -176,7 +179,7 @@ mod tests {
                 let whole = format!("splitbrain replay {path} -n 20");
                 let lines = with_width(Some(60), || command("  again  ", &whole));
                 assert!(lines.iter().all(|line| length(line) <= 60), "{lines:#?}");
-                // A shell removes a backslash with its newline, but not between single quotes.
+                // A shell removes a backslash-newline pair, except between single quotes.
                 let is_closed = |line: &String| shlex::split(line.trim_end_matches('\\')).is_some();
                 assert!(lines.iter().all(is_closed), "{lines:#?}");
                 let copied = lines.join("\n").replacen("  again  ", "", 1).replace("\\\n", "");

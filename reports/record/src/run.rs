@@ -1,4 +1,8 @@
-//! The record of one run in `summary.json`: its checks, its measures and its result.
+//! A run's record in `summary.json`: its checks, its measurements and its result.
+//!
+//! The judge fills this in, and the reports and CI read it. For example, after a lost write,
+//! `judgements` has the counterexample, `checks` has the broken `lost-write` check, `result` is
+//! `Fail`, and `why` explains it in one sentence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,71 +23,72 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RunRecord {
-    /// The name of the run, unique in its suite.
+    /// The run's name, unique within its suite.
     pub name: String,
-    /// The purpose of the run in its suite.
+    /// The run's purpose within its suite.
     pub purpose: Purpose,
-    /// The local time at which the run began, in RFC 3339 with milliseconds.
+    /// The local time when the run started, in RFC 3339 with milliseconds.
     pub began: String,
     /// The system under test.
     pub target: TargetRecord,
-    /// The number of leaders that it has.
+    /// How many leaders the target has.
     #[serde(default, skip_serializing_if = "Leaders::is_one")]
     pub leaders: Leaders,
-    /// A description of the workload, such as "register, 8 keys".
+    /// The workload in words, such as "register, 8 keys".
     pub workload: String,
     /// The number of clients.
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
-    /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
+    /// Whether a user's commands replaced the load. If so, `clients` and `rate` are what a replay
+    /// would use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_hand: bool,
-    /// The timeout of an operation.
+    /// The operation timeout.
     pub timeout: Micros,
-    /// The planned length of the load.
+    /// The load's planned duration.
     pub duration: Micros,
     /// The faults that the suite lists, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
-    /// The measured length of the load.
+    /// The load's measured duration.
     pub load: Micros,
-    /// The start of the load, from the start of the run.
+    /// When the load started, relative to the run's start.
     pub load_began: Micros,
     /// The suite's `expect`.
     pub expect: Expect,
-    /// The outcomes with which the run passes.
+    /// The outcomes that let the run pass.
     pub expectation: Expectation,
-    /// The combined verdict of the checkers.
+    /// The checkers' combined verdict.
     pub verdict: Verdict,
     /// The result, which follows from `checks` and `expectation` alone.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
-    /// The output of each checker.
+    /// Each checker's output.
     pub judgements: Vec<Judgement>,
     /// For a failed run, the consistency levels that the history satisfies and violates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub levels: Option<String>,
-    /// Facts that the result does not show, such as a leader that no other node replaced. Each is a sentence
-    /// without a full stop.
+    /// Facts that the result doesn't show, for example that no other node replaced the leader. Each
+    /// is a sentence without a final period.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
     /// Every check, with its outcome.
     pub checks: Vec<Check>,
-    /// The `issue` of each known bug, and whether the bug appeared.
+    /// Each known bug's `issue`, and whether the bug appeared.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_bugs: BTreeMap<String, bool>,
-    /// The exit status and the output of each user check that ran.
+    /// The exit status and output from each user check that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub user_checks: Vec<UserCheckRecord>,
-    /// The commands of the user's workload.
+    /// The commands in the user's workload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<CommandStats>,
-    /// The circumstances of each assertion or command that did not hold.
+    /// Details for each assertion or command that did not hold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub incidents: Vec<Incident>,
-    /// The assertions that held, and those that should.
+    /// The assertions that held, and the assertions that were expected to.
     #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
     pub assertions: AssertionCoverage,
     /// The operations by kind.
@@ -93,17 +98,17 @@ pub struct RunRecord {
     pub latency: LatencyRecord,
     /// The number of arrivals that timed out waiting for a free client.
     pub shed: u64,
-    /// The percentage of successes among the operations that were sent while no fault was active.
+    /// The success percentage for operations sent while no fault was active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ok_outside_faults: Option<u8>,
     /// The share of CPU time that other programs used during the load, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background_cpu: Option<f64>,
-    /// The part of the load in which the harness or a node was waiting for a CPU.
+    /// How long the harness or a node was waiting for a CPU during the load.
     pub starved: Micros,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
-    /// The classes of the faults that began.
+    /// The classes of faults that were injected.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_classes: BTreeSet<FaultClass>,
     /// The roles and cluster states that the faults hit, by kind and form.
@@ -111,33 +116,33 @@ pub struct RunRecord {
     pub coverage: Vec<CoverageRecord>,
     /// The longest recovery from a fault; `None` if no fault was healed.
     pub recovery: Option<Interval>,
-    /// The longest outage of any fault; `None` if no fault began.
+    /// The longest outage from any fault; `None` if no fault started.
     pub unavailability: Option<Interval>,
     /// The time from the last heal until every node had applied all committed entries.
     pub settled_after: Option<Micros>,
-    /// The convergence of the nodes, if the run waited for it.
+    /// How the nodes converged, if the run waited for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Convergence>,
-    /// The brute-force check of the reported anomaly.
+    /// The brute-force check on the reported anomaly.
     pub recheck: Option<Recheck>,
-    /// The regions of the nodes, if the suite has any.
+    /// The nodes' regions, if the suite has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regions: Option<RegionsRecord>,
-    /// The findings of the live check.
+    /// The live check's findings.
     #[serde(default, skip_serializing_if = "LiveCheckRecord::is_empty")]
     pub live_check: LiveCheckRecord,
-    /// The directory of the run, relative to that of the suite.
+    /// The run directory, relative to the suite directory.
     pub directory: String,
-    /// The subdirectory with the history and the events, if the workload is not the first of its run.
+    /// The subdirectory with the history and the events, if this is not the run's first workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subdirectory: Option<String>,
-    /// The records of the other workloads of the run. None of them has a worse result than this one.
+    /// The records for the run's other workloads. None has a worse result than this record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alongside: Vec<RunRecord>,
 }
 
 impl RunRecord {
-    /// Returns an undecided record without any check or measurement.
+    /// Returns an undecided record with no checks or measurements.
     pub fn new(setup: &RunSetup) -> RunRecord {
         RunRecord {
             name: setup.name.clone(),
@@ -190,7 +195,7 @@ impl RunRecord {
         }
     }
 
-    /// Returns the record of each workload of the run, beginning with this one.
+    /// Returns the record for each of the run's workloads, starting with this record.
     pub fn workloads(&self) -> impl Iterator<Item = &RunRecord> {
         std::iter::once(self).chain(&self.alongside)
     }
@@ -226,7 +231,7 @@ impl RunRecord {
         all.filter(|(_, appeared)| **appeared).map(|(issue, _)| issue.as_str()).collect()
     }
 
-    /// Returns the kind of anomaly with which a report leads; see [`Expectation::main_kind`].
+    /// Returns the anomaly kind that a report should lead with; see [`Expectation::main_kind`].
     pub fn main_kind(&self) -> Option<AnomalyKind> {
         self.expectation.main_kind(&self.judgements)
     }
@@ -246,7 +251,7 @@ impl RunRecord {
     }
 }
 
-/// The result of a run, ordered by severity.
+/// A run's result, ordered by severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunResult {
@@ -254,11 +259,11 @@ pub enum RunResult {
     Pass,
     /// No failure is proven, but there is not enough evidence.
     Undecided,
-    /// A problem of the machine or the setup prevented the test.
+    /// A problem with the machine or the setup prevented the test.
     Environment,
     /// The harness contradicted itself.
     HarnessBug,
-    /// The run provably missed its expectation.
+    /// The run provably failed to meet its expectation.
     Fail,
 }
 
@@ -274,7 +279,7 @@ impl fmt::Display for RunResult {
     }
 }
 
-/// The latency of successful operations from their intended start, as `measure/latency.rs` defines it.
+/// Latency for successful operations, measured from their intended start. See `measure/latency.rs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LatencyRecord {
@@ -286,21 +291,21 @@ pub struct LatencyRecord {
     pub max: Option<Micros>,
 }
 
-/// Counts and latencies of one kind of operation, without the final reads.
+/// Counts and latencies for one kind of operation, excluding the final reads.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OperationStats {
     /// The kind.
     pub kind: OpKind,
-    /// The number that succeeded.
+    /// How many operations succeeded.
     pub ok: u64,
-    /// The number that certainly had no effect.
+    /// How many operations definitely had no effect.
     pub fail: u64,
-    /// The number whose outcome is unknown.
+    /// How many operations have an unknown outcome.
     pub info: u64,
     /// The median latency, as in [`LatencyRecord`].
     pub p50: Option<Micros>,
-    /// The 99th percentile of the latency.
+    /// The 99th percentile latency.
     pub p99: Option<Micros>,
     /// The maximum latency.
     pub max: Option<Micros>,
@@ -308,16 +313,16 @@ pub struct OperationStats {
     pub reasons: BTreeMap<Reason, u64>,
 }
 
-/// The regions of a run.
+/// The regions in a run.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RegionsRecord {
-    /// The nodes of each region.
+    /// The nodes in each region.
     pub nodes: BTreeMap<String, Vec<NodeId>>,
-    /// The distance of each pair of regions.
+    /// The distance between each pair of regions.
     pub distances: Vec<DistanceRecord>,
-    /// The region of all clients; `None` if each client is in the region of its node.
+    /// The region that all clients are in, or `None` if each client is in its node's region.
     pub clients: Option<String>,
 }
 
@@ -327,22 +332,22 @@ pub struct RegionsRecord {
 pub struct DistanceRecord {
     /// The two regions.
     pub between: (String, String),
-    /// The time that the suite sets.
+    /// The round-trip time that the suite sets.
     pub planned: Micros,
-    /// The mean that the proxies measured; `None` unless traffic flowed both ways.
+    /// The mean round-trip time that the proxies measured; `None` unless traffic flowed both ways.
     pub measured: Option<Micros>,
 }
 
-/// The findings of the live check. They are an early warning; the verdict is decided at the end.
+/// The live check's findings. These are only an early warning; the verdict is decided at the end.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LiveCheckRecord {
     /// The first violation.
     pub violation: Option<EarlyViolation>,
-    /// The reason why the live check ended prematurely.
+    /// Why the live check ended prematurely.
     pub failure: Option<String>,
-    /// The early stop that it caused.
+    /// The early stop that the live check caused.
     pub stopped: Option<StopRecord>,
 }
 
@@ -352,42 +357,42 @@ impl LiveCheckRecord {
     }
 }
 
-/// A violation that the live check found in a prefix of the history.
+/// A violation that the live check found in the history so far.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EarlyViolation {
-    /// Its kind. The whole history may classify it differently.
+    /// The anomaly kind. The full history may classify it differently.
     pub kind: AnomalyKind,
     /// The affected key.
     pub key: Key,
-    /// The time of the response that proved it.
+    /// When the response that proved the violation arrived.
     pub at: Micros,
     /// A short explanation.
     pub what: String,
 }
 
-/// The early stop of a run because of a violation.
+/// Records that a run was stopped early because of a violation.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StopRecord {
-    /// The time at which the nodes were paused.
+    /// When the nodes were paused.
     pub at: Micros,
     /// The anomaly that caused the stop.
     pub kind: AnomalyKind,
     /// The nodes whose data was copied at that time.
     pub frozen: Vec<NodeId>,
-    /// The name of the cluster, which a store may need to open the copies.
+    /// The cluster's name, which a store may need to open the copies.
     pub cluster: String,
-    /// The reason why the data of other nodes was not copied.
+    /// Why the other nodes' data was not copied.
     pub not_frozen: Option<String>,
 }
 
-/// The result of the brute-force check of an anomaly's minimal history.
+/// The result of brute-force checking an anomaly's minimal history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recheck {
-    /// The file of the minimal history in the run's directory, if it was written.
+    /// The minimal history's file in the run directory, if it was written.
     pub file: Option<String>,
     /// The outcome.
     pub opinion: Opinion,
@@ -395,15 +400,15 @@ pub struct Recheck {
     pub how: String,
 }
 
-/// The brute-force checker's opinion of an anomaly.
+/// The brute-force checker's opinion on an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Opinion {
     /// The second checker also finds the history impossible.
     Confirmed,
-    /// The second checker finds a legal order. One of the two is wrong, which is a bug in
+    /// The second checker finds a legal order. One of the two checkers is wrong, which is a bug in
     /// Splitbrain.
     Contradicted,
-    /// The history is too large for it, or of a kind that it cannot check.
+    /// The history is too large for the second checker, or is a kind that it can't check.
     NotGiven,
 }

@@ -1,4 +1,4 @@
-//! The runs of the suites that ship with a store, as the answer to `--set` refers to them.
+//! The runs in the suites that ship with a store. The report for `--set` refers to them.
 
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -6,30 +6,30 @@ use splitbrain_history::verdict::AnomalyKind;
 
 use super::TargetRecord;
 
-/// One run of a shipped suite.
+/// One run in a shipped suite.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The name of the suite.
+    /// The suite's name.
     pub suite: String,
-    /// The name of the run in that suite.
+    /// The run's name within the suite.
     pub run: String,
-    /// Whether the command did not select it.
+    /// Whether the command left this run out.
     pub is_left_out: bool,
-    /// What it shows, if it is a canary whose control has another setting.
+    /// The weakness that the run shows, if it is a canary whose control uses a different setting.
     pub weakness: Option<Weakness>,
 }
 
-/// A value of a setting with which a store is known to show an anomaly.
+/// A setting value that is known to make a store show an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Weakness {
     /// The anomaly that the canary expects.
     pub anomaly: AnomalyKind,
-    /// The name of the setting.
+    /// The setting's name.
     pub setting: String,
-    /// Its value; empty if it is not set.
+    /// The setting's value, or empty if it is not set.
     pub value: String,
 }
 

@@ -1,7 +1,7 @@
-//! The setup of a run: the parts of its plan and of its target's description that the judge needs.
+//! A run's setup: everything that the judge needs from the plan and the target description.
 //!
-//! It is recorded as the first event, so judging a run needs neither a YAML parser nor the
-//! description of the store, which may have changed since.
+//! We record it as the first event, so that judging a run needs neither a YAML parser nor the
+//! target file, which may have changed since.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,17 +15,17 @@ use splitbrain_workloads::WorkloadSpec;
 
 use super::{CheckName, Day, Gate, Invariant, KnownBug, Requirement, Symptom};
 
-/// The setup of a run.
+/// A run's setup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RunSetup {
-    /// The name of the run, unique in its suite.
+    /// The run's name, unique within its suite.
     pub name: String,
-    /// The purpose of the run in its suite.
+    /// The run's purpose within its suite.
     pub purpose: Purpose,
-    /// The local time at which the run began, in RFC 3339 with milliseconds.
+    /// The local time when the run started, in RFC 3339 with milliseconds.
     pub began: String,
-    /// The date, in UTC, with which the deadlines of known bugs are compared.
+    /// The date, in UTC, that we compare known bugs' deadlines against.
     pub day: Day,
     /// The system under test.
     pub target: TargetRecord,
@@ -36,48 +36,50 @@ pub struct RunSetup {
     /// Whether a load balancer chooses the clients' nodes, so that some nodes may get no requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_balancer: bool,
-    /// The number of leaders that the target has.
+    /// How many leaders the target has.
     #[serde(default, skip_serializing_if = "Leaders::is_one")]
     pub leaders: Leaders,
     /// Whether each node can be asked for its own copy of the data.
     pub reads_locally: bool,
     /// Whether the target guarantees to serve while a majority is up and connected.
     pub guarantees_progress: bool,
-    /// The invariants that the status of the target must satisfy.
+    /// The invariants that the target's status must satisfy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invariants: Vec<Invariant>,
     /// The workload.
     pub workload: WorkloadSpec,
-    /// The subdirectories with the history and the events of each further workload of the run.
+    /// The subdirectories that hold each additional workload's history and events.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alongside: Vec<String>,
     /// The number of clients.
     pub clients: u16,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
-    /// Whether a user's commands took the place of the load. `clients` and `rate` are then those of a replay.
+    /// Whether a user's commands replaced the load. If so, `clients` and `rate` are what a replay
+    /// would use.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_hand: bool,
-    /// The crash image from which the run starts. Its load is then that of the recorded run, up to the crash.
+    /// The crash image that the run starts from. If set, the load is the recorded run's load up to
+    /// the crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<crate::CrashImage>,
-    /// The planned length of the load.
+    /// The load's planned duration.
     #[serde(default)]
     pub duration: Micros,
     /// The faults that the suite lists, such as `kill for 2s`, without any random choices.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listed_faults: Vec<String>,
-    /// The timeout of an operation.
+    /// The operation timeout.
     pub timeout: Micros,
-    /// The time that the healed cluster has to settle.
+    /// How long the healed cluster has to settle.
     pub settle_bound: Micros,
-    /// The time that the healed nodes have to converge, if the run waits for that.
+    /// How long the healed nodes have to converge, if the run waits for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convergence_timeout: Option<Micros>,
-    /// The restart of all nodes with which the audit ends.
+    /// How the audit restarts all nodes at its end.
     #[serde(default)]
     pub restart: Restart,
-    /// Whether the store accepts no write after a fault until an operator acts.
+    /// Whether the store refuses writes after a fault until an operator steps in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_operator: bool,
     /// The number of planned faults. A complete run has a `fault-ended` event for each.
@@ -90,7 +92,8 @@ pub struct RunSetup {
     pub has_backup: bool,
     /// The expected verdict.
     pub expectation: Expect,
-    /// The symptoms that the suite allows a canary beyond the usual consequences of its anomaly.
+    /// Extra symptoms that the suite allows a canary to show, beyond its anomaly's usual
+    /// consequences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may_break: Vec<Symptom>,
     /// The gates that the suite lists.
@@ -99,16 +102,16 @@ pub struct RunSetup {
     /// The longest that a connected majority may keep a write waiting, if the suite sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<Micros>,
-    /// The names of the user's checks. A complete run has a `check` event for each.
+    /// The user checks' names. A complete run has a `check` event for each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<String>,
     /// The required fault coverage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub require: Vec<Requirement>,
-    /// The messages of the assertions that must hold in some run of the suite.
+    /// The assertions, by message, that must hold in at least one run in the suite.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub required_assertions: BTreeSet<String>,
-    /// The known bugs of the target.
+    /// The target's known bugs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<KnownBug>,
 }
@@ -150,12 +153,12 @@ pub enum Leaders {
 }
 
 impl Leaders {
-    /// Returns whether one node orders all writes, so that roles and log positions have a meaning.
+    /// Returns whether one node orders all writes, which makes roles and log positions meaningful.
     pub fn is_one(&self) -> bool {
         *self == Leaders::One
     }
 
-    /// Returns the value of the key `leaders` in a description.
+    /// Returns the value for the `leaders` key in a target file.
     pub fn name(self) -> &'static str {
         match self {
             Leaders::One => "one",
@@ -165,7 +168,7 @@ impl Leaders {
     }
 }
 
-/// The purpose of a run in its suite.
+/// A run's purpose within its suite.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Purpose {
@@ -173,16 +176,16 @@ pub enum Purpose {
     Test,
     /// A run that must show a given anomaly.
     Canary,
-    /// A canary's plan, seed and workload with the protection enabled. It must pass.
+    /// A canary's plan, seed and workload, with the safeguard enabled. It must pass.
     Control {
-        /// The name of the canary.
+        /// The canary's name.
         of: String,
     },
     /// A canary's target without faults. It must pass.
     FaultFree {
-        /// The name of the canary.
+        /// The canary's name.
         of: String,
-        /// The names of the other canaries that it serves.
+        /// The other canaries that share this run.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         shared_with: Vec<String>,
     },
@@ -223,33 +226,35 @@ impl Expect {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TargetRecord {
-    /// Its name, such as `store` or `etcd`.
+    /// The target's name, such as `store` or `etcd`.
     pub name: String,
     /// The number of nodes.
     pub nodes: u16,
-    /// Its settings, such as `profile: raft`.
+    /// The target's settings, such as `profile: raft`.
     pub settings: BTreeMap<String, String>,
-    /// The names of the settings that have their default value.
+    /// The settings that have their default value.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub defaults: BTreeSet<String>,
-    /// The names of its sidecars and services, such as `sentinel-1`. They are numbered after the nodes.
+    /// The sidecar and service names, such as `sentinel-1`. Their IDs come after the nodes' IDs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sidecars: BTreeMap<NodeId, String>,
-    /// The version that it reported.
+    /// The version that the store reported.
     pub version: String,
-    /// The SHA-256 of its program, in hexadecimal.
+    /// The store binary's SHA-256, in hexadecimal.
     pub binary: String,
-    /// The SHA-256 of the other files that its commands name, such as the script of an interpreted store.
+    /// The SHA-256 over the other files that the target's commands name, such as an interpreted
+    /// store's script.
     pub inputs: Option<String>,
-    /// The machines that got its nodes in turn; none if they ran beside the harness.
+    /// The machines that the nodes were spread over, round-robin. Empty if they ran on the
+    /// harness's machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
-    /// The path of the traffic between its nodes; `None` if that did not pass the harness.
+    /// What carried the traffic between nodes, or `None` if it didn't go through the harness.
     pub network: Option<super::NetworkPath>,
 }
 
 impl TargetRecord {
-    /// The number of nodes that reports do not mention.
+    /// The usual node count, which reports don't bother to mention.
     pub const USUAL_NODES: u16 = 3;
 
     /// Returns the settings that differ from their defaults.
@@ -257,7 +262,7 @@ impl TargetRecord {
         self.settings.iter().filter(|(name, _)| !self.defaults.contains(*name))
     }
 
-    /// Returns the number of nodes, unless it is the usual one.
+    /// Returns the node count, unless it is the usual count.
     pub fn unusual_nodes(&self) -> Option<u16> {
         Some(self.nodes).filter(|nodes| *nodes != Self::USUAL_NODES)
     }

@@ -1,8 +1,9 @@
-//! What a command set out to test. Together with the recorded runs, it decides the command's result.
+//! What a command set out to test. Together with the recorded runs, this decides the command's
+//! result.
 //!
-//! Every command describes its work as *goals*, and each goal needs one run that passes. In `splitbrain run`
-//! a goal is a test, with exactly one run. In a search it is, for example, the fault `pause`, and any complete
-//! plan with a pause can meet it.
+//! Every command describes its work as *goals*, and each goal needs one passing run. In `splitbrain
+//! run`, a goal is a test, with exactly one run. In a search, a goal might be the fault `pause`,
+//! and any complete plan with a pause can meet it.
 
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -13,12 +14,12 @@ use super::{AssertionCoverage, Cause, RunRecord, RunResult};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SuitePlan {
-    /// The goals, in the order of the plan.
+    /// The goals, in plan order.
     pub goals: Vec<Goal>,
     /// What could not be evaluated, apart from the goals.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
-    /// Whether other machines run the rest of the plan.
+    /// Whether other machines run the plan's remaining goals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
 }
@@ -30,7 +31,7 @@ impl SuitePlan {
         SuitePlan { goals, ..SuitePlan::default() }
     }
 
-    /// Adds a goal. If the plan has it already, it gains the new runs.
+    /// Adds a goal. If the plan already has the goal, adds the new runs to it.
     pub fn add_goal(&mut self, goal: Goal) {
         let Some(known) = self.goals.iter_mut().find(|known| known.name == goal.name) else {
             return self.goals.push(goal);
@@ -51,8 +52,8 @@ impl SuitePlan {
         }
     }
 
-    /// Joins the plans of the numbered `parts` of a command that was split `of` ways. Each missing part
-    /// becomes a gap.
+    /// Joins the plans from a command that was split `of` ways, given its numbered `parts`. Each
+    /// missing part becomes a gap.
     pub fn join<'a>(parts: impl IntoIterator<Item = (u64, &'a SuitePlan)>, of: u64) -> SuitePlan {
         let mut whole = SuitePlan::default();
         let mut missing = Vec::from_iter(1..=of);
@@ -76,16 +77,16 @@ impl SuitePlan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Goal {
-    /// The name of a test, or a phrase such as "the fault `pause`".
+    /// A test name, or a phrase such as "the fault `pause`".
     pub name: String,
-    /// The names of the runs that test it.
+    /// The runs that test this goal, by name.
     pub runs: Vec<String>,
-    /// What to tell the user if there is no such run.
+    /// What to tell the user if no run tested this goal.
     pub why_untested: Option<String>,
 }
 
 impl Goal {
-    /// Returns the goal that the test with this name passes.
+    /// Returns a goal that requires the named test to pass.
     pub fn test(name: &str) -> Goal {
         Goal { name: name.to_string(), runs: vec![name.to_string()], why_untested: None }
     }
@@ -100,23 +101,24 @@ impl Goal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Gap {
-    /// Why not.
+    /// Why we couldn't evaluate it.
     pub cause: Cause,
     /// The explanation for the user.
     pub why: String,
 }
 
-/// All that a suite's result needs to know about a run.
+/// Everything we need to know about a run to decide the suite's result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RunOutcome {
     /// The run's name.
     pub name: String,
-    /// Its result.
+    /// The run's result.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
-    /// The assertions that held in any of its workloads, and those that should.
+    /// The assertions that held in any of the run's workloads, and the assertions that were
+    /// expected to.
     #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
     pub assertions: AssertionCoverage,
 }

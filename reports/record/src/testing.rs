@@ -1,4 +1,4 @@
-//! Builders of histories, events and faults, for the tests of the judge and the reports.
+//! Builders for histories, events and faults, used in the judge's and the reports' tests.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operat
 
 use crate::{Effect, Event, EventRecord, FaultId, FaultRecord, ProcessChange, Role};
 
-/// Collects operations in any order and builds a history of them.
+/// Collects operations in any order, and builds a history from them.
 pub struct HistoryBuilder {
     header: Header,
     operations: Vec<Operation>,
@@ -264,7 +264,7 @@ pub fn lost_write(culprit: u32, key: &str) -> Anomaly {
     }
 }
 
-/// Returns the image of a kill of three nodes.
+/// Returns a crash image in which three nodes are killed.
 pub fn crash_image() -> crate::CrashImage {
     crate::CrashImage {
         crash: crate::Crash::Kill,

@@ -1,11 +1,11 @@
-//! Formats durations, counts and sizes for people. All reports use these functions.
+//! Formats durations, counts and sizes for display. All reports use these functions.
 
 use splitbrain_history::Micros;
 
 /// A length of time: `0.4 ms`, `412 ms`, `1.01 s`, `61.2 s`, `3m 04s`.
 pub fn duration(length: Micros) -> String {
     let us = length.0;
-    // Each range ends where its format would round up to one digit more.
+    // Each range ends where rounding would add another digit.
     match us {
         0..9_950 => format!("{:.1} ms", us as f64 / 1e3),
         9_950..999_500 => format!("{:.0} ms", us as f64 / 1e3),
@@ -26,7 +26,7 @@ pub fn after(length: Micros) -> String {
     }
 }
 
-/// A point in time since the start of the run, to the millisecond: `14.970 s`.
+/// A time since the run started, to the millisecond: `14.970 s`.
 pub fn moment(at: Micros) -> String {
     format!("{:.3} s", at.as_secs_f64())
 }

@@ -1,4 +1,5 @@
-//! A suite as GitHub Actions annotations ("Workflow commands for GitHub Actions", docs.github.com).
+//! Exports a suite as GitHub Actions annotations (see "Workflow commands for GitHub Actions",
+//! docs.github.com).
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! A suite as JUnit XML, with one test case for each run.
+//! Exports a suite as JUnit XML, with one test case for each run.
 //!
 //! A failed run is a `failure`. An undecided or aborted run is an `error` and never `skipped`,
 //! because CI systems show skipped tests as green.
@@ -40,7 +40,7 @@ pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     to.write_all(xml.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}").as_bytes())
 }
 
-/// Returns the error that stands for the runs that did not take place.
+/// Returns an error test case that stands in for the runs that never happened.
 fn missing_runs_case(suite: &SuiteRecord) -> TestCase {
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
     status.set_type("missing").set_message(&suite.exit_reason);
@@ -71,7 +71,7 @@ fn case_status(suite: &SuiteRecord, run: &RunRecord) -> TestCaseStatus {
     status
 }
 
-/// Names the cause of a failure: an anomaly, a gate, or a canary that showed no anomaly.
+/// Names a failure's cause: an anomaly, a gate, or a canary that showed no anomaly.
 fn violated(run: &RunRecord) -> String {
     if run.expect == Expect::Pass
         && let Some(shown) = main_anomaly(&run.judgements, None)
@@ -86,7 +86,7 @@ fn violated(run: &RunRecord) -> String {
     broken.first().map_or("violation".to_string(), |gate| format!("gate-{gate}"))
 }
 
-/// Describes the main anomaly, the missed gates and evidence, and the command for a replay.
+/// Describes the main anomaly, any unmet gates and evidence requirements, and the replay command.
 fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
     let mut lines = Vec::new();
     if let Some(MainAnomaly { anomaly: first, .. }) = main_anomaly(&run.judgements, run.main_kind())

@@ -1,4 +1,4 @@
-//! A suite as a Markdown table, for the summary page of a CI job and for the docs. Each test and
+//! Exports a suite as a Markdown table, for a CI job's summary page and for the docs. Each test and
 //! canary has a row with its expected and actual findings.
 
 use std::io::{self, Write};
@@ -7,7 +7,7 @@ use splitbrain_record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, Targ
 
 use crate::text::{database, words};
 
-/// Writes the verdict of a suite in one line, then the table.
+/// Writes a suite's verdict on one line, followed by the table.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {
     if let Some(record) = &suite.database {
         writeln!(
@@ -71,7 +71,7 @@ fn cells(suite: &SuiteRecord, run: &RunRecord) -> [String; 7] {
     ]
 }
 
-/// Formats the findings of the control and the fault-free run. Empty if the run has neither.
+/// Formats what a canary's control and fault-free run found. Empty if the run has neither.
 fn control_cell(suite: &SuiteRecord, run: &RunRecord) -> String {
     let mut parts = Vec::new();
     if let Some(control) = words::control(suite, run) {
@@ -83,7 +83,7 @@ fn control_cell(suite: &SuiteRecord, run: &RunRecord) -> String {
     parts.join("; ")
 }
 
-/// The fault-free run of a canary.
+/// Returns a canary's fault-free run.
 fn fault_free<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
     let is_its =
         |part: &Purpose| matches!(part, Purpose::FaultFree { of, .. } if *of == canary.name);
@@ -94,7 +94,7 @@ fn finding(run: &RunRecord) -> String {
     escaped(&words::finding(run))
 }
 
-/// Formats the name and settings of a target: `store raft`, `replication=async`.
+/// Formats a target's name and settings: `store raft`, `replication=async`.
 fn target(target: &TargetRecord) -> String {
     let mut cells = vec![words::target(target)];
     let set = target.settings.iter().filter(|(name, _)| *name != "profile");
@@ -102,7 +102,7 @@ fn target(target: &TargetRecord) -> String {
     cells.join(" ")
 }
 
-/// Formats the settings in which a control differs from its canary.
+/// Formats the settings that differ between a control and its canary.
 fn differing(canary: &TargetRecord, control: &TargetRecord) -> String {
     let mut settings = Vec::new();
     for (name, value) in words::differing(canary, control) {
@@ -121,7 +121,7 @@ fn differing(canary: &TargetRecord, control: &TargetRecord) -> String {
     }
 }
 
-/// Formats the faults of a run by kind and form, with the number that took effect.
+/// Formats a run's faults by kind and form, with how many took effect.
 pub(crate) fn faults(run: &RunRecord) -> String {
     let mut counts: Vec<FaultCount> = Vec::new();
     for fault in &run.faults {
@@ -143,10 +143,10 @@ pub(crate) fn faults(run: &RunRecord) -> String {
     counts.iter().map(FaultCount::describe).collect::<Vec<_>>().join(", ")
 }
 
-/// The faults of one kind and form in a run.
+/// Counts a run's faults for one kind and form.
 struct FaultCount {
     name: String,
-    /// The number that took effect.
+    /// How many faults took effect.
     seen: u64,
     planned: u64,
 }
@@ -164,7 +164,7 @@ pub(crate) fn code(text: &str) -> String {
     format!("`{}`", escaped(text))
 }
 
-/// Escapes a string for a table cell, which a `|` or a newline would end.
+/// Escapes a string for a table cell, since a `|` or a newline would end the cell.
 fn escaped(text: &str) -> String {
     text.replace('|', "\\|").replace(['\n', '\r'], " ")
 }

@@ -1,4 +1,6 @@
-//! Results in formats for other programs.
+//! Exports results in formats that other programs read. For example, a CI job can list each run as
+//! a test case (`junit`), annotate the failures (`github`), and put a table on its summary page
+//! (`markdown`).
 
 pub mod github;
 pub mod junit;

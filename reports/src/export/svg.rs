@@ -1,4 +1,8 @@
-//! A run as an SVG image: latency, throughput and node roles over time, with the faults shaded.
+//! Draws a run as an SVG image: latency, throughput and node roles over time, with the faults
+//! shaded.
+//!
+//! For example, killing the leader shows up as a shaded band. Inside it, the throughput drops, the
+//! failed operations get their own color, and another node's row changes to leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -23,7 +27,7 @@ const LEGEND: u32 = 170;
 const ROW: u32 = 18;
 const PLOT: u32 = WIDTH - AXIS - LEGEND;
 
-/// The rows for the faults' labels, and the most faults that get one.
+/// How many rows the fault labels use, and how many faults get a label at most.
 const LABEL_ROWS: usize = 4;
 const LABELS_MAX: usize = 8;
 
@@ -34,7 +38,7 @@ const SHADE: RGBAColor = RGBAColor(110, 118, 129, 0.18);
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 type Drawn = Result<(), Box<dyn Error>>;
 
-/// The outcome of an operation. Later ones are drawn on top.
+/// An operation's outcome. Later variants are drawn on top.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Ok,
@@ -43,7 +47,7 @@ enum Class {
     Anomalous,
 }
 
-/// One operation, or one execution of a command.
+/// One operation, or one command execution.
 struct Point {
     sent: Micros,
     took: Micros,
@@ -147,7 +151,7 @@ impl Picture<'_> {
         self.timeline.window.from.as_secs_f64()..self.timeline.window.to.as_secs_f64()
     }
 
-    /// Returns the horizontal position of a time.
+    /// Converts a time to a horizontal position.
     fn x(&self, at: Micros) -> i32 {
         let Range { start, end } = self.seconds();
         let share = ((at.as_secs_f64() - start) / (end - start)).clamp(0.0, 1.0);
@@ -189,7 +193,7 @@ impl Picture<'_> {
             .y_label_formatter(&format)
             .draw()?;
 
-        // One dot for every few pixels bounds the size of the file.
+        // Draw at most one dot every few pixels, to limit the file size.
         let mut dots = BTreeMap::new();
         for point in &self.points {
             let position = (point.sent.as_secs_f64(), micros(point));

@@ -1,6 +1,8 @@
-//! The Markdown table of findings on the page of a real store: one row for each run, over all
-//! its repetitions. If the built-in store ran a suite named after that store, its result is shown
-//! beside it.
+//! Generates the Markdown findings table for a real store's documentation page.
+//!
+//! Each run gets one row that covers all its repetitions. For example, if a run lost writes in 3
+//! out of 5 repetitions, its row shows the range of lost write counts, and `3 of 5`. If the
+//! built-in store ran a suite named after the real store, we show its result alongside.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +12,10 @@ use splitbrain_record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRec
 use crate::export::markdown::{code, faults};
 use crate::text::words::{self, CountRange};
 
-/// The name of the built-in store.
+/// The built-in store's name.
 const BUILT_IN: &str = "store";
 
-/// Identifies a row of the table.
+/// Identifies a table row.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RowKey<'a> {
     version: String,
@@ -37,22 +39,22 @@ impl<'a> RowKey<'a> {
 
 /// The repetitions of one run.
 struct Repetitions<'a> {
-    /// The formatted settings of the first.
+    /// The first repetition's settings, formatted.
     settings: String,
     runs: Vec<&'a RunRecord>,
 }
 
-/// Renders a Markdown table with a row for each run of a real store that has a verdict. The repetitions of
-/// a run share its row.
+/// Renders a Markdown table with a row for each real store's run that has a verdict. A run's
+/// repetitions share one row.
 ///
-/// The built-in store *imitates* a run if it has one of the same name and purpose, in a suite that is named
-/// after the real store. The result of the imitation is in the same row.
+/// The built-in store *imitates* a run if it has a run with the same name and purpose, in a suite
+/// named after the real store. The imitation's result goes in the same row.
 pub fn table(suites: &[SuiteRecord]) -> String {
     let mut real: BTreeMap<RowKey<'_>, Repetitions<'_>> = BTreeMap::new();
-    // By the names of the imitated store and the run.
+    // Keyed by the imitated store's name and the run's name.
     let mut built_in: BTreeMap<(&str, &str), Repetitions<'_>> = BTreeMap::new();
 
-    // A suite that ran with `--set` (`has_answer`) is left out, because its settings were the user's.
+    // Skip suites that ran with `--set` (`has_answer`), because they used the user's settings.
     for suite in suites.iter().filter(|suite| !suite.has_answer) {
         for run in suite.runs.iter().filter(|run| is_listed(run)) {
             let empty = || Repetitions { settings: settings(suite, run), runs: Vec::new() };
@@ -79,7 +81,7 @@ pub fn table(suites: &[SuiteRecord]) -> String {
     table
 }
 
-/// Whether a run has a verdict, and is not the fault-free run of a canary.
+/// Whether a run has a verdict, and is not a canary's fault-free run.
 fn is_listed(run: &RunRecord) -> bool {
     let is_decided = match run.verdict {
         Verdict::Fail => true,
@@ -89,7 +91,7 @@ fn is_listed(run: &RunRecord) -> bool {
     is_decided && !matches!(run.purpose, Purpose::FaultFree { .. })
 }
 
-/// Returns the cells of a row. The last two are empty unless the built-in store imitated the run.
+/// Returns a row's cells. The last two are empty unless the built-in store imitated the run.
 fn cells(
     key: &RowKey<'_>,
     real: &Repetitions<'_>,
@@ -125,7 +127,7 @@ fn number(version: &str) -> &str {
     &number[..end]
 }
 
-/// The settings that are changed in a run, or in the canary or the control that belongs to it.
+/// Formats the settings that were changed in a run, or in its matching canary or control.
 fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
     let twin = match &run.purpose {
         Purpose::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
@@ -158,7 +160,7 @@ fn guaranteed(run: &RunRecord) -> String {
     }
 }
 
-/// Formats the range of each kind of anomaly over the runs, and the broken gates.
+/// Formats the count range for each anomaly kind across the runs, and the broken gates.
 fn found(runs: &[&RunRecord]) -> String {
     let mut ranges: BTreeMap<AnomalyKind, CountRange> = BTreeMap::new();
     for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
@@ -179,7 +181,8 @@ fn broken_gates(run: &RunRecord) -> Vec<String> {
     words::gate_names(run, Outcome::is_broken)
 }
 
-/// Formats the number of runs with a finding, or of all runs if none had one.
+/// Formats how many runs had a finding, such as `3 of 5`. If none did, all runs agree, so we show
+/// `5 of 5`.
 fn how_often(runs: &[&RunRecord]) -> String {
     let has_failed =
         |run: &RunRecord| run.verdict == Verdict::Fail || !broken_gates(run).is_empty();

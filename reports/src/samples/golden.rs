@@ -1,4 +1,4 @@
-//! Compares the reports of the sample suites with the files in `reports/samples/`.
+//! Compares the sample suites' reports with the files in `reports/samples/`.
 //!
 //! `SPLITBRAIN_UPDATE_SAMPLES=1 cargo test -p splitbrain-reports` updates the files.
 
@@ -22,7 +22,7 @@ fn unwrapped(text: &str) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
-/// Compares a report with its file, and checks the rules of layout that hold for every report.
+/// Compares a report with its file, and checks the layout rules that every report must follow.
 pub(super) fn golden(name: &str, text: &str) {
     for line in text.lines() {
         assert!(without_color(line).chars().count() <= 120, "{name}: too wide: {line}");
@@ -60,7 +60,7 @@ fn compare(name: &str, text: &str) {
     }
 }
 
-/// Renders the screen of `run` for a terminal with this many columns.
+/// Renders what `run` prints on a terminal with this many columns.
 pub(super) fn on_screen((suite, details): &Sample, columns: usize, style: &Style) -> String {
     let detail = |run: &RunRecord| details.get(&run.name).cloned();
     let width = text::name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));

@@ -1,4 +1,4 @@
-//! Builders of small histories, events and records for the tests of this crate.
+//! Builders for the small histories, events and records that this crate's tests use.
 //!
 //! [`suites`] builds whole suites from them, and [`golden`] compares their reports with the files
 //! in `reports/samples/`.

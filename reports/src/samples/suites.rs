@@ -27,13 +27,13 @@ use splitbrain_record::{
 use super::{Events, HistoryBuilder, fault};
 use crate::text::{self, HistoryReport, RunDetail, Style};
 
-/// A suite and, by the names of its runs, their histories and events.
+/// A suite, and each run's history and events by run name.
 pub(crate) type Sample = (SuiteRecord, BTreeMap<String, RunDetail>);
 
 const BEGAN: u64 = 1_240_000;
 const ENDED: u64 = 9_240_000;
 
-/// How a node answers at a moment.
+/// How a node responds at a given time.
 enum Answer {
     Ok,
     Slow,
@@ -41,7 +41,7 @@ enum Answer {
     Timeout,
 }
 
-/// Six clients, two for each node, on four registers for eight seconds.
+/// Builds a load of six clients, two per node, using four registers for eight seconds.
 fn register_load(answer: impl Fn(u16, u64) -> Answer) -> HistoryBuilder {
     let mut builder = HistoryBuilder::new("register", 3);
     let mut value = 100;
@@ -54,7 +54,8 @@ fn register_load(answer: impl Fn(u16, u64) -> Answer) -> HistoryBuilder {
         let key = (step % 4) as usize;
         let name = format!("r{key}");
         value += 1;
-        // One step in three is a read. Later steps take turns, so that every node gets writes.
+        // One step in three is a read. Later on we rotate the pattern, so that every node gets
+        // writes.
         let turn = if step < 72 { step } else { step + step / 3 };
         match (answer(node, from), turn % 3) {
             (Answer::Ok, 0) => builder.read(client, node, &name, held[key], from, from + took),
@@ -80,7 +81,7 @@ fn register_load(answer: impl Fn(u16, u64) -> Answer) -> HistoryBuilder {
     builder
 }
 
-/// Adds the final read of a register, and a local read at each node.
+/// Adds a register's final read, and a local read at each node.
 fn final_reads(builder: &mut HistoryBuilder, key: &str, value: Option<i64>, from: u64) {
     builder.final_read(100, 1, key, value, from, from + 1_100);
     for node in 1..=3 {
@@ -91,7 +92,7 @@ fn final_reads(builder: &mut HistoryBuilder, key: &str, value: Option<i64>, from
     }
 }
 
-/// Three nodes come up, `n1` leads.
+/// Three nodes come up, and `n1` leads.
 fn fault_free_events() -> Events {
     let mut events = Events::default();
     for node in 1..=3 {
@@ -196,11 +197,11 @@ struct RunSpec {
     workload: &'static str,
     expectation: Expect,
     result: RunResult,
-    /// The reason of the result. Replaced by the violation if the run has one.
+    /// The reason for the result. If the run has a violation, we use that instead.
     why: &'static str,
 }
 
-/// Adds that every node caught up when a fault was healed.
+/// Adds events showing that every node caught up as soon as a fault was healed.
 fn with_catch_ups(mut events: Vec<EventRecord>, faults: &[FaultRecord]) -> Vec<EventRecord> {
     for (fault, us) in faults.iter().filter_map(|fault| Some((fault.id, fault.healed?))) {
         let caught_up = |node| EventRecord { us, event: Event::CaughtUp { fault, node } };
@@ -210,7 +211,7 @@ fn with_catch_ups(mut events: Vec<EventRecord>, faults: &[FaultRecord]) -> Vec<E
     events
 }
 
-/// Builds the record of a run and computes its measures.
+/// Builds a run's record and computes its measurements.
 fn run(
     spec: RunSpec,
     builder: &HistoryBuilder,
@@ -509,7 +510,7 @@ pub(crate) fn lost_write_on_raft() -> Sample {
     suite("leader-failover", vec![bad, good], 1, "a violation was proven")
 }
 
-/// A recorded run of `tests/runs/`, as the only run of a suite.
+/// Returns a suite that contains just one recorded run from `tests/runs/`.
 pub(crate) fn recorded(case: &str, code: u8, reason: &str) -> Sample {
     let directory =
         std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("judge/tests/runs").join(case);
@@ -552,7 +553,7 @@ pub(crate) fn partition_without_effect() -> Sample {
     suite("leader-failover", vec![run], 3, reason)
 }
 
-/// The report of `check` on a history with one stale read.
+/// Returns the `check` report for a history with one stale read.
 pub(crate) fn stale_read_checked(style: &Style) -> String {
     let mut builder = HistoryBuilder::new("register", 3);
     builder.write(1, 1, "r3", 7, 1_970_000, 1_972_000);
@@ -580,7 +581,7 @@ pub(crate) fn stale_read_checked(style: &Style) -> String {
     text::history_report(&history_report, style)
 }
 
-/// The report of `check` on a history with a read skew.
+/// Returns the `check` report for a history with read skew.
 pub(crate) fn read_skew_checked(style: &Style) -> String {
     let mut builder = HistoryBuilder::new("append", 3);
     let mut transaction = |client, node, steps: Vec<(Step, StepReply)>, from, to| {

@@ -1,8 +1,11 @@
-//! The section LOSSES, with which the report of `run SUITE --set ...` begins: what the store lost
-//! under each fault with the user's settings, and which other settings lost nothing.
+//! The LOSSES section, which opens the report for `run SUITE --set ...`. It shows what the store
+//! lost under each fault with the user's settings, and which other settings lost nothing.
 //!
-//! An anomaly that was found is always shown. A zero is shown only if a checker that could have found
-//! the anomaly decided, in a run with enough evidence. Everything else is "not measured".
+//! For example, if a test loses writes with `--set wait=0` and passes when repeated with `wait=1`,
+//! the table shows the lost writes, and a note says `no anomalies with --set wait=1`.
+//!
+//! We always show anomalies that were found. We only show a zero if a checker that could have found
+//! the anomaly reached a verdict, in a run with enough evidence. Everything else is "not measured".
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,21 +24,21 @@ use splitbrain_record::FaultKind;
 
 const NOT_MEASURED: &str = "not measured";
 
-/// The index of the column `also found`. It is left out if it is empty, because the table is wide.
+/// The `also found` column's index. The table is wide, so we drop this column if it is empty.
 const ALSO_FOUND: usize = 3;
 
-/// The faults that every operator must expect. One that no run injects still gets a row.
+/// The faults that every operator must expect. They get a row even if no run injects them.
 const COMMON_FAULTS: [FaultKind; 4] =
     [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition, FaultKind::PowerFailure];
 
-/// The checkers that find lost writes in workloads to which `lost-write` does not apply.
+/// The checkers that find lost writes in workloads where `lost-write` doesn't apply.
 const FIND_LOSSES: [&str; 4] = ["queue", "counter", "log", "jobs"];
 
-/// The share of the CPUs that other programs may use during runs whose latencies are compared. On a
-/// busier machine, latencies mostly show the wait for a processor.
+/// We only compare latencies if other programs used at most this share of CPU time. On a busier
+/// machine, latencies mostly reflect waiting for a CPU.
 const BACKGROUND_CPU_MAX: f64 = 0.5;
 
-/// Returns the suite without the runs that only tried other settings than the user's.
+/// Returns the suite without the runs that only tried alternatives to the user's settings.
 pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> {
     let mut own = Cow::Borrowed(suite);
     if suite.has_answer && suite.runs.iter().any(|run| run.purpose == Purpose::Test) {
@@ -44,7 +47,7 @@ pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> 
     own
 }
 
-/// Renders the table and its notes, beginning with an empty line. Empty without `--set`.
+/// Renders the table and its notes, starting with an empty line. Empty without `--set`.
 pub(super) fn section(suite: &SuiteRecord) -> Vec<String> {
     let runs: Vec<&RunRecord> =
         suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
@@ -96,7 +99,7 @@ fn row(run: &RunRecord, common: &TargetRecord) -> Vec<String> {
     ]
 }
 
-/// Names a kind of fault that no run injected, or none at the leader. A fault at a follower says
+/// Names a fault kind if no run injected it, or never at the leader. A fault at a follower says
 /// little about the same fault at the leader.
 fn untested(kind: FaultKind, runs: &[&RunRecord]) -> Option<String> {
     let faults = runs.iter().flat_map(|run| &run.faults);
@@ -110,15 +113,15 @@ fn untested(kind: FaultKind, runs: &[&RunRecord]) -> Option<String> {
     (has_leader && spared_leader).then(|| format!("{} of leader", kind.noun()))
 }
 
-/// Names the store with the settings that differ from its defaults. Those that the user has `given` with
-/// `--set` are named in any case: `redis with appendonly no (the default)`.
+/// Names the store with its non-default settings. Settings `given` with `--set` are always named:
+/// `redis with appendonly no (the default)`.
 fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
     let is_given = |name: &str| given.iter().any(|given| given == name);
     let mut settings = Vec::new();
     if target.unusual_nodes().is_some() || is_given("nodes") {
         settings.push(units::counted(target.nodes.into(), "node"));
     }
-    // The profile is left out here, because it is part of the store's name below.
+    // Skip the profile, since it is part of the store's name below.
     for (name, value) in target.settings.iter().filter(|(name, _)| *name != "profile") {
         if !target.defaults.contains(name) {
             settings.push(format!("{name} {value}"));
@@ -127,7 +130,8 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
         }
     }
 
-    // A given setting that the record lacks was set to an empty value, which is not recorded.
+    // If a given setting is missing from the record, it was set to an empty value, which we don't
+    // record.
     let empty =
         given.iter().filter(|name| *name != "nodes" && !target.settings.contains_key(*name));
     settings.extend(empty.map(|name| format!("no {name}")));
@@ -138,12 +142,12 @@ fn store_with_settings(target: &TargetRecord, given: &[String]) -> String {
     } else if !target.settings.contains_key("profile") {
         format!("{store} with its default settings")
     } else {
-        // The name includes a profile.
+        // The store's name already includes the profile.
         store
     }
 }
 
-/// Formats what the title does not say about a run's target: ` (with lwt true)`.
+/// Formats the details about a run's target that the title leaves out: ` (with lwt true)`.
 fn own_settings(target: &TargetRecord, common: &TargetRecord) -> String {
     let unshared = target.changed().filter(|(name, _)| !common.settings.contains_key(*name));
     let mut own: Vec<String> = unshared.map(|(name, value)| format!("{name} {value}")).collect();
@@ -157,7 +161,7 @@ fn own_settings(target: &TargetRecord, common: &TargetRecord) -> String {
     if own.is_empty() { String::new() } else { format!(" (with {})", words::row(&own)) }
 }
 
-/// Names the first fault of a run with its victims, and the kinds of the others: `kill of leader,
+/// Names a run's first fault with its victims, and the other faults by kind: `kill of leader,
 /// promote`.
 pub(crate) fn faults(run: &RunRecord) -> String {
     let mut names = Vec::new();
@@ -171,7 +175,7 @@ pub(crate) fn faults(run: &RunRecord) -> String {
         }
     }
 
-    // The stale reads of such a run can be those of the restored copy.
+    // Mention the backup, since the run's stale reads may come from the restored copy.
     if let Some(backup) = run.check(&CheckName::Backup) {
         names.push(backup.name.to_string());
     }
@@ -189,7 +193,7 @@ fn fault_with_victims(fault: &FaultRecord, cluster_size: u16) -> String {
     words::fault_in_short(fault)
 }
 
-/// Returns whether the run tested enough for the absence of an anomaly to mean something.
+/// Returns whether the run tested enough that finding no anomaly means something.
 pub(crate) fn is_conclusive(run: &RunRecord) -> bool {
     matches!(run.result, RunResult::Pass | RunResult::Fail)
         && run.live_check.stopped.is_none()
@@ -213,7 +217,7 @@ fn is_strongest(checker: &str) -> bool {
     checker.parse().is_ok_and(Level::is_strongest)
 }
 
-/// Formats the lost writes, out of those whose loss the checkers would have noticed.
+/// Formats the lost writes, out of all writes whose loss the checkers would have noticed.
 fn lost_writes(run: &RunRecord) -> String {
     let lost = count(run, AnomalyKind::LostWrite);
     let acknowledged = lost_write_counter(run, "acknowledged");
@@ -231,13 +235,13 @@ fn lost_writes(run: &RunRecord) -> String {
     }
 }
 
-/// Formats the result of a run in which no lost write was found: a zero, if the run proves one.
+/// Formats the cell for a run that found no lost writes. This is only a zero if the run proves it.
 fn none_lost(run: &RunRecord, acknowledged: u64) -> String {
     if !is_conclusive(run) {
         return NOT_MEASURED.to_string();
     }
 
-    // A write may have been lost before it was overwritten.
+    // Don't count overwritten writes, since they may have been lost before they were overwritten.
     let overwritten = lost_write_counter(run, "superseded");
     let judged = acknowledged.saturating_sub(overwritten + lost_write_counter(run, "unjudged"));
 
@@ -250,7 +254,7 @@ fn none_lost(run: &RunRecord, acknowledged: u64) -> String {
     }
 }
 
-/// Returns a counter of the checker `lost-write`, or 0 if that checker did not decide.
+/// Returns a counter from the `lost-write` checker, or 0 if that checker was undecided.
 fn lost_write_counter(run: &RunRecord, name: &str) -> u64 {
     let checker = AnomalyKind::LostWrite.name();
     match run.judgements.iter().find(|judgement| judgement.checker == checker) {
@@ -261,13 +265,14 @@ fn lost_write_counter(run: &RunRecord, name: &str) -> u64 {
     }
 }
 
-/// Counts the acknowledged writes that the store discarded in conflicts, as its level allows.
+/// Counts the acknowledged writes that the store discarded in conflicts, as its consistency level
+/// allows.
 pub(crate) fn discarded_writes(run: &RunRecord) -> u64 {
     let discarded = run.judgements.iter().find_map(Judgement::discarded_writes);
     discarded.map_or(0, |writes| writes.discarded)
 }
 
-/// Formats the stale reads, out of the successful reads of the load.
+/// Formats the stale reads, out of all successful reads in the load.
 fn stale_reads(run: &RunRecord) -> String {
     use OpKind::{List, Read, ReadGuarded, ReadList};
     let is_read = |kind| matches!(kind, Read | List | ReadList | ReadGuarded);
@@ -284,8 +289,8 @@ fn stale_reads(run: &RunRecord) -> String {
     }
 }
 
-/// Formats the anomalies that have no column of their own. For a run that failed without any anomaly it
-/// names the broken gates, so that no failed run looks clean.
+/// Formats the anomalies that don't have their own column. If a run failed without any anomaly, we
+/// name the broken gates instead, so that no failed run looks clean.
 fn also_found(run: &RunRecord) -> String {
     let mut found = words::found(&run.judgements);
     if found.is_empty() && run.result == RunResult::Fail {
@@ -310,8 +315,8 @@ fn writes_stopped(run: &RunRecord) -> String {
     words::outage(run.unavailability)
 }
 
-/// Returns the median latency of the most frequent kind of successful write; `None` unless the machine
-/// is known to have had processors to spare.
+/// Returns the median latency for the most frequent kind of successful write. Returns `None` unless
+/// we know that the machine had CPU to spare.
 pub(crate) fn write_latency(run: &RunRecord) -> Option<Micros> {
     let was_idle = run.background_cpu.is_some_and(|share| share <= BACKGROUND_CPU_MAX);
     if !was_idle {
@@ -334,13 +339,13 @@ pub(crate) fn alternatives<'s>(suite: &'s SuiteRecord, run: &RunRecord) -> Vec<&
     suite.runs.iter().filter(|other| other.purpose == purpose).collect()
 }
 
-/// Returns whether a run passed without any anomaly, not even a known one.
+/// Returns whether a run passed without any anomalies, not even known bugs.
 pub(crate) fn is_clean(run: &RunRecord) -> bool {
     run.result == RunResult::Pass && run.verdict == Verdict::Pass
 }
 
-/// Renders all anomalies of a run, and the results of its *alternatives*: the runs that repeated it with
-/// other settings, under the same faults.
+/// Renders all anomalies in a run, and the results from its *alternatives*: the runs that repeated
+/// it with other settings, under the same faults.
 fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let found = BTreeMap::from_iter(words::distinct(&run.judgements));
     if found.is_empty() {
@@ -352,8 +357,8 @@ fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     for other in &alternatives {
         lines.extend(table::wrapped("    ", &alternative_result(run, other)));
         if is_clean(other) {
-            // These settings prevent every anomaly of this run. Warn if a suite that ships with the store
-            // shows one of them to be unsafe, and say what they cost.
+            // These settings prevent every anomaly in this run. Warn if a suite that ships with the
+            // store shows that any of them is unsafe, and say what they cost.
             lines.extend(scenarios::objections(&suite.scenarios, &run.target, &other.target));
             lines.extend(table::wrapped("      ", &cost(run, other)));
         }
@@ -367,7 +372,7 @@ fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// Renders the settings with which a failed test passed, for its story.
+/// Renders the settings that made a failed test pass, for the test's story.
 pub(super) fn remedies(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let Some(other) =
         alternatives(suite, run).into_iter().find(|other| suite.has_answer && is_clean(other))
@@ -402,7 +407,7 @@ fn alternative_result(run: &RunRecord, other: &RunRecord) -> String {
     }
 }
 
-/// Describes the latency and the outage of writes with the settings of `other`.
+/// Describes the write latency and the outage with `other`'s settings.
 fn cost(run: &RunRecord, other: &RunRecord) -> String {
     let mut text = match (write_latency(run), write_latency(other)) {
         (Some(before), Some(after)) => {
@@ -427,7 +432,7 @@ mod tests {
     use super::*;
     use crate::samples::release_gate;
 
-    /// Returns a suite as `--set` leaves it: a run that lost writes, and its passing alternative.
+    /// Returns a suite like `--set` produces: a run that lost writes, and its passing alternative.
     fn failed() -> SuiteRecord {
         let (mut suite, _) = release_gate();
         suite.runs.retain(|run| matches!(run.purpose, Purpose::Canary | Purpose::Control { .. }));

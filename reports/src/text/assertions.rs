@@ -1,11 +1,11 @@
-//! Failed assertions and commands in the full report.
+//! Renders failed assertions and commands for the full report.
 
 use splitbrain_judge::wording;
 use splitbrain_record::{CheckName, Incident, RunRecord, units};
 
 use super::table;
 
-/// The number of incidents that a run shows. The section GATES lists all.
+/// The maximum number of incidents to show per run. The GATES section lists them all.
 const SHOWN_MAX: usize = 3;
 
 /// Says what failed, where, when and under which fault.
@@ -31,7 +31,7 @@ fn answers(run: &RunRecord, incident: &Incident) -> Vec<(&'static str, String)> 
     answers
 }
 
-/// Renders the failed assertions, and the end of the output of each command that did not hold.
+/// Renders the failed assertions, and the last output lines from each command that did not hold.
 pub(super) fn incidents(run: &RunRecord) -> Vec<String> {
     let mut shown = Vec::from_iter(&run.incidents);
     shown.sort_by_key(|incident| Some(*incident) != run.main_incident());

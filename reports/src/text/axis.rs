@@ -1,7 +1,16 @@
-//! The horizontal axis of a counterexample's diagram, and the rows that are drawn along it.
+//! The horizontal axis in a counterexample diagram, and the rows drawn along it.
 //!
-//! The axis shows the order of events and is not to scale, because a proof depends on the order and
-//! may mix milliseconds with minutes. `//` marks a gap longer than [`GAP`].
+//! The axis shows the order of events, and is not to scale. A proof depends on the order, and may
+//! mix milliseconds with minutes. Each invocation and completion gets a tick, and `//` marks a gap
+//! longer than [`GAP`]. For example, two quick writes and a read seven seconds later look like
+//! this:
+//!
+//! ```text
+//! |--|--|--|---//--|--|
+//! [==]         //
+//!       [==]   //
+//!              //  [==]
+//! ```
 
 use splitbrain_history::{Micros, Operation};
 
@@ -9,10 +18,10 @@ use splitbrain_history::{Micros, Operation};
 const GAP: Micros = Micros(100_000);
 /// The distance between adjacent events, in columns.
 pub(super) const WIDE: TickSpacing = TickSpacing { near: 3, gap: 6 };
-/// Used if the diagram does not fit with [`WIDE`].
+/// The spacing to use if the diagram doesn't fit with [`WIDE`].
 pub(super) const NARROW: TickSpacing = TickSpacing { near: 2, gap: 3 };
 
-/// The columns between two ticks, without and with a gap mark.
+/// The number of columns between two ticks, without and with a gap mark.
 #[derive(Clone, Copy)]
 pub(super) struct TickSpacing {
     near: usize,
@@ -28,21 +37,21 @@ struct Tick {
     gap_before: bool,
 }
 
-/// Consecutive ticks that share one label, such as the name of the leader.
+/// Consecutive ticks that share one label, such as the leader's name.
 pub(super) struct Segment {
-    /// The index of its first tick.
+    /// The index of the segment's first tick.
     first: usize,
     text: String,
 }
 
-/// The ticks of some operations, in the order of the history.
+/// The ticks for a set of operations, in history order.
 pub(super) struct Axis {
     ticks: Vec<Tick>,
 }
 
 impl Axis {
-    /// Returns an axis with a tick for each invocation and each definite completion. They have no
-    /// columns until [`Axis::place_ticks`] is called.
+    /// Returns an axis with a tick for each invocation and each definite completion. The ticks have
+    /// no columns until [`Axis::place_ticks`] is called.
     pub(super) fn new(operations: &[&Operation]) -> Axis {
         let began = operations.iter().map(|operation| operation.invoked);
         let ended = operations
@@ -61,7 +70,8 @@ impl Axis {
         Axis { ticks }
     }
 
-    /// Divides the axis wherever the label changes. `label` gets the times of a tick and the next.
+    /// Splits the axis wherever the label changes. `label` takes a tick's time and the next tick's
+    /// time.
     pub(super) fn segments(&self, label: impl Fn(Micros, Micros) -> String) -> Vec<Segment> {
         let mut segments: Vec<Segment> = Vec::new();
         for (index, tick) in self.ticks.iter().enumerate() {
@@ -74,14 +84,14 @@ impl Axis {
         segments
     }
 
-    /// Assigns a column to every tick, leaving room for the labels in these rows of segments.
+    /// Assigns a column to every tick, leaving room for the segment labels in each of `rows`.
     pub(super) fn place_ticks(&mut self, spacing: TickSpacing, rows: &[&[Segment]]) {
         for index in 1..self.ticks.len() {
             let step = if self.ticks[index].gap_before { spacing.gap } else { spacing.near };
             let mut column = self.ticks[index - 1].column + step;
 
             for segments in rows {
-                // Leave room for the label of the segment that ends here.
+                // If a segment ends here, leave room for its label.
                 if let Some([ending, _]) = segments.windows(2).find(|pair| pair[1].first == index) {
                     column = column.max(self.start_of(ending) + ending.text.chars().count() + 2);
                 }
@@ -137,7 +147,7 @@ impl Axis {
         Some(line)
     }
 
-    /// Renders the bar of an operation. It ends with an arrow if the outcome is unknown.
+    /// Renders an operation's bar. It ends with an arrow if the outcome is unknown.
     pub(super) fn bar(&self, operation: &Operation) -> String {
         let first = self.column_of(operation.invoked.seq).unwrap_or(0);
         let end = operation.ended().and_then(|seq| self.column_of(seq));
@@ -158,12 +168,12 @@ impl Axis {
         segments.windows(2).all(|pair| pair[0].text.chars().count() < room(pair))
     }
 
-    /// Returns the first column of a segment.
+    /// Returns a segment's first column.
     fn start_of(&self, segment: &Segment) -> usize {
         self.ticks[segment.first].column
     }
 
-    /// Returns the column of the event with this sequence number.
+    /// Returns the column for the event with this sequence number.
     fn column_of(&self, seq: u64) -> Option<usize> {
         self.ticks.iter().find(|tick| tick.seq == seq).map(|tick| tick.column)
     }

@@ -1,4 +1,12 @@
-//! The screen that `run` prints: a line for each test, the failures, and the verdict as the last line.
+//! The screen that `run` prints: a line for each test, then the failures, and the verdict on the
+//! last line. For example:
+//!
+//! ```text
+//! FAIL  leader-killed   1 lost write
+//! PASS  leader-cut-off  162 operations, 1 fault, max downtime < 0.8 s
+//! ...
+//! FAIL  1 of 2 tests failed in 22.8 s (seed 0x5eed1234)
+//! ```
 
 use splitbrain_history::Micros;
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
@@ -8,8 +16,8 @@ use super::{
     words,
 };
 
-/// Renders the line of a finished run: `PASS  leader-killed  1,345 operations, 2 faults`. It is empty for a
-/// canary's control or fault-free run that passed.
+/// Renders the line for a finished run: `PASS  leader-killed  1,345 operations, 2 faults`. Empty
+/// for a canary's control or fault-free run that passed.
 pub fn test_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
     outcome_line(run, name_width).map(|line| theme::finish(&[line], style)).unwrap_or_default()
 }
@@ -24,25 +32,26 @@ pub(super) fn outcome_line(run: &RunRecord, name_width: usize) -> Option<String>
         (RunResult::Pass, _) => return None,
         (RunResult::Fail, Purpose::Canary) => "did not fail in the expected way".to_string(),
         (RunResult::Fail, _) => words::finding(run),
-        // The reason is too long for this line, and follows below.
+        // The reason is too long for this line, so we print it further down.
         _ => String::new(),
     };
     Some(format!("{}  {:name_width$}  {outcome}", words::result(run.result), run.name))
 }
 
-/// Renders the line of a run that will be repeated, because the machine was overloaded.
+/// Renders the line for a run that we will repeat because the machine was overloaded.
 pub fn deferred_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
     let why = "undecided on an overloaded machine; will run again, alone";
     theme::finish(&[format!("BUSY  {:name_width$}  {why}", run.name)], style)
 }
 
-/// Returns the width of the name column in the [`test_line`]s of these runs.
+/// Returns how wide the name column must be in each [`test_line`] for these runs.
 pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usize {
     let listed = runs.filter(|(_, purpose)| matches!(purpose, Purpose::Test | Purpose::Canary));
     listed.map(|(name, _)| name.len()).max().unwrap_or(0).min(26)
 }
 
-/// Counts the successful operations, or all commands. An endless driver does its work without ever exiting.
+/// Counts the successful operations or, for commands, all executions. We can't just count
+/// successful commands, since an endless driver does its work without ever exiting.
 fn work_done(run: &RunRecord) -> u64 {
     if run.commands.is_empty() { words::successes(run) } else { words::operations(run) }
 }
@@ -65,7 +74,7 @@ fn effort(run: &RunRecord) -> String {
     text
 }
 
-/// Renders everything below the lines of the tests.
+/// Renders everything below the test lines.
 pub(super) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -124,7 +133,7 @@ pub(super) fn passed(
     lines
 }
 
-/// Explains every run that did not pass. The worst one comes last, where it stays on the screen.
+/// Explains every run that did not pass. The worst run comes last, so that it stays on the screen.
 fn stories(
     suite: &SuiteRecord,
     own: &SuiteRecord,

@@ -1,4 +1,8 @@
-//! `finding.md`: a finding as a page for the store's issue tracker, for readers who do not know Splitbrain.
+//! Renders `finding.md`, a bug report that can be pasted into the store's issue tracker.
+//!
+//! Its readers don't know Splitbrain, so it has the usual sections (setup, steps, expected and
+//! observed), and describes each fault as something they can do by hand. For example, a `kill`
+//! fault becomes the step "kill the leader n1 with SIGKILL", with the time and when to restart it.
 
 use std::collections::BTreeMap;
 
@@ -11,32 +15,32 @@ use splitbrain_record::{Crash, FaultRecord, Restart, RunRecord, units};
 
 use super::{Finding, FoundImage, milestones, words};
 
-/// The limits that keep a page within two screens.
+/// Limits that keep a page within two screens.
 const FAULTS_MAX: usize = 10;
 const CONFIGURATION_LINES_MAX: usize = 24;
 const SUITE_LINES_MAX: usize = 25;
 
-/// The characters of a fatal line that a title quotes.
+/// The maximum number of characters that a title quotes from a fatal line.
 const HEADLINE_MAX: usize = 100;
 
-/// How the store of a failed run was started.
+/// How the store was started in a failed run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreSetup {
-    /// The command line of each node that the harness started.
+    /// The command line for each node that the harness started.
     pub commands: Vec<String>,
-    /// The text of the first node's configuration files, by name.
+    /// The contents of the first node's configuration files, by name.
     pub files: BTreeMap<String, String>,
-    /// The requests and commands of each maintenance task, by name.
+    /// Each maintenance task's requests and commands, by task name.
     pub tasks: BTreeMap<String, Vec<String>>,
-    /// How long a system call was blocked before the fault at it, such as `200ms`.
+    /// How long we blocked a system call before injecting the fault it triggered, such as `200ms`.
     pub call_delay: Option<String>,
     /// How the audit restarted all nodes, if it got that far.
     pub final_restart: Option<Restart>,
-    /// The plan as a suite, if that needs no other file.
+    /// The plan as a suite file, if it is self-contained.
     pub suite: Option<String>,
 }
 
-/// Renders a finding as Markdown. `run` is the record of the run that it shows.
+/// Renders a finding as Markdown. `run` is the run that represents the finding.
 pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
     let target = &run.target;
     let version = if target.version.is_empty() { "unknown" } else { &target.version };
@@ -58,7 +62,8 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
     sections.join("\n\n") + "\n"
 }
 
-/// Returns the title of the page. A maintainer would search for the fatal line.
+/// Returns the page title. It includes the fatal line, since that is what a maintainer would search
+/// for.
 fn headline(finding: &Finding) -> String {
     let Some(line) = &finding.fatal_line else { return finding.title() };
 
@@ -67,7 +72,7 @@ fn headline(finding: &Finding) -> String {
     format!("{}: `{}{end}`", finding.title(), String::from_iter(message.chars().take(HEADLINE_MAX)))
 }
 
-/// Returns the message of a structured log line, or else the line without its leading timestamp.
+/// Returns a structured log line's message, or else the line without its leading timestamp.
 fn fatal_message(line: &str) -> &str {
     if let Some((_, rest)) = line.split_once("\"msg\":\"") {
         return rest.split('"').next().unwrap_or(rest);
@@ -253,7 +258,7 @@ fn fault_step(fault: &FaultRecord, setup: &StoreSetup) -> String {
     let Some(end) = fault.heal_requested.map(words::seconds) else { return text + "." };
     match fault.kind.ending() {
         FaultEnding::ByItself => text + ".",
-        // Another fault has killed the victim, and restarts it.
+        // Another fault killed the victim, and will restart it.
         FaultEnding::Restart if !fault.killed_by.is_empty() => text + ".",
         FaultEnding::Restart => format!("{text}. Restart at {end}."),
         FaultEnding::RestartIfExited => {

@@ -1,4 +1,5 @@
-//! What a pass has shown, and what could not be checked.
+//! Describes what a pass demonstrated, such as `no lost writes (8 verified)`, and what we couldn't
+//! check.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +64,8 @@ fn consistent(runs: &[&RunRecord]) -> Option<String> {
     })
 }
 
-/// Returns `None` unless all runs lost nothing. A run can pass with a loss that is a known bug.
+/// Describes the verified writes, or returns `None` if any run may have lost a write. A run can
+/// pass despite a loss, if the loss is a known bug.
 fn durable(runs: &[&RunRecord]) -> Option<String> {
     let runs = Vec::from_iter(runs.iter().filter(|run| run.commands.is_empty()));
     if runs.is_empty() {
@@ -86,11 +88,12 @@ fn has_equal_replicas(run: &RunRecord) -> bool {
 }
 
 fn is_serving(run: &RunRecord) -> bool {
-    // A driver that ignores errors succeeds without being served.
+    // Skip commands, since a driver that ignores errors succeeds even if the store doesn't serve
+    // it.
     run.commands.is_empty() && !run.faults.is_empty() && run.has_held(&CheckName::Serving)
 }
 
-/// Returns the checks that do not apply, and the ways in which the network differed from a real one.
+/// Returns the checks that do not apply, and how the network differed from a real network.
 fn not_checked(run: &RunRecord) -> Vec<String> {
     let limits = run.checks.iter().filter(|check| {
         matches!(check.outcome, Outcome::NotApplicable(_)) || check.name == CheckName::Network
@@ -98,7 +101,8 @@ fn not_checked(run: &RunRecord) -> Vec<String> {
     limits.map(|check| format!("{} ({})", check.name, check.outcome.text())).collect()
 }
 
-/// Returns the subject if it applies to any run, with their number unless it applies to all.
+/// Returns `subject` if it applies to any run. If it doesn't apply to all runs, adds how many it
+/// applies to.
 fn with_share(
     subject: &str,
     runs: &[&RunRecord],
@@ -114,7 +118,7 @@ fn with_share(
     }
 }
 
-/// Removes repetitions, and keeps the order.
+/// Removes duplicates, keeping the order.
 fn distinct(items: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     items.filter(|item| seen.insert(item.clone())).collect()

@@ -1,4 +1,4 @@
-//! The section COMMANDS, and the commands' rows in the timeline.
+//! The COMMANDS section, and the commands' rows in the timeline.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use splitbrain_record::{Event, EventRecord, Execution, ExecutionEnd, RunRecord, 
 
 use super::{operations, table, words};
 
-/// Explains the glyphs of [`timeline_row`].
+/// Explains the glyphs in [`timeline_row`].
 pub(super) const LEGEND: &str = "; a command: = runs, o exits with 0, k is killed, ! fails";
 
 /// The glyphs, from the least to the most important.

@@ -1,5 +1,16 @@
-//! The section COUNTEREXAMPLE: a diagram of the operations that prove an anomaly, one row each,
-//! below the faults and leaders of that time. [`super::axis`] lays out its time axis.
+//! The COUNTEREXAMPLE section: a diagram showing the operations that prove an anomaly.
+//!
+//! Each operation gets a row, below rows for the faults and leaders at that time. For example, here
+//! x=901 was acknowledged, but the final read returns the older value 899:
+//!
+//! ```text
+//!                             |--|--|--|---//--|--|
+//!   c104 -> n2  write x=899   [==]         //        ok
+//! > c102 -> n1  write x=901         [==]   //        ok  <- lost write
+//!   c100 -> n1  final read x               //  [==]  899
+//! ```
+//!
+//! [`super::axis`] lays out the time axis.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +25,9 @@ use super::axis::{self, Axis};
 use super::table::{self, paragraph, shortened, wrapped};
 use super::{faults, words};
 
-/// Columns reserved for the result of an operation.
+/// Columns reserved for an operation's result.
 const ANSWER: usize = 20;
-/// The maximum number of operations drawn. A proof has at most six, or one for each replica.
+/// The maximum number of operations to draw. A proof has at most six, or one per replica.
 const ROWS_MAX: usize = 8;
 /// Minimum columns for the client and node.
 const CALLER_MIN: usize = 6;
@@ -24,12 +35,12 @@ const CALLER_MIN: usize = 6;
 const CALLER_MAX: usize = 12;
 /// Maximum columns for the request.
 const REQUEST_MAX: usize = 26;
-/// The number of elements shown from a list that a transaction read.
+/// How many elements to show from a list that a transaction read.
 const ELEMENTS_MAX: usize = 4;
-/// How many further anomalies are named by one line each.
+/// How many additional anomalies to list, one line each.
 const OTHERS_MAX: usize = 3;
 
-/// The data of the run in which a counterexample occurred.
+/// Data from the run in which a counterexample occurred.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RunData<'a> {
     pub(super) history: &'a History,
@@ -39,8 +50,8 @@ pub(super) struct RunData<'a> {
     pub(super) recheck: Option<&'a Recheck>,
 }
 
-/// Draws the first of the anomalies and names some of the others. `total` is the number that were found,
-/// of which `anomalies` may be only a part.
+/// Draws the first anomaly, and lists a few others. `total` is how many were found, which may be
+/// more than `anomalies` contains.
 pub(super) fn section(anomalies: &[&Anomaly], total: u64, run: RunData<'_>) -> Vec<String> {
     let Some(first) = anomalies.first() else { return Vec::new() };
     let proof = proof(first, run.history);
@@ -93,8 +104,8 @@ fn second_opinion(recheck: &Recheck) -> String {
     format!("{opinion} {}", recheck.how)
 }
 
-/// Formats the size of a history, such as `572 operations and 4 final reads`. Final reads are not
-/// named separately if the proof needs all operations.
+/// Formats a history's size, such as `572 operations and 4 final reads`. Doesn't list the final
+/// reads separately if the proof needs all operations.
 fn in_all(history: &History, needed: usize) -> String {
     if needed == history.client_operations() {
         return units::counted(needed as u64, "operation");
@@ -107,7 +118,7 @@ fn in_all(history: &History, needed: usize) -> String {
     }
 }
 
-/// Returns the operations of an anomaly in order of invocation.
+/// Returns an anomaly's operations in invocation order.
 pub(super) fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Operation> {
     let mut ids: Vec<OperationId> = anomaly.operations.clone();
     ids.push(anomaly.culprit);
@@ -116,7 +127,7 @@ pub(super) fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Oper
     ids.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect()
 }
 
-/// Returns at most [`ROWS_MAX`] of the operations, always including the culprit.
+/// Selects up to [`ROWS_MAX`] operations to draw, always including the culprit.
 pub(super) fn select_rows<'a>(
     anomaly: &Anomaly,
     operations: &[&'a Operation],
@@ -132,9 +143,9 @@ pub(super) fn select_rows<'a>(
     drawn
 }
 
-/// Draws the diagram of an anomaly: a time axis, the faults and leaders along it, and a row for each
-/// operation, with a bar from its invocation to its completion. The *culprit*, the operation that the
-/// checker blames, is marked.
+/// Draws an anomaly's diagram: a time axis, the faults and leaders along it, and a row for each
+/// operation, with a bar from its invocation to its completion. We mark the *culprit*, the
+/// operation that the checker blames.
 fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<String> {
     let labels = LabelColumns::measure(operations);
     let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
@@ -142,7 +153,8 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
     let mut axis = Axis::new(operations);
     let faults = axis.segments(|from, to| fault_label(run.faults, from, to));
     let leaders = axis.segments(|at, _| leader_label(anomaly, run.history, &cluster, at));
-    // Space the ticks widely, with room for the labels, unless the diagram is then wider than the page.
+    // Space the ticks widely, with room for the labels, unless that makes the diagram wider than
+    // the page.
     axis.place_ticks(axis::WIDE, &[&faults, &leaders]);
     if labels.width() + axis.width() + ANSWER > page::width() {
         axis.place_ticks(axis::NARROW, &[]);
@@ -171,7 +183,7 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
     lines
 }
 
-/// The widths of the two columns at the left of the diagram.
+/// The widths of the diagram's two label columns, on the left.
 struct LabelColumns {
     caller_width: usize,
     request_width: usize,
@@ -187,12 +199,12 @@ impl LabelColumns {
         }
     }
 
-    /// The columns that they take together, with the blanks around them.
+    /// Returns the label columns' total width, including the spaces around them.
     fn width(&self) -> usize {
         self.row("", "", "").chars().count()
     }
 
-    /// Renders a row of the diagram, with `drawing` to the right of the labels.
+    /// Renders a diagram row, with `drawing` after the labels.
     fn row(&self, caller: &str, request: &str, drawing: &str) -> String {
         let LabelColumns { caller_width, request_width } = *self;
         let caller = shortened(caller, CALLER_MAX);
@@ -201,7 +213,8 @@ impl LabelColumns {
     }
 }
 
-/// Names the faults in force between two ticks, including those that begin and end between them.
+/// Names the faults that were active between two ticks, including faults that start and end in
+/// between.
 fn fault_label(records: &[FaultRecord], from: Micros, to: Micros) -> String {
     let in_force = faults::in_force(records, from, to);
     let names: Vec<String> =
@@ -209,7 +222,8 @@ fn fault_label(records: &[FaultRecord], from: Micros, to: Micros) -> String {
     names.join(", ")
 }
 
-/// Names the leaders at a time: `n1 n3`, or `g2:n1` in a sharded store. Empty if none led.
+/// Names the leaders at time `at`: `n1 n3`, or `g2:n1` in a sharded store. Empty if there was no
+/// leader.
 fn leader_label(
     anomaly: &Anomaly,
     history: &History,
@@ -229,7 +243,8 @@ fn leader_label(
     }
 }
 
-/// Returns the group that owned the key of an anomaly at a time, or else the key of its culprit.
+/// Returns the group that owned the anomaly's key at time `at`, or else the group that owned the
+/// culprit's key.
 fn group_of(
     anomaly: &Anomaly,
     history: &History,
@@ -247,7 +262,7 @@ fn caller(operation: &Operation) -> String {
     }
 }
 
-/// Formats the request of an operation.
+/// Formats an operation's request.
 pub(super) fn asked(operation: &Operation) -> String {
     let weak = match &operation.op {
         Op::Read { consistency: Consistency::Session, .. } => "session ".to_string(),
@@ -259,7 +274,7 @@ pub(super) fn asked(operation: &Operation) -> String {
     format!("{is_final}{weak}{}", operation.op)
 }
 
-/// Returns the value that the culprit wrote, so that a list can be shown as with or without it.
+/// Returns the value that the culprit wrote, so that we can show whether a list contains it.
 pub(super) fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
     let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
     while let Op::Once { op: inner, .. } = op {
@@ -294,7 +309,7 @@ pub(super) fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Valu
     }
 }
 
-/// Formats the outcome of an operation. A list is shown as with or without `element`.
+/// Formats an operation's outcome. For a list, we show whether it contains `element`.
 pub(super) fn answered(operation: &Operation, element: Option<Value>) -> String {
     match &operation.outcome {
         Outcome::Ok(Reply::Read(held)) => value_or_absent(*held),
@@ -352,7 +367,7 @@ fn positions(noun: &str, mut all: impl DoubleEndedIterator<Item = u64>) -> Strin
     }
 }
 
-/// Formats the results of a transaction's steps.
+/// Formats the results from a transaction's steps.
 fn transacted(succeeded: bool, results: &[StepReply]) -> String {
     let seen = results.iter().filter_map(step_result).collect::<Vec<_>>().join(", ");
     match (succeeded, seen.as_str()) {
@@ -363,14 +378,14 @@ fn transacted(succeeded: bool, results: &[StepReply]) -> String {
     }
 }
 
-/// Formats what a step of a transaction returned, if anything.
+/// Formats what a transaction step returned, if anything.
 fn step_result(result: &StepReply) -> Option<String> {
     match result {
         StepReply::Done => None,
         StepReply::Read(held) => Some(value_or_absent(*held)),
         StepReply::Incremented(sum) => Some(sum.to_string()),
         StepReply::Listed(values) => {
-            // Appends go to the end of a list, so that is where two lists differ.
+            // Show the last elements. Appends go at the end, so that is where two lists differ.
             let (earlier, last) = values.split_at(values.len().saturating_sub(ELEMENTS_MAX));
             let last = Vec::from_iter(last.iter().map(Value::to_string)).join(" ");
             Some(if earlier.is_empty() { format!("[{last}]") } else { format!("[.. {last}]") })
@@ -378,8 +393,9 @@ fn step_result(result: &StepReply) -> Option<String> {
     }
 }
 
-/// Describes the faults and leaders at the invocation of the culprit, the operation that the checker blames
-/// for the anomaly. Empty for a history that was recorded elsewhere, which comes without events and faults.
+/// Describes the faults and leaders when the culprit was invoked. The culprit is the operation that
+/// the checker blames for the anomaly. Empty for a history that was recorded elsewhere, since it
+/// has no events or faults.
 fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     let Some(culprit) = run.history.operations.get(anomaly.culprit.0 as usize) else {
         return Vec::new();
@@ -397,7 +413,8 @@ fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     let in_force = faults::at(run.faults, at);
     let owners = key_owners(&proof(anomaly, run.history), &cluster, at);
 
-    // No node ever reported to be the leader: the store has none, or does not report it.
+    // No node ever claimed to be the leader: either the store has no leader, or it doesn't report
+    // one.
     if roles.terms().is_empty() {
         return wrapped("  ", &format!("{when}: {in_force}.{owners}"));
     }
@@ -409,8 +426,8 @@ fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
     wrapped("  ", &text)
 }
 
-/// Says which groups owned the keys of a proof, and which keys moved. Each sentence begins with a
-/// blank. Empty if no group owns a key.
+/// Says which groups owned the proof's keys, and which keys moved. Each sentence starts with a
+/// space. Empty if no group owns any key.
 fn key_owners(proof: &[&Operation], cluster: &ClusterHistory, at: Micros) -> String {
     let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
     let mut owned = Vec::new();
@@ -431,7 +448,7 @@ fn key_owners(proof: &[&Operation], cluster: &ClusterHistory, at: Micros) -> Str
     text
 }
 
-/// Describes the leaders at a time: `n1 was leader`, `no node was seen as leader`.
+/// Describes the leaders at time `at`: `n1 was leader`, `no node was seen as leader`.
 fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String {
     let leaders = roles.leaders(at);
     let verb = match leaders.len() {
@@ -449,15 +466,15 @@ fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String
     format!("{} {verb}{place}{last}", words::nodes(&leaders))
 }
 
-/// Says when the next leader appeared and when the leaders of time `at` stopped, in the order of
-/// these events. Empty if no leader followed.
+/// Says when the next leader appeared, and when the leaders at time `at` stopped leading, in time
+/// order. Empty if no leader followed.
 fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> Vec<String> {
     let Some((next, since)) = roles.next_leader(at) else { return Vec::new() };
     let seen =
         if roles.led_before(next, at) { "seen as leader again" } else { "first seen as leader" };
     let mut events = vec![(since, format!("{next} was {seen} at {}", units::moment(since)))];
 
-    // Ignore the shutdown at the end of the run.
+    // Ignore the shutdown when the run ends.
     let last_invocation = history.operations.iter().map(|operation| operation.invoked.at).max();
     for leader in roles.leaders(at) {
         if let Some(stop) = roles.stopped_leading(leader, at)
@@ -472,8 +489,8 @@ fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> 
     events.into_iter().map(|(_, sentence)| sentence).collect()
 }
 
-/// Counts the anomalies after the first, which is drawn, and names a few of them. `total` is the number
-/// that were found, of which `anomalies` may be only a part.
+/// Counts the anomalies that weren't drawn, and lists a few. `total` is how many were found, which
+/// may be more than `anomalies` contains.
 fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> {
     if total <= 1 {
         return Vec::new();
@@ -511,11 +528,11 @@ fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> 
 /// An anomaly that is not drawn.
 struct OtherAnomaly<'a> {
     anomaly: &'a Anomaly,
-    /// Only the first anomaly of each kind is explained.
+    /// Whether this is the first anomaly of its kind. We only explain the first.
     is_first_of_kind: bool,
 }
 
-/// Returns the anomalies after the first, beginning with the first of each other kind.
+/// Returns all anomalies but the first. The first example for each new kind comes before the rest.
 fn order_others<'a>(anomalies: &[&'a Anomaly]) -> Vec<OtherAnomaly<'a>> {
     let mut seen = BTreeSet::new();
     let mut kinds = BTreeSet::new();

@@ -1,15 +1,14 @@
-//! The section COVERAGE: how many faults took effect, by the role of the victim and the state of
-//! the cluster.
+//! The COVERAGE section: how many faults took effect, by victim role and cluster state.
 
 use splitbrain_record::{ClusterState, CoverageRecord, VictimRole, units};
 
 use super::table;
 
-/// Roles that always get a row, because a fault can select them. Others get one only if they
-/// occurred.
+/// Roles that always get a row, because a fault can select them. Other roles only get a row if a
+/// fault hit them.
 const AIMED_AT: [VictimRole; 2] = [VictimRole::Leader, VictimRole::Follower];
 
-/// The table; empty if no fault was planned.
+/// Renders the table. Empty if no fault was planned.
 pub(super) fn section(coverage: &[CoverageRecord]) -> Vec<String> {
     if coverage.is_empty() {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! The summary of `run --url`, which an operator can paste into a ticket.
+//! The summary for `run --url`, which an operator can paste into a ticket.
 
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 use splitbrain_judge::wording;

@@ -1,5 +1,5 @@
-//! What `splitbrain report` prints without `-v`: for each test that did not pass, its story, its proof and its
-//! timeline. The tables of checks and measurements are left to the full report.
+//! What `splitbrain report` prints without `-v`: the story, proof and timeline for each test that
+//! did not pass. The check and measurement tables only appear in the full report.
 
 use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page};
 

@@ -1,4 +1,4 @@
-//! A counterexample as a small table, for the story of a failure:
+//! Renders a counterexample as a small table, for a failure's story:
 //!
 //! ```text
 //! time               client  node  request          response

@@ -1,4 +1,8 @@
-//! The text of `splitbrain explore`: a progress line for each run, and the final report.
+//! The output for `splitbrain explore`: a progress line for each run, and the final report.
+//!
+//! A search builds each plan from *parts*, such as a fault, a victim and a workload. The report
+//! says which parts were tested, and why others weren't. For example, `kill 12 (1 failed)` means
+//! that 12 plans with a kill reached a result, and one of them failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -10,22 +14,22 @@ use splitbrain_record::{Crash, Dimension, RunResult, page, units};
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict, warnings, words};
 
-/// One finished run of the search.
+/// One finished run in the search.
 #[derive(Clone, Copy, Debug)]
 pub struct ExploreStep<'a> {
-    /// The name of its directory.
+    /// The run's directory name.
     pub name: &'a str,
-    /// Its plan, in one sentence.
+    /// The run's plan, in one sentence.
     pub plan: &'a str,
-    /// Its result.
+    /// The run's result.
     pub result: RunResult,
-    /// Whether it showed known bugs, and nothing else.
+    /// Whether the run showed known bugs, and nothing else.
     pub is_known: bool,
-    /// Whether it did all that its plan says.
+    /// Whether the run carried out its whole plan.
     pub is_complete: bool,
     /// The reason for the result.
     pub why: &'a str,
-    /// The time since the start of the search.
+    /// The time since the search started.
     pub seconds: f64,
 }
 
@@ -44,47 +48,48 @@ pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
     theme::finish(&lines, style).trim_end().to_string()
 }
 
-/// The result of a search. As JSON it is `findings.json`.
+/// A search's result. Saved as JSON in `findings.json`.
 #[derive(Clone, Debug, Serialize)]
 pub struct ExploreReport {
-    /// The version of the JSON format.
+    /// The JSON format version.
     pub version: u32,
-    /// The seed of the search.
+    /// The search's seed.
     pub seed: String,
-    /// The number of this part and the number of parts, if the search was split.
+    /// This part's number and the total number of parts, if the search was split.
     pub part: Option<(u64, u64)>,
     /// The number of plans that were run.
     pub runs: usize,
-    /// The number of those that neither passed nor failed.
+    /// How many plans neither passed nor failed.
     pub undecided: usize,
-    /// The number of those that passed, although they did not do all that their plans say.
+    /// How many plans passed without being carried out in full.
     pub incomplete: usize,
-    /// The number of further runs that the end of the search cut short.
+    /// How many additional runs were cut short when the search ended.
     pub cut_short: usize,
-    /// The duration of the search, including earlier sessions.
+    /// How long the search ran, including earlier sessions.
     pub seconds: f64,
     /// What the search could try.
     #[serde(flatten)]
     pub offer: Offer,
-    /// What it did try, by the names of the parts.
+    /// What the search did try, by part name.
     pub coverage: BTreeMap<String, PartCoverage>,
-    /// Its crash images, if it has recorded any.
+    /// The search's crash images, if it recorded any.
     pub crash_images: Option<ImageCoverage>,
     /// The number of plans in which each kind of fault took effect.
     pub faults: BTreeMap<splitbrain_record::FaultKind, usize>,
-    /// One finding for each cause, the most severe first.
+    /// One finding for each cause, most severe first.
     pub findings: Vec<Finding>,
     /// The number of plans that showed each known bug.
     pub known: BTreeMap<String, usize>,
-    /// What the plans that measure the failover saw, such as a leader that no other node replaced.
+    /// What we saw in the plans that measure failover, such as a leader that no other node
+    /// replaced.
     pub remarks: Vec<String>,
-    /// The messages of the assertions that should hold at least once, but held in no run.
+    /// The assertions, by message, that should hold at least once but never held in any run.
     pub never_held: Vec<String>,
-    /// The first runs that were undecided or did not start.
+    /// The first few runs that were undecided or did not start.
     pub undecided_runs: Vec<KeptRun>,
-    /// The command that began the search; `None` for merged parts.
+    /// The command that started the search; `None` for merged parts.
     pub command: Option<String>,
-    /// The directory of the search.
+    /// The search's directory.
     pub directory: String,
     /// The exit code and its reason.
     pub exit: (u8, String),
@@ -93,26 +98,26 @@ pub struct ExploreReport {
 /// What a search can and cannot try on its target.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// The name of each guarantee, and the target with its settings.
+    /// Each guarantee's name, and the target with its settings for that guarantee.
     pub guarantees: Vec<(String, String)>,
-    /// A sentence on the failover, once that is known.
+    /// A sentence about the failover, once we have measured it.
     pub failover: Option<String>,
-    /// The parts of plans, ordered by their dimensions.
+    /// The parts that plans are built from, ordered by dimension.
     pub parts: Vec<OfferedPart>,
     /// The obstacles that the user accepts.
     pub waived: Vec<Waiver>,
 }
 
-/// One option of a choice that plans make.
+/// One option for a choice that plans make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OfferedPart {
-    /// The choice that it is an option for.
+    /// The choice that this option belongs to.
     pub dimension: Dimension,
     /// The option, such as `power-failure`.
     pub name: String,
-    /// Whether it is a guarantee, or a size that a guarantee names.
+    /// Whether the option is a guarantee, or a cluster size that a guarantee names.
     pub is_guaranteed: bool,
-    /// The reason why no plan can have it.
+    /// Why no plan can use this option, if that is the case.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -150,7 +155,7 @@ pub enum Waiver {
 }
 
 impl Waiver {
-    /// Returns the reason of a search that lacks this waiver.
+    /// Returns the exit reason for a search that needs this waiver but doesn't have it.
     pub fn request(self) -> &'static str {
         match self {
             Waiver::Machine => {
@@ -175,34 +180,34 @@ impl FromStr for Waiver {
     }
 }
 
-/// The plans that had one part.
+/// Counts the plans that included a given part.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct PartCoverage {
-    /// Their number.
+    /// How many plans included the part.
     pub plans: usize,
-    /// The number of those that passed, and in which every fault began.
+    /// How many plans passed, with every fault injected.
     pub passed: usize,
-    /// The number of those that failed.
+    /// How many plans failed.
     pub failed: usize,
 }
 
 impl PartCoverage {
-    /// Returns whether any of these plans came to a result.
+    /// Returns whether any plan with this part passed or failed.
     pub fn is_covered(self) -> bool {
         self.passed + self.failed > 0
     }
 }
 
-/// The crash images of a search. It tests one image of each class.
+/// Counts a search's crash images. The search tests one image per class.
 #[derive(Clone, Debug, Serialize)]
 pub struct ImageCoverage {
     /// The number of runs that were recorded.
     pub recordings: usize,
-    /// The number of classes in those.
+    /// How many image classes the recordings contain.
     pub classes: usize,
-    /// The number of classes whose image passed or failed.
+    /// How many classes had an image that passed or failed.
     pub tested: usize,
-    /// The number of those that failed.
+    /// How many tested classes failed.
     pub failed: usize,
     /// The kinds of crash that were tried.
     pub crashes: BTreeSet<Crash>,
@@ -213,9 +218,9 @@ pub struct ImageCoverage {
 /// A run whose files are kept.
 #[derive(Clone, Debug, Serialize)]
 pub struct KeptRun {
-    /// The name of its directory.
+    /// The run's directory name.
     pub name: String,
-    /// The reason for its result.
+    /// The reason for the run's result.
     pub why: String,
 }
 
@@ -225,7 +230,7 @@ pub fn explore(report: &ExploreReport, style: &Style) -> String {
     theme::finish(&lines, style) + &explore_brief(report, style)
 }
 
-/// Renders the screen with which a search ends.
+/// Renders the screen that a search prints when it ends.
 pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
     let mut lines = effort(report);
     lines.extend(warnings(report).iter().flat_map(|warning| table::wrapped("Warning: ", warning)));
@@ -234,7 +239,7 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
         lines.extend(table::paragraph("KNOWN  ", &format!("{issue} in {plans}")));
     }
 
-    // The most severe finding comes last, where it stays on the screen.
+    // The most severe finding comes last, so that it stays on the screen.
     lines.extend(report.findings.iter().rev().flat_map(finding::lines));
 
     lines.extend([String::new(), format!("Details:  {}/report.txt", report.directory)]);
@@ -412,7 +417,8 @@ fn coverage(report: &ExploreReport) -> Vec<String> {
     table::titled("COVERAGE  the number of plans that passed or failed", lines)
 }
 
-/// Counts the plans with a part that passed or failed: `kill 12 (1 failed)`. `None` if none did.
+/// Counts the decided plans that included a part: `kill 12 (1 failed)`. Returns `None` if there are
+/// none.
 fn plans_with(report: &ExploreReport, part: &OfferedPart) -> Option<String> {
     match report.coverage[&part.name] {
         PartCoverage { passed: 0, failed: 0, .. } => None,

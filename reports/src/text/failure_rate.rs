@@ -1,4 +1,5 @@
-//! The text of `splitbrain replay -n N`: how often a failure occurs in many runs of one plan.
+//! The output for `splitbrain replay -n N`: how often a failure occurs when we run one plan many
+//! times.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use splitbrain_record::{RunRecord, RunResult, SuiteRecord, Symptom, page, units}
 
 use super::{Style, next, table, theme, words};
 
-/// The maximum number of failed runs that are listed by name.
+/// The maximum number of failed runs to list by name.
 const NAMED_MAX: usize = 8;
 
-/// One finished run of many.
+/// One finished run in the series.
 #[derive(Clone, Copy, Debug)]
 pub struct Repetition<'a> {
     /// The number of finished runs, including this one.
@@ -24,7 +25,7 @@ pub struct Repetition<'a> {
     pub failed: Option<bool>,
     /// The failures among the decided runs so far.
     pub so_far: HitRate,
-    /// The duration of the run.
+    /// How long the run took.
     pub took: Micros,
 }
 
@@ -52,12 +53,12 @@ pub fn repetition(repetition: &Repetition<'_>, style: &Style) -> String {
     theme::finish(&[line], style).trim_end().to_string()
 }
 
-/// The results of many replays of one run.
+/// The results from replaying one run many times.
 #[derive(Clone, Debug)]
 pub struct FailureRate<'a> {
-    /// The directory of the recorded run.
+    /// The recorded run's directory.
     pub of: &'a str,
-    /// The failure that is counted.
+    /// The failure that we count.
     pub symptom: &'a Symptom,
     /// The number of runs requested.
     pub planned: u64,
@@ -65,9 +66,9 @@ pub struct FailureRate<'a> {
     pub jobs: u64,
     /// Whether each run had its own seed.
     pub fresh: bool,
-    /// The summary of the replays.
+    /// The replays' summary.
     pub suite: &'a SuiteRecord,
-    /// For each failed run, the time from the start of the load to its first anomaly.
+    /// For each failed run, the time from the load's start to the first anomaly.
     pub first_anomalies: Vec<Micros>,
     /// One line for each difference from the recorded run.
     pub notes: &'a [String],
@@ -97,7 +98,7 @@ pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-/// Returns the rows below the failure rate, each a label and its text.
+/// Returns the rows below the failure rate, as label and text pairs.
 fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     let FailureRate { symptom, planned, suite, first_anomalies, .. } = report;
     let mut rows = Vec::new();
@@ -134,7 +135,7 @@ fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
     rows
 }
 
-/// Lists the directories of the first runs, and counts the others.
+/// Lists the first few runs' directories, and counts the rest.
 fn directories(runs: &[&RunRecord]) -> String {
     let mut names: Vec<String> =
         runs.iter().take(NAMED_MAX).map(|run| run.directory.clone()).collect();
@@ -144,7 +145,7 @@ fn directories(runs: &[&RunRecord]) -> String {
     names.join(" ")
 }
 
-/// Counts the runs for each kind of anomaly that is not the symptom.
+/// Counts the runs for each anomaly kind other than the symptom.
 fn other_anomalies(runs: &[RunRecord], symptom: &Symptom) -> String {
     let mut counts = BTreeMap::new();
     for kind in runs.iter().flat_map(|run| words::found(&run.judgements).into_keys()) {

@@ -1,4 +1,8 @@
-//! The section FAULTS: each fault with its victims, its evidence and its cost.
+//! The FAULTS section: each fault with its victims, its evidence and its cost.
+//!
+//! For example, a kill's row shows that it hit the leader n1, when it was active, how long writes
+//! stopped, and how many were lost. The lines below the row show the plan, and evidence such as
+//! `process 4701 of n1 ended, process 4731 replaced it`.
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::schedule;
@@ -6,16 +10,16 @@ use splitbrain_record::{Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord, 
 
 use super::{table, words};
 
-/// The maximum number of links that are named.
+/// The maximum number of links to name.
 const LINKS_MAX: usize = 6;
 
-/// Renders the faults in order of their start, each followed by its evidence.
+/// Renders the faults in the order they started, each followed by its evidence.
 pub(super) fn section(run: &RunRecord) -> Vec<String> {
     if run.faults.is_empty() {
         return vec![String::new(), "FAULTS  none were planned".to_string()];
     }
 
-    // Faults that never began come last.
+    // Faults that never started come last.
     let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
     let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
     faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
@@ -31,8 +35,8 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     let title = format!("FAULTS  {seen} of {} took effect", units::count(planned));
     let mut lines = vec![String::new(), title];
 
-    // The first line of the table is its header. Each other line is a fault, and its evidence follows
-    // it.
+    // The table's first line is the header. Every other line is a fault, and we add its evidence
+    // below it.
     lines.extend(table_lines.next());
     for (line, fault) in table_lines.zip(faults) {
         lines.push(line);
@@ -44,7 +48,7 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// Explains the column `lost`. Empty if no fault lost a write.
+/// Explains the `lost` column. Empty if no fault lost a write.
 fn lost_writes_note(run: &RunRecord) -> Vec<String> {
     if !run.faults.iter().any(|fault| fault.lost_writes.is_some_and(|lost| lost > 0)) {
         return Vec::new();
@@ -102,14 +106,14 @@ fn row(fault: &FaultRecord) -> Vec<String> {
     ]
 }
 
-/// Formats the outage of a fault, with the group that had it.
+/// Formats a fault's outage, and the group that had it.
 fn stopped(fault: &FaultRecord) -> String {
     let outage = words::outage(fault.unavailable);
     let group = fault.unavailable_group;
     if group.is_default() { outage } else { format!("{outage} ({group})") }
 }
 
-/// Renders the lines below the row of a fault: its plan, its trigger, and what it did.
+/// Renders the lines below a fault's row: its plan, its trigger, and what it did.
 fn effect(fault: &FaultRecord) -> Vec<String> {
     let mut texts = vec![format!("planned: {}", fault.description)];
     texts.extend(describe_trigger(fault));
@@ -163,14 +167,14 @@ fn describe_links(fault: &FaultRecord) -> String {
     text
 }
 
-/// Returns the faults that were in force at some time from `from` to `to`, inclusive.
+/// Returns the faults that were active at any time from `from` to `to`, inclusive.
 pub(super) fn in_force(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<&FaultRecord> {
     let began = |fault: &&FaultRecord| fault.began().is_some_and(|in_force| in_force <= to);
     let over = |fault: &&FaultRecord| fault.healed.is_some_and(|healed| healed <= from);
     faults.iter().filter(began).filter(|fault| !over(fault)).collect()
 }
 
-/// Describes the faults in force at time `at`, or else the next or the previous one.
+/// Describes the faults that were active at time `at`, or else the next or previous fault.
 pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
     let time_from_start =
         |fault: &FaultRecord| units::duration(Micros(at.0.abs_diff(fault.began().unwrap_or(at).0)));
@@ -200,7 +204,7 @@ pub(super) fn at(faults: &[FaultRecord], at: Micros) -> String {
     "no fault was active".to_string()
 }
 
-/// Returns the last fault that was healed before `at`, with the time of its heal.
+/// Returns the last fault that was healed before `at`, and when it was healed.
 fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultRecord)> {
     let healed = faults.iter().filter_map(|fault| Some((fault.healed?, fault)));
     healed.filter(|(healed, _)| *healed <= at).max_by_key(|(healed, _)| *healed)

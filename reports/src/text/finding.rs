@@ -1,4 +1,8 @@
-//! A finding of a search, and its lines on the screen.
+//! A finding from a search, and how we show it on the screen.
+//!
+//! A search often hits the same bug many times. For example, if five plans crash a node for the
+//! same reason, we report one finding. It shows one representative run, and says how many plans
+//! found it.
 
 use serde::Serialize;
 use splitbrain_history::Micros;
@@ -7,63 +11,63 @@ use splitbrain_record::{Crash, CrashImage, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
-/// The number of further runs of a finding that the screen names.
+/// The maximum number of additional runs to name for a finding on the screen.
 const OTHER_RUNS_SHOWN: usize = 4;
 
-/// The runs that failed for the same cause, represented by one of them.
+/// A set of runs that failed for the same cause. One run represents them all.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// The name of the anomaly or of the broken gate.
+    /// The anomaly's or broken gate's name.
     pub kind: String,
     /// Whether no node could return some acknowledged write.
     pub is_unreadable: bool,
-    /// All anomalies and broken gates of the run.
+    /// All anomalies and broken gates in the representative run.
     pub symptoms: Vec<String>,
-    /// The classes of its faults, such as `power-failure`.
+    /// The representative run's fault classes, such as `power-failure`.
     pub fault_classes: Vec<String>,
-    /// The time from the start of the search until the first of these runs had ended.
+    /// The time from the search's start until the first run with this cause ended.
     pub seconds: f64,
-    /// The number of their plans.
+    /// How many plans failed for this cause.
     pub plans: usize,
-    /// The name of the run that is shown.
+    /// The representative run's name.
     pub run: String,
-    /// The parts of its plan.
+    /// The parts that make up the representative run's plan.
     pub parts: Vec<String>,
-    /// Its plan, in one sentence.
+    /// The representative run's plan, in one sentence.
     pub plan: String,
-    /// The reason why it failed.
+    /// Why the representative run failed.
     pub why: String,
-    /// The judge's remarks on that run.
+    /// The judge's remarks on the representative run.
     pub remarks: Vec<String>,
-    /// The line with which a node crashed.
+    /// The line that a node logged when it crashed.
     pub fatal_line: Option<String>,
-    /// When it logged that line.
+    /// When the node logged the fatal line.
     pub crashed_at: Option<Micros>,
-    /// Lines of its logs that no passing run has.
+    /// Log lines that appear in the representative run, but in no passing run.
     pub log_lines: Vec<String>,
-    /// The number of runs of its plan.
+    /// How many times we ran the representative run's plan.
     pub tried: usize,
-    /// The number of those that failed for this cause.
+    /// How many of the `tried` runs failed for this cause.
     pub failed: usize,
-    /// The kept runs with other symptoms, and then those with more fault_classes.
+    /// The kept runs with other symptoms, followed by the kept runs with more fault classes.
     pub other_runs: Vec<KeptRun>,
-    /// Its directory.
+    /// The representative run's directory.
     pub directory: String,
-    /// The name of the bug report in that directory.
+    /// The bug report's file name within `directory`.
     pub bug_report: String,
     /// The log lines around the symptom.
     pub log_excerpt: Vec<String>,
-    /// How its store was started.
+    /// How the store was started in the representative run.
     #[serde(skip)]
     pub setup: StoreSetup,
-    /// The crash image from which that run has started, if any.
+    /// The crash image that the representative run started from, if any.
     pub image: Option<FoundImage>,
 }
 
-/// The crash image of a finding.
+/// A finding's crash image.
 #[derive(Clone, Debug, Serialize)]
 pub struct FoundImage {
-    /// What it is.
+    /// The image's description.
     #[serde(flatten)]
     pub image: CrashImage,
     /// Whether we tried a plain kill at the same moment, and the store recovered.
@@ -71,7 +75,7 @@ pub struct FoundImage {
 }
 
 impl FoundImage {
-    /// Says how hard a crash it takes.
+    /// Says how severe a crash is needed to trigger the bug.
     pub(super) fn needs(&self) -> &'static str {
         match self.image.crash {
             Crash::Kill => "A plain kill is enough.",
@@ -86,7 +90,7 @@ impl FoundImage {
 }
 
 impl Finding {
-    /// Returns a few words that tell it from the other findings.
+    /// Returns a few words that distinguish this finding from the others.
     pub fn title(&self) -> String {
         let symptom = match self.fatal_line {
             _ if self.is_unreadable => "unreadable data",
@@ -131,7 +135,7 @@ impl Finding {
     }
 }
 
-/// Formats a symptom with the fault_classes under which it showed.
+/// Formats a symptom with the fault classes that it appeared under.
 pub fn finding_title(symptom: &str, fault_classes: &[String]) -> String {
     match fault_classes {
         [] => format!("{symptom} without faults"),
@@ -139,7 +143,7 @@ pub fn finding_title(symptom: &str, fault_classes: &[String]) -> String {
     }
 }
 
-/// Returns the lines of a finding in a report.
+/// Renders a finding's lines for a report.
 pub(super) fn lines(finding: &Finding) -> Vec<String> {
     let plans =
         units::counted(finding.plans as u64, if finding.image.is_some() { "run" } else { "plan" });
@@ -158,7 +162,7 @@ pub(super) fn lines(finding: &Finding) -> Vec<String> {
     lines
 }
 
-/// Renders the labelled facts below the title of a finding.
+/// Renders the labeled facts below a finding's title.
 fn details(finding: &Finding) -> Vec<String> {
     let mut lines = Vec::new();
     let mut add =
@@ -187,7 +191,7 @@ fn details(finding: &Finding) -> Vec<String> {
         add(if index == 0 { "also seen" } else { "" }, &format!("{why} in {name}"));
     }
 
-    // A store that fails without a harmful fault and without a crash may never have guaranteed this
+    // If a store fails without any disruptive fault or crash, it may never have guaranteed this
     // level.
     if finding.fault_classes.is_empty() && finding.fatal_line.is_none() {
         let note =

@@ -1,7 +1,13 @@
-//! The section FINDINGS: which settings lost writes or read stale data under which fault.
+//! The FINDINGS section: which settings lost writes or read stale data under which fault. Each
+//! canary gets a row, for example:
 //!
-//! In a suite that passed, these anomalies were predicted. An operator still wants to see them
-//! first, and apart from the word PASS.
+//! ```text
+//! settings       fault                found           prevented by
+//! profile=async  partition of leader  31 lost writes  profile=raft
+//! ```
+//!
+//! In a suite that passed, these anomalies were all predicted. An operator still wants to see them
+//! first, and separately from the word PASS.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +18,23 @@ use splitbrain_record::{FaultRecord, Purpose, RunRecord, SuiteRecord, TargetReco
 use super::words::{self, CountRange};
 use super::{RunDetail, table};
 
-/// Whether the findings are the main result of a suite that passed: it has only canaries, or a canary
-/// shows what the store does with its default settings. Other canaries only test the checkers.
+/// Whether the findings are a passing suite's main result. This is the case if the suite has only
+/// canaries, or if a canary shows what the store does with its default settings. Other canaries
+/// only test the checkers.
 pub(super) fn come_first(suite: &SuiteRecord) -> bool {
     let has_tests = suite.runs.iter().any(|run| run.purpose == Purpose::Test);
     canaries(suite).any(|canary| !has_tests || differs_only_by_defaults(suite, canary))
 }
 
-/// Whether a canary has the default value of every setting that its control changes.
+/// Whether a canary uses the default value for every setting that its control changes.
 fn differs_only_by_defaults(suite: &SuiteRecord, canary: &RunRecord) -> bool {
     let Some(control) = words::control(suite, canary) else { return false };
     let differing = words::differing(&control.target, &canary.target);
     differing.iter().all(|(name, _)| canary.target.defaults.contains(*name))
 }
 
-/// A table with one row for each canary, beginning with an empty line. Repetitions share a row.
+/// Renders a table with one row for each canary, starting with an empty line. Repetitions share a
+/// row.
 pub(super) fn section(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
@@ -57,7 +65,8 @@ fn canaries(suite: &SuiteRecord) -> impl Iterator<Item = &RunRecord> {
     suite.runs.iter().filter(|run| run.purpose == Purpose::Canary)
 }
 
-/// The store with the settings that all canaries and controls share; `None` for several stores.
+/// Returns the store with the settings that all canaries and controls share, or `None` if there are
+/// several stores.
 fn common_target(suite: &SuiteRecord, first: &RunRecord) -> Option<TargetRecord> {
     let is_listed =
         |run: &&RunRecord| matches!(run.purpose, Purpose::Canary | Purpose::Control { .. });
@@ -68,11 +77,11 @@ fn common_target(suite: &SuiteRecord, first: &RunRecord) -> Option<TargetRecord>
     Some(words::common_target(&first.target, &listed))
 }
 
-/// A row of the table: one canary, or its repetitions.
+/// A table row: one canary, or all its repetitions.
 struct Row {
     settings: String,
     fault: String,
-    /// The smallest and the largest count of each kind over the repetitions.
+    /// The smallest and largest count for each anomaly kind across the repetitions.
     found: BTreeMap<AnomalyKind, CountRange>,
     /// The user's check that failed.
     check: Option<String>,
@@ -88,7 +97,8 @@ impl Row {
     ) -> Row {
         let control = words::control(suite, canary);
 
-        // The other kinds are mostly consequences of these two; the report of the run lists them.
+        // Only show lost writes and the expected anomaly. Other kinds are mostly their
+        // consequences, and the run's report lists them.
         let mut found = words::found(&canary.judgements);
         found.retain(|kind, _| {
             *kind == AnomalyKind::LostWrite || Some(*kind) == canary.expect.anomaly()
@@ -131,12 +141,12 @@ impl Row {
     }
 }
 
-/// Formats the cell "settings" in the row of a canary, a run that is expected to show an anomaly. First
-/// come the settings in which it differs from its `control`, the run that must pass. Then come its other
-/// non-default settings, unless the title of the table names them already.
+/// Formats the "settings" cell for a canary, a run that is expected to show an anomaly. We first
+/// list the settings that differ from its `control`, the run that must pass. Then we list its other
+/// non-default settings, unless the table's title already names them.
 ///
-/// `title` is the store and the settings in that title. It is `None` if the table has several stores, and
-/// each row then names its own.
+/// `title` holds the store and settings in that title. It is `None` if the table has several
+/// stores, in which case each row names its own store.
 fn settings(
     canary: &TargetRecord,
     control: Option<&TargetRecord>,
@@ -150,7 +160,7 @@ fn settings(
         named.push(words::contrast(canary, control));
     }
 
-    // A setting that differs from the control is skipped, because `contrast` has just named it.
+    // Skip settings that differ from the control, since `contrast` just named them.
     for (name, value) in canary.changed() {
         let is_in_title = title.is_some_and(|title| title.settings.get(name) == Some(value));
         let differs_from_control =
@@ -160,7 +170,7 @@ fn settings(
         }
     }
 
-    // The number of nodes is treated like a setting.
+    // Treat the node count like a setting.
     let is_in_title = title.is_some_and(|title| title.nodes == canary.nodes);
     let differs_from_control = control.is_some_and(|control| control.nodes != canary.nodes);
     if let Some(nodes) = canary.unusual_nodes()
@@ -172,7 +182,8 @@ fn settings(
     named.join(", ")
 }
 
-/// The fault under which most anomalies began. If none is to blame, the kinds that were injected.
+/// Names the fault under which most anomalies started. If no fault is to blame, names the fault
+/// kinds that were injected.
 fn fault(canary: &RunRecord, blamed: Option<&FaultRecord>) -> String {
     if let Some(fault) = blamed {
         return words::fault_in_short(fault);
@@ -184,7 +195,8 @@ fn fault(canary: &RunRecord, blamed: Option<&FaultRecord>) -> String {
     if kinds.is_empty() { "none".to_string() } else { kinds.join(", ") }
 }
 
-/// The settings of the control. A control can pass with a known bug, which the column must not hide.
+/// Formats the control's settings. A control can pass with a known bug, so we mention any anomalies
+/// too.
 fn control_cell(canary: &RunRecord, control: &RunRecord) -> String {
     let settings = words::contrast(&control.target, &canary.target);
     if words::found(&control.judgements).is_empty() {

@@ -1,4 +1,4 @@
-//! The sections CHECKERS, GATES and EVIDENCE: each rule and its result.
+//! The CHECKERS, GATES and EVIDENCE sections: each rule and its result.
 
 use std::cmp::Ordering;
 
@@ -7,7 +7,7 @@ use splitbrain_record::{Check, Outcome, RunRecord, units};
 
 use super::{assertions, table, words};
 
-/// Renders the verdict and summary of each checker, and with `counts` also its counters.
+/// Renders each checker's verdict and summary, and also its counters if `counts` is set.
 pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
     let name_width = judgements.iter().map(|judgement| judgement.checker.len()).max().unwrap_or(0);
     let mut lines = Vec::new();
@@ -21,13 +21,13 @@ pub(super) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
     table::titled("CHECKERS", lines)
 }
 
-/// Renders the lines of one checker, with its name padded to `name_width`.
+/// Renders one checker's lines, with its name padded to `name_width`.
 fn checker(judgement: &Judgement, name_width: usize, counts: bool) -> Vec<String> {
     let verdict = judgement.verdict.to_string();
     let label = format!("  {:name_width$}  {verdict:7}  ", judgement.checker);
     let indent = " ".repeat(label.len());
 
-    // Do not print the counts twice if the summary consists of them.
+    // Don't print the counts twice if the summary is just a list of counts.
     let found = words::all(&judgement.found);
     let is_list = !found.is_empty() && judgement.summary == by_name(judgement);
     let mut lines = table::wrapped(&label, if is_list { &found } else { &judgement.summary });
@@ -74,12 +74,12 @@ fn by_name(judgement: &Judgement) -> String {
     found.collect::<Vec<_>>().join(", ")
 }
 
-/// Every gate with its rule and what was observed.
+/// Renders every gate with its rule and what we observed.
 pub(super) fn gates(run: &RunRecord) -> Vec<String> {
     [gate_table(run, run.gates()), output_of_checks(run), assertions::incidents(run)].concat()
 }
 
-/// Quotes the output of the user's checks that did not hold.
+/// Quotes the output from user checks that did not hold.
 pub(super) fn output_of_checks(run: &RunRecord) -> Vec<String> {
     let mut lines = Vec::new();
     for check in run.missed_user_checks().filter(|check| !check.output.is_empty()) {
@@ -92,7 +92,7 @@ pub(super) fn output_of_checks(run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// Every requirement of the evidence.
+/// Renders every evidence requirement.
 pub(super) fn evidence(run: &RunRecord) -> Vec<String> {
     evidence_table(run, run.evidence())
 }
@@ -107,7 +107,7 @@ fn evidence_table<'r>(run: &RunRecord, checks: impl Iterator<Item = &'r Check>) 
     table::folded_section("EVIDENCE", &["evidence", "result", "required", "found"], &rows)
 }
 
-/// Capitals mark the outcomes that the run's expectation does not accept.
+/// Renders a check's row. Outcomes that the run's expectation doesn't accept are in capitals.
 fn row(run: &RunRecord, check: &Check) -> Vec<String> {
     let outcome = match (&check.outcome, run.expectation.accepts(check)) {
         (Outcome::Held(_), _) => "held",
@@ -118,7 +118,7 @@ fn row(run: &RunRecord, check: &Check) -> Vec<String> {
         (Outcome::NotApplicable(_), _) => "not applicable",
     };
 
-    // Further lines are advice, which the reason for the result shows.
+    // Only show the first line. The rest is advice, which appears in the result's reason.
     let mut observed = check.outcome.text().lines().next().unwrap_or_default().to_string();
     observed.extend(check.outcome.cause().map(|cause| format!(" ({cause})")));
     vec![check.name.to_string(), outcome.to_string(), check.rule.clone(), observed]

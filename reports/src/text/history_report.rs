@@ -1,5 +1,5 @@
-//! The report of `splitbrain check FILE` for a history in our own operations. [`super::model_report`]
-//! renders histories that only a model can judge.
+//! The `splitbrain check FILE` report for a history made of our own operations.
+//! [`super::model_report`] renders histories that only a model can judge.
 
 use std::collections::BTreeSet;
 
@@ -14,26 +14,26 @@ use splitbrain_record::{Recheck, units};
 use super::counterexample::{self, RunData};
 use super::{Style, gates, next, table, theme, words};
 
-/// The input of the report on one history file.
+/// The input for a report on one history file.
 #[derive(Clone, Copy, Debug)]
 pub struct HistoryReport<'a> {
-    /// The history's file, as the command line named it.
+    /// The history file, as named on the command line.
     pub file: &'a str,
-    /// The name of the file's format, if it is another tool's.
+    /// The file's format, if it comes from another tool.
     pub foreign: Option<&'a str>,
     /// The parsed history.
     pub history: &'a History,
     /// The level that the command line asked for, if any.
     pub requested: Option<Level>,
-    /// The result of each checker.
+    /// Each checker's result.
     pub judgements: &'a [Judgement],
     /// The consistency levels that hold, if they were checked.
     pub levels: Option<&'a LevelSummary>,
     /// The second checker's opinion on the main anomaly.
     pub recheck: Option<&'a Recheck>,
-    /// Notes on how the file was read: the label and the text of each row.
+    /// Notes on how the file was read, as label and text pairs.
     pub remarks: &'a [(&'static str, String)],
-    /// The exit code of the command.
+    /// The command's exit code.
     pub exit_code: u8,
     /// The reason for the exit code.
     pub exit_reason: &'a str,
@@ -54,13 +54,13 @@ pub fn history_report(report: &HistoryReport<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-/// Combines the verdicts of all checkers. Without any, the verdict is unknown.
+/// Combines all checkers' verdicts. With no checkers, the verdict is unknown.
 fn verdict(judgements: &[Judgement]) -> Verdict {
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
-/// Renders the top of the report: the verdict, the consistency levels, and what the file contains.
+/// Renders the report's header: the verdict, the consistency levels, and what the file contains.
 fn head(report: &HistoryReport<'_>) -> Vec<String> {
     let history = report.history;
     let (word, sentence) = headline(report);
@@ -119,7 +119,8 @@ fn headline(report: &HistoryReport<'_>) -> (&'static str, String) {
 fn judged_level(report: &HistoryReport<'_>, verdict: Verdict) -> Option<String> {
     let name = summary::judged(report.history, report.judgements, verdict)?;
 
-    // The level's judgement comes first. A later one with its name is about the bounds of single reads.
+    // The level's own judgement comes first. A later judgement with the same name is about the
+    // bounds on individual reads.
     let own = report.judgements.iter().find(|judgement| judgement.checker == name);
     let has_verdict = own.is_some_and(|judgement| judgement.verdict == verdict);
 
@@ -147,7 +148,7 @@ fn workload(history: &History) -> String {
     let mut text =
         format!("{}, {}", history.header.kind, units::counted(clients.len() as u64, "client"));
 
-    // Histories of other tools name no nodes.
+    // Histories from other tools don't name nodes.
     let nodes: BTreeSet<NodeId> = history.operations.iter().filter_map(|op| op.node).collect();
     if !nodes.is_empty() {
         text.push_str(&format!(" on {}", units::counted(nodes.len() as u64, "node")));
@@ -159,7 +160,7 @@ fn workload(history: &History) -> String {
     text
 }
 
-/// Formats the outcomes of each kind of operation.
+/// Formats the outcome counts for each kind of operation.
 fn operation_counts(history: &History) -> String {
     let mut counts = Vec::new();
     for stats in operations::count(history) {
@@ -174,7 +175,8 @@ pub(super) fn remark_rows(files: &[(&str, String)]) -> Vec<String> {
     files.iter().flat_map(|(name, what)| table::wrapped(&format!("  {name:10}  "), what)).collect()
 }
 
-/// Renders the levels that a history keeps and breaks, and after a violation suggests one that it keeps.
+/// Renders the levels that a history satisfies and violates. After a violation, suggests a level
+/// that it does satisfy.
 pub(super) fn level_lines(levels: &LevelSummary, has_failed: bool) -> Vec<String> {
     let mut lines = table::wrapped("      ", &format!("consistency levels: {levels}"));
     if has_failed && let Some(weaker) = levels.weaker() {

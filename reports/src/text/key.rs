@@ -9,8 +9,8 @@ use splitbrain_record::{RunRecord, units};
 use super::counterexample::{answered, asked};
 use super::{Style, table, theme, words};
 
-/// Lists the operations on `key` in the order of invocation. A set's name, such as `s`, stands for its
-/// elements `s/1`, `s/2` and so on. Returns `None` if no operation names the key.
+/// Lists the operations on `key` in invocation order. A set's name, such as `s`, stands for its
+/// elements `s/1`, `s/2` and so on. Returns `None` if no operation uses the key.
 pub fn key_report(run: &RunRecord, history: &History, key: &str, style: &Style) -> Option<String> {
     let prefix = format!("{}/", key.trim_end_matches('/'));
     let names_key = |operation: &Operation| {

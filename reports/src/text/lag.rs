@@ -1,4 +1,5 @@
-//! The section LAG: how far nodes were behind the leader, by their own status and by what clients read.
+//! The LAG section: how far nodes were behind the leader, according to their own status and to what
+//! clients read.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -8,10 +9,10 @@ use splitbrain_record::{RunRecord, units};
 
 use super::{RunDetail, table, words};
 
-/// A shorter lag may be only the interval between two status polls.
+/// A shorter lag may just be the interval between two status polls.
 const LAG_MIN: Micros = Micros(100_000);
 
-/// One row for each node; nothing if no node was behind.
+/// Renders a row for each node. Empty if no node was behind.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let load = Window { from: run.load_began, to: run.load_began + run.load };
     let lags = lag::by_node(&detail.events, load);

@@ -1,4 +1,14 @@
-//! What happened in a run, one sentence per event. A failure's story and `splitbrain logs` both show these.
+//! What happened in a run, one sentence per event. Both a failure's story and `splitbrain logs`
+//! show these milestones.
+//!
+//! We pick out the few events that explain a run, and merge in the symptoms. For example:
+//!
+//! ```text
+//! 3.0 s  lost write: write x=901 on n1
+//! 3.0 s  killed the leader n1; writes stopped for 0.5 s
+//! 3.6 s  n2 became leader
+//! 4.0 s  n1 restarted
+//! ```
 
 use std::collections::BTreeSet;
 
@@ -16,15 +26,15 @@ use splitbrain_record::{FaultEnding, FaultKind};
 
 use super::{RunDetail, words};
 
-/// Roles are polled, so shorter outages, overlaps and gaps are not worth telling.
+/// Roles are polled, so shorter outages, overlaps and gaps aren't worth mentioning.
 const NOTICEABLE: Micros = Micros(300_000);
 
-/// One notable event of a run.
+/// One notable event in a run.
 #[derive(Clone, Debug)]
 pub struct Milestone {
-    /// The time since the start of the run.
+    /// The time since the run started.
     pub at: Micros,
-    /// What it is about.
+    /// What the event is about.
     pub subject: Subject,
     /// What happened: `n3 became leader`.
     pub text: String,
@@ -33,9 +43,9 @@ pub struct Milestone {
 /// What a [`Milestone`] is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// The start of this fault.
+    /// This fault started.
     Fault(FaultId),
-    /// The end of this fault.
+    /// This fault ended.
     Heal(FaultId),
     /// A restart or a leader change.
     Cluster,
@@ -49,7 +59,7 @@ impl Subject {
     }
 }
 
-/// Returns the faults, restarts, leader changes and symptoms of a run, in time order.
+/// Returns a run's faults, restarts, leader changes and symptoms, in time order.
 pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
     let violation = Violation::find(run, &detail.history, &detail.events);
@@ -58,7 +68,7 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     all.extend(process_milestones(run, detail, &cluster));
     all.extend(final_restart(detail));
 
-    // In a sharded store, the other groups' elections would bury the one that matters.
+    // In a sharded store, only show the affected group. Other groups' elections would drown it out.
     let affected =
         violation.as_ref().and_then(|violation| cluster.group_of(violation.operations.first()?));
     let groups = match affected {
@@ -142,7 +152,7 @@ fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
         text.push_str(&format!("; writes stopped for {bound}{}", words::seconds(outage.at_least)));
     }
 
-    // A power failure first holds back syncs, and strikes at its end.
+    // A power failure first holds back syncs, and only cuts the power at the end.
     if fault.on_data == Some(OnData::UnsyncedLost) {
         return vec![subject.at(fault.heal_requested.unwrap_or(began), text)];
     }
@@ -159,7 +169,7 @@ fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
     [subject.at(began, text)].into_iter().chain(end).collect()
 }
 
-/// Returns the restarts and the crashes. Nodes that do the same at the same time share a line.
+/// Returns the restarts and crashes. Nodes that do the same thing at the same time share a line.
 fn process_milestones(
     run: &RunRecord,
     detail: &RunDetail,
@@ -228,7 +238,8 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
                 let others = Vec::from_iter(
                     roles.leaders(term.from).into_iter().filter(|other| *other != node),
                 );
-                // The split brain can continue between other nodes.
+                // The split brain may continue between other nodes, so end it when these rivals
+                // stop leading.
                 let is_rival = |(other, rival): &(NodeId, Window)| {
                     others.contains(other) && rival.contains(term.from)
                 };

@@ -1,10 +1,15 @@
-//! Text reports: pure functions of the records and the width of the screen.
+//! Text reports, as pure functions of the records and the screen width.
 //!
-//! A suite's result comes in three sizes: [`brief`] is the screen that `run` prints, [`digest`] is the output
-//! of `report`, and [`suite`] is the full report, for `-v`. [`progress`] has the lines on stderr during a run.
+//! A suite's result comes in three sizes. For example, if a test loses a write:
 //!
-//! Each section of a report has its own file. Sections produce
-//! plain Unicode; `theme` then applies the character set and colors without moving a column.
+//! - [`brief`], the screen that `run` prints, tells what happened in a few lines.
+//! - [`digest`], the output from `report`, adds the counterexample and the timeline.
+//! - [`suite`], the full report for `-v`, adds every check and measurement.
+//!
+//! [`progress`] has the lines that go to stderr during a run.
+//!
+//! Each report section has its own file. Sections produce plain Unicode, and `theme` then applies
+//! the character set and colors without moving any columns.
 //!
 //! The text is for people and may change. Programs should read `summary.json`.
 
@@ -78,7 +83,7 @@ pub use stall_points::{
 pub use theme::{Charset, Style};
 pub(crate) use timeline::window as load_and_heal;
 
-/// The history and events of a run, which the timeline and the counterexample need.
+/// A run's history and events, which the timeline and the counterexample need.
 #[derive(Clone, Debug)]
 pub struct RunDetail {
     /// `history.jsonl`.
@@ -87,9 +92,9 @@ pub struct RunDetail {
     pub events: Vec<EventRecord>,
 }
 
-/// Renders the full report of a suite. `run` saves it, and `report -v` prints the same bytes.
+/// Renders a suite's full report. `run` saves it, and `report -v` prints the same bytes.
 ///
-/// `detail` loads the files of a run. If it returns `None`, the report says that the timeline is
+/// `detail` loads a run's files. If it returns `None`, the report says that the timeline is
 /// missing.
 pub fn suite(
     suite: &SuiteRecord,
@@ -108,7 +113,7 @@ pub fn digest(
     theme::finish(&digest::lines(suite, detail), style)
 }
 
-/// Renders the verdict for an exit code, as the last line of a screen.
+/// Renders the verdict for an exit code, as a screen's last line.
 pub fn verdict(code: u8, reason: &str, style: &Style) -> String {
     theme::finish(&verdict::lines(code, reason), style)
 }
@@ -122,18 +127,18 @@ pub fn brief(
     theme::finish(&brief::lines(suite, detail), style)
 }
 
-/// The state of a suite that is still running, or whose harness was killed.
+/// A suite that is still running, or whose harness was killed.
 #[derive(Clone, Debug)]
 pub struct UnfinishedSuite {
-    /// The process id of its harness, if known.
+    /// The harness's process ID, if known.
     pub process: Option<u32>,
-    /// Whether that process is still running.
+    /// Whether the harness is still running.
     pub alive: bool,
-    /// The directories of the runs that began and did not end, relative to the suite's directory.
+    /// The directories for runs that started but didn't finish, relative to the suite's directory.
     pub begun: Vec<String>,
 }
 
-/// Renders the report of the runs that an unfinished suite has completed.
+/// Renders a report on the runs that an unfinished suite has completed so far.
 pub fn unfinished(
     suite: &SuiteRecord,
     unfinished: &UnfinishedSuite,
@@ -143,9 +148,9 @@ pub fn unfinished(
     full_report(suite, Some(unfinished), detail, style)
 }
 
-/// Renders the report of a suite: the overview tables, a block for each run, and the screen of `run`. An
-/// `unfinished` suite gets its state so far instead of a verdict, and no exit code. `detail` loads the
-/// history and the events of a run.
+/// Renders a suite's report: the overview tables, a block for each run, and the screen that `run`
+/// prints. An `unfinished` suite gets its state so far instead of a verdict, and no exit code.
+/// `detail` loads a run's history and events.
 fn full_report(
     suite: &SuiteRecord,
     unfinished: Option<&UnfinishedSuite>,
@@ -153,12 +158,12 @@ fn full_report(
     style: &Style,
 ) -> String {
     let mut lines = summary::head(suite);
-    // With `--set`, the report begins with the answer to the user's question: what these settings lose.
+    // With `--set`, start by answering the user's question: what can these settings lose?
     if unfinished.is_none() {
         lines.extend(answer::section(suite));
     }
 
-    // A suite's own screen already has the findings if they are its main result.
+    // If the findings are the suite's main result, its screen already shows them.
     if unfinished.is_none() && words::passed(suite) && !findings::come_first(suite) {
         lines.extend(findings::section(suite, detail));
     }
@@ -179,7 +184,7 @@ fn full_report(
     theme::finish(&lines, style)
 }
 
-/// Renders the fault coverage of all tests together, unless a single run's block already shows it.
+/// Renders the combined fault coverage for all tests, unless a single run's block already shows it.
 fn total_coverage(suite: &SuiteRecord) -> Vec<String> {
     let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
     let covered: Vec<&RunRecord> = tests.clone().filter(|run| !run.coverage.is_empty()).collect();
@@ -191,13 +196,14 @@ fn total_coverage(suite: &SuiteRecord) -> Vec<String> {
     coverage::section(&fault_coverage::sum(tests.map(|run| &run.coverage[..])))
 }
 
-/// The counterexample of a run alone, for a file of its own; `None` without an anomaly.
+/// Renders just a run's counterexample, to save as a separate file. Returns `None` if there is no
+/// anomaly.
 pub fn counterexample(run: &RunRecord, detail: &RunDetail, style: &Style) -> Option<String> {
     let lines = run::shown_counterexample(run, Some(detail));
     (!lines.is_empty()).then(|| theme::finish(&lines, style))
 }
 
-/// Renders the report of `splitbrain check` on the directory of one run.
+/// Renders the `splitbrain check` report for a single run directory.
 pub fn checked_run(
     run: &RunRecord,
     detail: &RunDetail,

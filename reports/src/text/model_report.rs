@@ -1,5 +1,5 @@
-//! The report of `splitbrain check FILE` for a history that only a sequential model can judge. The
-//! operations of a counterexample are listed with their line numbers in the file.
+//! The `splitbrain check FILE` report for a history that only a sequential model can judge. A
+//! counterexample's operations are listed with their line numbers in the file.
 
 use consistency_checker::check::{ExplainedCall, Explanation, LevelSummary};
 use splitbrain_history::verdict::Verdict;
@@ -8,28 +8,28 @@ use splitbrain_record::units;
 use super::history_report::{level_lines, remark_rows};
 use super::{Style, next, table, theme};
 
-/// The input of the report on a history that a model judged.
+/// The input for a report on a history that a model judged.
 #[derive(Clone, Copy, Debug)]
 pub struct ModelReport<'a> {
-    /// The history's file, as the command line named it.
+    /// The history file, as named on the command line.
     pub file: &'a str,
-    /// The name of its format.
+    /// The file format's name.
     pub format: &'a str,
-    /// The name of the model.
+    /// The model's name.
     pub model: &'a str,
-    /// How many operations it has.
+    /// How many operations the history has.
     pub operations: usize,
     /// The verdict.
     pub verdict: Verdict,
     /// The verdict in a sentence.
     pub sentence: &'a str,
-    /// The levels that the history keeps and breaks, if they are known.
+    /// The levels that the history satisfies and violates, if known.
     pub levels: Option<&'a LevelSummary>,
-    /// Why no order exists, if none does.
+    /// Why no legal order exists, if none does.
     pub explanation: Option<&'a Explanation>,
-    /// Notes on how the file was read: the label and the text of each row.
+    /// Notes on how the file was read, as label and text pairs.
     pub remarks: &'a [(&'static str, String)],
-    /// The exit code of the command.
+    /// The command's exit code.
     pub exit_code: u8,
     /// The reason for the exit code.
     pub exit_reason: &'a str,
@@ -62,7 +62,7 @@ pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-/// Lists the calls that prove the violation, and why they do. `total` is the size of the history.
+/// Lists the calls that prove the violation, and explains why. `total` is the history's size.
 fn counterexample(explanation: &Explanation, total: &str) -> Vec<String> {
     let calls = &explanation.calls;
     let count = units::counted(calls.len() as u64, "operation");

@@ -1,4 +1,4 @@
-//! The section NEXT with commands to copy, and the last line with the exit code.
+//! The NEXT section with commands to copy, and the last line with the exit code.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// The number of hex digits shown of a suite's hash.
+/// How many hex digits to show from a suite's hash.
 const HASH_SHOWN: usize = 12;
 
 /// Renders the command that repeats the suite.
@@ -62,7 +62,7 @@ pub(super) fn again(suite: &SuiteRecord) -> Vec<String> {
     lines
 }
 
-/// Returns the command of a suite, with `--seed` if it would otherwise choose another one.
+/// Returns a suite's command, adding `--seed` if it would otherwise pick a different seed.
 fn command_with_seed(suite: &SuiteRecord) -> String {
     let SuiteRecord { command, seed, .. } = suite;
     // These commands take the seed from the recorded run.
@@ -72,7 +72,8 @@ fn command_with_seed(suite: &SuiteRecord) -> String {
     if has_seed { command.clone() } else { format!("{command} --seed {seed}") }
 }
 
-/// Lists what the command does not determine: the content of the suite, and the kind of network.
+/// Lists the inputs that the command doesn't determine: the suite's contents, and the kind of
+/// network.
 fn inputs(suite: &SuiteRecord) -> Vec<String> {
     let mut inputs = Vec::new();
     if let Some(hash) = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN)) {
@@ -85,7 +86,7 @@ fn inputs(suite: &SuiteRecord) -> Vec<String> {
     inputs
 }
 
-/// The exit code and its reason.
+/// Renders the exit code and its reason.
 pub(super) fn exit(code: u8, reason: &str) -> Vec<String> {
     paragraph(&format!("exit {code}: "), reason)
 }

@@ -1,4 +1,4 @@
-//! The section OPERATIONS: outcomes, latencies and error reasons by kind of operation.
+//! The OPERATIONS section: outcomes, latencies and error reasons by kind of operation.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use splitbrain_record::{LatencyRecord, RunRecord, units};
 
 use super::{commands, table, words};
 
-/// Renders the section OPERATIONS: a row for each kind of operation, a row for all kinds together if
-/// there are several, and the reasons for the errors.
+/// Renders the OPERATIONS section: a row for each kind of operation, a total row if there are
+/// several kinds, and the error reasons.
 pub(super) fn section(run: &RunRecord) -> Vec<String> {
     if !run.commands.is_empty() {
         return commands::section(run);
@@ -48,7 +48,7 @@ pub(super) fn section(run: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// The number of operations that succeeded, that failed, and whose outcome is unknown.
+/// How many operations succeeded, failed, and had an unknown outcome.
 #[derive(Clone, Copy, Default)]
 struct Outcomes {
     ok: u64,
@@ -69,7 +69,7 @@ fn row(name: &str, outcomes: Outcomes, latency: LatencyRecord, load: Micros) -> 
     ]
 }
 
-/// Renders the share of successful operations at each node, for a store in which all nodes serve.
+/// Renders each node's success rate, for a store where all nodes serve requests.
 pub(super) fn by_node(run: &RunRecord, history: &History) -> Vec<String> {
     let mut shares = Vec::new();
     for (node, availability) in availability::by_node(history) {

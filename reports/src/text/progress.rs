@@ -1,6 +1,6 @@
-//! The lines on stderr while a suite runs with `-v`.
+//! The lines printed to stderr while a suite runs with `-v`.
 //!
-//! Times in brackets count from the start of the run, as in its report.
+//! Times in brackets are relative to the run's start, as in its report.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -9,7 +9,7 @@ use splitbrain_record::{FaultId, FaultStep, Phase, Purpose, TargetRecord, units}
 
 use super::{Style, theme, words};
 
-/// A run begins: `RUN 3 of 9  leader-killed  proof on built-in raft store, register, 8 keys`.
+/// Announces a run: `RUN 3 of 9  leader-killed  test on built-in raft store, register, 8 keys`.
 pub fn run_begins(
     number: usize,
     of: usize,
@@ -24,7 +24,7 @@ pub fn run_begins(
     styled(format!("RUN {number} of {of}  {name}  {purpose} on {target}, {workload}"), style)
 }
 
-/// A fault takes a step: `[  2.1 s]  fault 1  kill n1  in force   1,931 operations ok`.
+/// Reports a fault's next step: `[  2.1 s]  fault 1  kill n1  active   1,931 operations ok`.
 pub fn fault(
     at: Micros,
     id: FaultId,
@@ -46,12 +46,13 @@ pub fn fault(
     styled(format!("{}  fault {}  {kind}{hit}  {step}   {ok} ok", clock(at), id.0), style)
 }
 
-/// The live check found a violation: `[   3.2 s]  anomaly  stale-read: read r1 saw 5, ...`.
+/// Reports a violation that the live check found: `[   3.2 s]  anomaly  stale-read: read r1 saw 5,
+/// ...`.
 pub fn violation(at: Micros, kind: AnomalyKind, what: &str, style: &Style) -> String {
     styled(format!("{}  anomaly  {kind}: {what}", clock(at)), style)
 }
 
-/// The run is stopped early: `[   3.3 s]  stopping early, the data of n1 and n2 is kept as it is`.
+/// Reports an early stop: `[   3.3 s]  stopping early, the data of n1 and n2 is kept as it is`.
 pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
     let data = match nodes {
         [] => "no data is kept".to_string(),
@@ -60,7 +61,8 @@ pub fn frozen(at: Micros, nodes: &[NodeId], style: &Style) -> String {
     styled(format!("{}  stopping early, {data}", clock(at)), style)
 }
 
-/// Returns what the final audit does in a phase; `None` for the other phases.
+/// Describes what the final audit does in a phase. Returns `None` for phases with no step to
+/// report.
 pub fn audit_step(phase: Phase) -> Option<&'static str> {
     match phase {
         Phase::Quiesce => Some("comparing replicas"),
@@ -71,7 +73,7 @@ pub fn audit_step(phase: Phase) -> Option<&'static str> {
     }
 }
 
-/// The audit takes a step: `[  8.1 s]  audit  restarting all nodes`.
+/// Reports the audit's next step: `[  8.1 s]  audit  restarting all nodes`.
 pub fn audit(at: Micros, step: &str, style: &Style) -> String {
     styled(format!("{}  audit  {step}", clock(at)), style)
 }

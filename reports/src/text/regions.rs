@@ -1,4 +1,4 @@
-//! The section REGIONS: the distances between regions, and the write latency that they caused.
+//! The REGIONS section: the distances between regions, and the write latency that they caused.
 
 use splitbrain_judge::measure::cluster::ClusterHistory;
 use splitbrain_judge::measure::regions::{at_least, writes};
@@ -6,8 +6,8 @@ use splitbrain_record::{DistanceRecord, RunRecord, units};
 
 use super::{RunDetail, table, words};
 
-/// Renders the section REGIONS: the latency of writes, by the region of the leader and that of the node
-/// that received them, beside the least latency that the distances allow. Empty without regions.
+/// Renders the REGIONS section: write latency by the leader's region and the receiving node's
+/// region, next to the minimum latency that the distances allow. Empty without regions.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let Some(regions) = &run.regions else { return Vec::new() };
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);

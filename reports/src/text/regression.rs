@@ -1,26 +1,26 @@
-//! The report of `splitbrain compare`: a suite compared with a baseline.
+//! The `splitbrain compare` report: a suite compared with a baseline.
 
 use splitbrain_judge::measure::regression::{Comparison, MeasureChange, Significance};
 use splitbrain_record::{RunResult, SuiteRecord, units};
 
 use super::{Style, next, table, theme, words};
 
-/// The input of the report of `splitbrain compare`.
+/// The input for the `splitbrain compare` report.
 #[derive(Clone, Copy, Debug)]
 pub struct RegressionReport<'a> {
-    /// The suite that is to be released.
+    /// The suite's results for the release candidate.
     pub now: &'a SuiteRecord,
-    /// The earlier runs of the suite.
+    /// The suite's earlier results.
     pub baseline: &'a [SuiteRecord],
-    /// The result of the comparison.
+    /// The comparison's result.
     pub comparison: &'a Comparison,
-    /// The exit code of the command.
+    /// The command's exit code.
     pub exit_code: u8,
     /// The reason for the exit code.
     pub exit_reason: &'a str,
 }
 
-/// Renders the comparison of a suite with its baseline.
+/// Renders the comparison between a suite and its baseline.
 pub fn regression_report(report: &RegressionReport<'_>, style: &Style) -> String {
     let RegressionReport { now, baseline, comparison, .. } = report;
     let earlier = units::counted(baseline.len() as u64, "earlier run");
@@ -55,7 +55,7 @@ fn results(suite: &SuiteRecord) -> String {
 
 /// Renders the table of measures after an empty line. Empty if nothing could be compared.
 fn change_table(comparison: &Comparison) -> Vec<String> {
-    // Single tests get a row only if they got worse.
+    // Individual tests only get a row if they got worse.
     let is_shown = |change: &&MeasureChange| {
         change.test.is_none() || change.significance == Significance::Worse
     };
@@ -68,12 +68,12 @@ fn change_table(comparison: &Comparison) -> Vec<String> {
     [vec![String::new()], table::blank(&header, &rows, &[2, 3, 4, 5], 0)].concat()
 }
 
-/// Returns whether there are too few runs to estimate the noise of any measure.
+/// Returns whether there are too few runs to estimate the noise for any measure.
 fn lacks_samples(comparison: &Comparison) -> bool {
     comparison.compared.iter().all(|change| change.seen_from.is_infinite())
 }
 
-/// Returns the circumstances that limit the comparison: a busier machine, or another one.
+/// Returns notes on what limits the comparison: a busier machine, or a different machine.
 fn notes(report: &RegressionReport<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some((now, before)) = report.comparison.busier {
@@ -135,7 +135,7 @@ fn factor(times: f64) -> String {
     } else if times > 1_000.0 {
         "over 1000 times".to_string()
     } else if times >= 3.0 {
-        // Beyond that, percents are hard to read.
+        // Percentages this large are hard to read.
         format!("{times:.1} times")
     } else {
         format!("{:+.0} %", (times - 1.0) * 100.0)

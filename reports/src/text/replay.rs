@@ -1,4 +1,8 @@
-//! The section REPLAY, which compares a replay with the recorded run.
+//! The REPLAY section, which compares a replay with the recorded run.
+//!
+//! A replay follows the same plan, but not the same thread timing. For example, a different node
+//! may win the election, so the same kill hits n2 instead of n1. We show such differences, so that
+//! the user can tell how faithful the replay was.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -10,13 +14,13 @@ use super::{Style, table, theme, words};
 /// A run and its replay.
 #[derive(Clone, Debug)]
 pub struct Replay<'a> {
-    /// The directory of the recorded run.
+    /// The recorded run's directory.
     pub of: &'a str,
     /// The recorded run, if its summary still exists.
     pub then: Option<&'a RunRecord>,
     /// The replay.
     pub now: &'a RunRecord,
-    /// The faults of the replay.
+    /// The replay's faults.
     pub faults: Vec<ReplayedFault>,
     /// One line for each difference from the recorded run.
     pub notes: &'a [String],
@@ -25,11 +29,11 @@ pub struct Replay<'a> {
 /// A fault with its timing in both runs.
 #[derive(Clone, Debug)]
 pub struct ReplayedFault {
-    /// The number of the fault in the replay.
+    /// The fault's number in the replay.
     pub id: FaultId,
     /// The kind of fault.
     pub kind: String,
-    /// Whether the fault waits for a condition, so that its start times are not comparable.
+    /// Whether the fault waits for a condition, in which case its start times aren't comparable.
     pub on_condition: bool,
     /// The timing and victims in the recorded run.
     pub then: FaultTiming,
@@ -37,7 +41,7 @@ pub struct ReplayedFault {
     pub now: FaultTiming,
 }
 
-/// Renders the section, which is printed above the report of the replay.
+/// Renders the section, which is printed above the replay's report.
 pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
     let mut lines = table::wrapped("REPLAY  ", &format!("of {}", replay.of));
 
@@ -84,7 +88,7 @@ fn found(then: Option<&RunRecord>, now: &RunRecord) -> String {
     format!("{} ({}) now, {then} then", words::finding(now), words::result(now.result))
 }
 
-/// Returns the numbers of the faults that began, in the order in which they did.
+/// Returns the fault numbers in the order that the faults started.
 fn begun(faults: &[ReplayedFault], when: impl Fn(&ReplayedFault) -> &FaultTiming) -> Vec<String> {
     let began = |fault: &ReplayedFault| Some((when(fault).requested?, fault.id));
     let mut begun: Vec<(Micros, FaultId)> = faults.iter().filter_map(began).collect();
@@ -102,13 +106,13 @@ fn order(faults: &[ReplayedFault]) -> String {
     }
 }
 
-/// Returns how far apart the two starts of a fault are; `None` unless it began in both runs.
+/// Returns how far apart a fault's two start times are, or `None` unless it started in both runs.
 fn offset(fault: &ReplayedFault) -> Option<Micros> {
     Some(Micros(fault.now.requested?.0.abs_diff(fault.then.requested?.0)))
 }
 
-/// Describes how close the faults of a replay began to their times in the recorded run. Faults that wait
-/// for a condition instead of a fixed time are only counted.
+/// Describes how closely the replay's faults matched their start times in the recorded run. We only
+/// count the faults that wait for a condition, since they have no fixed time.
 fn times(faults: &[ReplayedFault]) -> String {
     let waited = match faults.iter().filter(|fault| fault.on_condition).count() as u64 {
         0 => String::new(),

@@ -1,7 +1,12 @@
-//! The part of a report about one run.
+//! The part of a report that covers one run.
 //!
-//! A run that did not pass, and the only run of a suite, are shown in full. A test that passed
-//! shows its faults, a canary its counterexample, and a control only two lines.
+//! How much we show depends on the run. A run that did not pass, or a suite's only run, is shown in
+//! full. Among the runs that passed, a test shows its faults, a canary its counterexample, and a
+//! control just two lines.
+//!
+//! For example, a test that lost a write starts with the reason, the target and the workload. The
+//! checks that decided the result come next, then the timeline and the faults, and finally the lost
+//! writes and the counterexample.
 
 use splitbrain_judge::checks::shards;
 use splitbrain_judge::measure::cluster::ClusterHistory;
@@ -15,10 +20,10 @@ use super::{
     watch, words,
 };
 
-/// How much of a run is shown.
+/// How much detail to show for a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Depth {
-    /// A run that did not pass, or the only run of a suite.
+    /// A run that did not pass, or a suite's only run.
     Whole,
     /// A test that passed.
     Test,
@@ -28,10 +33,11 @@ enum Depth {
     Support,
 }
 
-/// Renders the part of the report about one run. `detail` loads the history and the events of a run.
+/// Renders the part of a report that covers one run. `detail` loads a run's history and events.
 ///
-/// A run is shown `Whole` if it did not pass, or is the only one. Otherwise its purpose sets the [`Depth`]:
-/// `Test`, `Canary`, or `Support` for the control and the fault-free run that accompany a canary.
+/// A run is shown `Whole` if it did not pass, or is the only run. Otherwise its purpose sets the
+/// [`Depth`]: `Test`, `Canary`, or `Support` for the control and the fault-free run that accompany
+/// a canary.
 pub(super) fn block(
     suite: &SuiteRecord,
     run: &RunRecord,
@@ -79,7 +85,7 @@ pub(super) fn block(
     lines
 }
 
-/// Renders everything that decided the result of a run.
+/// Renders everything that decided a run's result.
 pub(super) fn decision(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let mut lines = vec![rule(run)];
     lines.extend(about(run, Depth::Whole));
@@ -101,7 +107,7 @@ fn depth(suite: &SuiteRecord, run: &RunRecord) -> Depth {
     }
 }
 
-/// Renders the heading of a run: its name, result and purpose.
+/// Renders a run's heading: its name, result and purpose.
 fn rule(run: &RunRecord) -> String {
     let result = words::result(run.result);
     let purpose = words::purpose(&run.purpose);
@@ -161,7 +167,7 @@ fn workload(run: &RunRecord) -> String {
     format!("{}; {}", run.workload, operations::load(run))
 }
 
-/// Summarizes how much the run tested: its operations, its faults, and the state at its end.
+/// Summarizes how much the run tested: its operations, its faults, and its final state.
 fn evidence(run: &RunRecord) -> String {
     let ok = units::count(words::successes(run));
     let all = units::counted(words::operations(run), words::unit_of_load(&[run]));
@@ -202,7 +208,7 @@ fn agreement_after_heal(run: &RunRecord) -> Vec<String> {
     parts
 }
 
-/// Renders the section LOSS: the lost writes and the recovery point.
+/// Renders the LOSS section: the lost writes and the recovery point.
 fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let lost = loss::lost_writes(&run.judgements).unwrap_or_default();
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
@@ -243,7 +249,7 @@ fn describe_loss(loss: &Loss) -> String {
     format!("{lost} lost: {when}; recovery point {point}")
 }
 
-/// Renders the counterexample of a run's main anomaly.
+/// Renders the counterexample for a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let listed = main_anomaly::listed(&run.judgements, run.main_kind());
     let Some(first) = listed.first() else { return Vec::new() };

@@ -1,12 +1,12 @@
-//! The limits of the section LOSSES: the store's scenarios that were not run, and those that are
-//! known to break a setting.
+//! Caveats for the LOSSES section: the store's scenarios that were not run, and the scenarios where
+//! a setting is known to fail.
 
 use splitbrain_record::{Scenario, TargetRecord};
 
 use super::{table, words};
 
-/// Lists the scenarios that were left out, beginning with an empty line and with those that break a
-/// setting of `target`. Empty if all were run.
+/// Lists the scenarios that were left out, after an empty line. Scenarios where one of `target`'s
+/// settings is known to fail come first. Empty if all scenarios were run.
 pub(super) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<String> {
     let left_out: Vec<&Scenario> =
         scenarios.iter().filter(|scenario| scenario.is_left_out).collect();
@@ -28,7 +28,8 @@ pub(super) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<Str
     lines
 }
 
-/// Names the scenarios that break a setting which `recommended` has and `original` lacks.
+/// Names the scenarios that are known to fail with a setting that `recommended` has, but `original`
+/// doesn't.
 pub(super) fn objections(
     scenarios: &[Scenario],
     original: &TargetRecord,
@@ -52,7 +53,7 @@ pub(super) fn known_failure(scenarios: &[Scenario], target: &TargetRecord) -> Op
     )
 }
 
-/// Says what a scenario shows, if `target` has its weak setting.
+/// Says which anomaly a scenario shows, if `target` has the setting that causes it.
 fn warning(scenario: &Scenario, target: &TargetRecord) -> Option<String> {
     let Scenario { suite, run, weakness, .. } = scenario;
     let weakness = weakness.as_ref().filter(|weakness| weakness.applies_to(target))?;

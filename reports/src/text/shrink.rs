@@ -1,4 +1,4 @@
-//! The text of `splitbrain shrink`: a progress line for each plan, and the final report.
+//! The output for `splitbrain shrink`: a progress line for each plan, and the final report.
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::rate::HitRate;
@@ -6,20 +6,20 @@ use splitbrain_record::{Symptom, page, units};
 
 use super::{Style, next, table, theme, words};
 
-/// One tested candidate.
+/// One candidate plan that we tested.
 #[derive(Clone, Copy, Debug)]
 pub struct ShrinkStep<'a> {
-    /// The number of the step, from one.
+    /// The step number, starting at 1.
     pub number: u64,
-    /// A short description of the reduction.
+    /// Briefly describes the reduction.
     pub change: &'a str,
-    /// Whether the candidate fails; `None` if the test did not decide.
+    /// Whether the candidate fails; `None` if the test was undecided.
     pub fails: Option<bool>,
-    /// The failures among its decided runs.
+    /// The failures among the candidate's decided runs.
     pub failures: HitRate,
-    /// The time since the start of the search.
+    /// The time since the search started.
     pub elapsed: Micros,
-    /// A short description of the smallest failing plan so far.
+    /// Briefly describes the smallest failing plan so far.
     pub best: &'a str,
 }
 
@@ -42,32 +42,32 @@ pub fn shrink_step(step: &ShrinkStep<'_>, style: &Style) -> String {
     theme::finish(&[line], style).trim_end().to_string()
 }
 
-/// The result of a search.
+/// The result of shrinking a plan.
 #[derive(Clone, Debug)]
 pub struct ShrinkReport {
-    /// The directory of the recorded run.
+    /// The recorded run's directory.
     pub recorded: String,
     /// The failure that the smaller plans had to reproduce.
     pub symptom: Symptom,
-    /// The reason why the search ended.
+    /// Why the search ended.
     pub ended: &'static str,
     /// The number of candidates tested.
     pub steps: u64,
     /// The number of runs.
     pub runs: u64,
-    /// The duration of the search.
+    /// How long the search took.
     pub took: Micros,
-    /// The name of each dimension of the plan, with its value before and after.
+    /// Each plan dimension's name, with its value before and after.
     pub dimensions: Vec<(&'static str, String, String)>,
     /// The remaining faults, one line each.
     pub faults: Vec<String>,
-    /// The failure rate of the recorded plan.
+    /// The recorded plan's failure rate.
     pub before: HitRate,
-    /// The failure rate of the smallest plan.
+    /// The smallest plan's failure rate.
     pub after: HitRate,
-    /// The path of the suite with the smallest plan.
+    /// The path to the suite with the smallest plan.
     pub file: String,
-    /// The directory of a failed run of the smallest plan.
+    /// A run directory in which the smallest plan failed.
     pub example: Option<String>,
     /// The exit code and its reason.
     pub exit: (u8, String),

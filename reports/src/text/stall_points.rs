@@ -1,4 +1,5 @@
-//! The text of `splitbrain explore --stall-points`: how many points were tried, and at which the store failed.
+//! The output for `splitbrain explore --stall-points`: how many points we tried, and at which
+//! points the store failed.
 
 use splitbrain_history::Micros;
 use splitbrain_judge::ExitCode;
@@ -7,25 +8,25 @@ use splitbrain_record::{page, units};
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict};
 
-/// The name of the list of all points, in the directory of a sweep.
+/// The file in a sweep's directory that lists all points.
 pub const STALL_POINTS_FILE: &str = "points.txt";
 
-/// The results of a sweep over stall points.
+/// The results from a sweep over stall points.
 #[derive(Clone, Debug)]
 pub struct StallSweepReport {
     /// The target with its settings.
     pub target: String,
-    /// The points, in the order in which they were tried.
+    /// The points, in the order we tried them.
     pub points: Vec<StallRow>,
     /// The number of stalls that took effect.
     pub stalls: u32,
     /// The number of runs.
     pub runs: usize,
-    /// Sentences on how the sweep was made, and on what it did not cover.
+    /// Notes on how the sweep was done, and what it did not cover.
     pub notes: Vec<String>,
     /// The failed runs, grouped by their causes.
     pub findings: Vec<Finding>,
-    /// The time that it took.
+    /// How long the sweep took.
     pub seconds: f64,
     /// The directory with a subdirectory for each run that is kept.
     pub directory: String,
@@ -33,29 +34,29 @@ pub struct StallSweepReport {
     pub exit: (ExitCode, String),
 }
 
-/// A function at which a node with some role is stalled.
+/// A stall point: a function where we stall a node that has a given role.
 #[derive(Clone, Debug)]
 pub struct StallRow {
-    /// The selector of the node.
+    /// The selector that picks the node.
     pub victim: &'static str,
-    /// The name of the function.
+    /// The function's name.
     pub function: String,
-    /// What its stalls have shown.
+    /// What stalling at this point showed.
     pub outcome: StallOutcome,
 }
 
-/// What the stalls at one point have shown.
+/// What stalling at one point showed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StallOutcome {
-    /// A run with it has passed, and none with it alone has failed.
+    /// A run with this point passed, and no run with only this point failed.
     Passed,
-    /// A run with it alone has failed.
+    /// A run with only this point failed.
     Failed,
-    /// No run with it has passed.
+    /// No run with this point passed.
     Undecided,
     /// No thread entered the function in time.
     NotReached,
-    /// The sweep ended first.
+    /// The sweep ended before we tried this point.
     NotTried,
 }
 
@@ -87,7 +88,7 @@ pub fn stall_points(points: &[StallRow]) -> String {
     points.iter().map(line).collect()
 }
 
-/// Renders the report of a sweep.
+/// Renders a sweep's report.
 pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
     let mut lines = table::wrapped("STALL POINTS  ", &report.target);
     if !report.points.is_empty() {
@@ -115,7 +116,7 @@ pub fn stall_sweep(report: &StallSweepReport, style: &Style) -> String {
     theme::finish(&lines, style)
 }
 
-/// Returns a table with the number of functions that had each outcome, by the role of the node.
+/// Returns a table that counts the functions by outcome and node role.
 fn counts(points: &[StallRow]) -> Vec<String> {
     let mut victims: Vec<&str> = Vec::new();
     for point in points {
@@ -130,7 +131,7 @@ fn counts(points: &[StallRow]) -> Vec<String> {
     table::folded(&header, &rows)
 }
 
-/// Counts the points of one victim: all of them, and then those with each outcome.
+/// Counts one victim's points: first the total, and then per outcome.
 fn count_row(points: &[StallRow], victim: &str) -> Vec<String> {
     let own: Vec<&StallRow> = points.iter().filter(|point| point.victim == victim).collect();
     let mut cells = vec![victim.to_string(), own.len().to_string()];

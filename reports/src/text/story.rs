@@ -1,4 +1,9 @@
-//! The story of a run that did not pass: the events in time order, the symptoms, and what to do next.
+//! Tells the story of a run that did not pass: the events in time order, the symptoms, and what to
+//! do next.
+//!
+//! The story must fit on one screen, so we only keep the events that matter most. For example, if a
+//! run with 20 faults loses a write, we keep the lost write, the fault that we blame for it, and
+//! the few faults just before it.
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
@@ -9,13 +14,13 @@ use super::milestones::{Milestone, Subject, milestones};
 use super::symptoms::Example;
 use super::{RunDetail, answer, assertions, gates, operations, symptoms, table, words};
 
-/// The number of events in a story. With these, a typical failure still fits a 24-line terminal.
+/// The maximum number of events in a story. This keeps a typical failure within a 24-line terminal.
 const EVENTS_MAX: usize = 9;
 
-/// The number of faults that take priority over leader changes and restarts.
+/// How many faults take priority over leader changes and restarts.
 const FAULTS_KEPT: usize = 5;
 
-/// Renders the story for the screen of `run`, starting with an empty line.
+/// Renders the story for the `run` screen, starting with an empty line.
 pub(super) fn lines(
     suite: &SuiteRecord,
     run: &RunRecord,
@@ -31,7 +36,7 @@ pub(super) fn told(
     detail: Option<&RunDetail>,
     example: Example,
 ) -> Vec<String> {
-    // A setting that the user gave is named even if it is the default.
+    // Name any setting that the user gave, even if it is the default.
     let mut target = run.target.clone();
     target.defaults.retain(|name| !suite.given_settings.contains(name));
     let title = format!("{}: {}", run.name, words::target_in_full(&target));
@@ -72,8 +77,9 @@ fn events(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     lines
 }
 
-/// Sorts the events so that a long story can be cut short. The first symptoms and their fault come first, and
-/// then the faults that led up to them. Heals come last, so we never show one without its fault.
+/// Sorts the events by importance, so that we can truncate a long story. The first symptoms and
+/// their fault come first, followed by the faults that led up to them. Heals come last, so that we
+/// never show a heal without its fault.
 fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDetail, end: Micros) {
     let symptoms = events.iter().filter(|event| event.subject == Subject::Symptom);
     let symptoms = Vec::from_iter(symptoms.take(2).map(|event| event.at));
@@ -98,7 +104,7 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
     });
 }
 
-/// Returns the end of the load or, if the failure showed only in the audit, the time at which it did.
+/// Returns when the load ended or, if the failure only showed up in the audit, when it showed up.
 fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Micros {
     let proof = main_anomaly(&run.judgements, run.main_kind())
         .into_iter()
@@ -140,7 +146,8 @@ fn next_steps(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
         add("Advice:", format!("splitbrain explain {cause}"));
     }
     add("Details:", format!("splitbrain report {directory}"));
-    // The nodes' traffic passes through the harness only if it started them, and so has their logs.
+    // We only have the nodes' logs if we started them, which is also when their traffic goes
+    // through the harness.
     if run.target.network.is_some() {
         add("Logs:", format!("splitbrain logs {directory}"));
     }

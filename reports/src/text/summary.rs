@@ -1,4 +1,5 @@
-//! The top of the full report: one line for each run, and a few for each canary.
+//! The overview at the top of the full report: one line for each run, and a few lines for each
+//! canary.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use splitbrain_record::{Opinion, Purpose, RunRecord, RunResult, SuiteRecord, pag
 use super::words::{self, CountRange};
 use super::{UnfinishedSuite, table};
 
-/// Renders the version, seed, time, directory and host of a suite.
+/// Renders a suite's version, seed, time, directory and host.
 pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
     let what = format!(
         "splitbrain {} · suite {} · seed {} · {} · took {}",
@@ -24,7 +25,7 @@ pub(super) fn head(suite: &SuiteRecord) -> Vec<String> {
     [table::wrapped("", &what), table::wrapped("", &place)].concat()
 }
 
-/// Renders the progress of an unfinished suite and its failures so far.
+/// Renders an unfinished suite's progress and its failures so far.
 pub(super) fn so_far(suite: &SuiteRecord, unfinished: &UnfinishedSuite) -> Vec<String> {
     let word = if unfinished.alive { "STILL RUNNING" } else { "ENDED EARLY" };
     let text = format!("{}: {}", process_status(unfinished), progress(suite));
@@ -48,7 +49,7 @@ pub(super) fn so_far(suite: &SuiteRecord, unfinished: &UnfinishedSuite) -> Vec<S
     lines
 }
 
-/// Names the harness of an unfinished suite: `process 77`, or `process 77 has ended`.
+/// Names an unfinished suite's harness process: `process 77`, or `process 77 has ended`.
 fn process_status(unfinished: &UnfinishedSuite) -> String {
     let process = match unfinished.process {
         Some(process) => format!("process {process}"),
@@ -80,7 +81,7 @@ fn name_and_reason(run: &RunRecord) -> String {
     format!("{}: {}", run.name, run.why)
 }
 
-/// The table of runs.
+/// Renders the table of runs.
 pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     const PURPOSE_COLUMN: usize = 2;
     const TARGET_COLUMN: usize = 3;
@@ -91,7 +92,7 @@ pub(super) fn runs(suite: &SuiteRecord) -> Vec<String> {
     let mut header = vec!["result", "run", "purpose", "target", "operations", "faults", "found"];
     let mut rows: Vec<Vec<String>> = suite.runs.iter().map(|run| run_row(suite, run)).collect();
 
-    // Drop columns that the run's own block repeats, rather than shorten names.
+    // Rather than shorten names, drop the columns that each run's own block repeats.
     for column in [TARGET_COLUMN, PURPOSE_COLUMN] {
         if !table::fits(&header, &rows) {
             table::remove_column(&mut header, &mut rows, column);
@@ -114,7 +115,7 @@ fn run_row(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     ]
 }
 
-/// Renders the finding of each canary, and the results of its control and fault-free run.
+/// Renders each canary's finding, and the results from its control and fault-free run.
 pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     let mut lines = Vec::new();
     for group in group_repetitions(suite) {
@@ -127,7 +128,7 @@ pub(super) fn canaries(suite: &SuiteRecord) -> Vec<String> {
     table::titled("CANARIES  each must fail in the predicted way", lines)
 }
 
-/// Renders the entry of a canary that is not grouped with others.
+/// Renders the entry for a canary that is not grouped with others.
 fn single_canary(suite: &SuiteRecord, canary: &RunRecord) -> Vec<String> {
     let expected = canary.expect.anomaly().map_or("fail-check", AnomalyKind::name);
     let mut lines =
@@ -143,7 +144,7 @@ fn single_canary(suite: &SuiteRecord, canary: &RunRecord) -> Vec<String> {
     lines
 }
 
-/// Renders the `result` of a control or a fault-free run, below its canary.
+/// Renders the `result` for a control or a fault-free run, below its canary.
 fn companion_lines(run: &RunRecord, result: &str) -> Vec<String> {
     let target = words::target_in_full(&run.target);
     let sentence = match run.purpose {
@@ -153,7 +154,7 @@ fn companion_lines(run: &RunRecord, result: &str) -> Vec<String> {
     table::wrapped("    ", &sentence)
 }
 
-/// Groups the repetitions of a canary that all passed.
+/// Groups together a canary's passing repetitions.
 fn group_repetitions(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     let mut groups: Vec<Vec<&RunRecord>> = Vec::new();
     for run in suite.runs.iter().filter(|run| run.purpose == Purpose::Canary) {
@@ -165,7 +166,7 @@ fn group_repetitions(suite: &SuiteRecord) -> Vec<Vec<&RunRecord>> {
     groups
 }
 
-/// The name of a repeated run without its number.
+/// Returns a repeated run's name without its number.
 fn base_name(run: &RunRecord) -> Option<&str> {
     let (base, number) = run.name.rsplit_once('-')?;
     number.chars().all(|glyph| glyph.is_ascii_digit()).then_some(base)
@@ -205,7 +206,7 @@ fn repeated_canary(suite: &SuiteRecord, canaries: &[&RunRecord], kind: AnomalyKi
     [table::wrapped(&label, &text), combined_companions(suite, canaries)].concat()
 }
 
-/// Formats how many anomalies of a kind the runs had: `3 to 57 lost writes`.
+/// Formats how many anomalies of one kind the runs had: `3 to 57 lost writes`.
 fn found_in_each(runs: &[&RunRecord], kind: AnomalyKind) -> String {
     let count = |run: &RunRecord| words::found(&run.judgements).get(&kind).copied().unwrap_or(0);
     let mut range = CountRange::new(count(runs[0]));
@@ -217,7 +218,7 @@ fn found_in_each(runs: &[&RunRecord], kind: AnomalyKind) -> String {
     if range.is_constant() { format!("{found} in each") } else { found }
 }
 
-/// Says how many of the runs the second checker confirmed. Empty if it confirmed none.
+/// Says how many runs the second checker confirmed. Empty if it confirmed none.
 fn confirmations(runs: &[&RunRecord]) -> String {
     match runs.iter().filter(|run| is_confirmed(run)).count() {
         0 => String::new(),
@@ -226,7 +227,7 @@ fn confirmations(runs: &[&RunRecord]) -> String {
     }
 }
 
-/// Renders one sentence for all controls of the canaries, and one for their fault-free runs.
+/// Renders one sentence for all the canaries' controls, and one for their fault-free runs.
 fn combined_companions(suite: &SuiteRecord, canaries: &[&RunRecord]) -> Vec<String> {
     let is_canary = |name: &str| canaries.iter().any(|canary| canary.name == name);
     let mut controls = Vec::new();

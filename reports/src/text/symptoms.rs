@@ -1,5 +1,8 @@
-//! What went wrong in a failed run, the most telling symptom first: the user's own check, a crash, an anomaly,
-//! a gate.
+//! Describes what went wrong in a failed run, most informative symptom first: the user's own check,
+//! a crash, an anomaly, and then a gate.
+//!
+//! For example, if n2 crashes and the cluster then fails to settle, we show the crash and skip the
+//! broken gates, since they are just its consequences.
 
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation::Violation;
@@ -8,13 +11,15 @@ use splitbrain_record::{Check, CheckName, Event, Incident, Metric, RunRecord, pr
 
 use super::{RunDetail, example, table, words};
 
-/// The number of symptoms shown. Further ones are usually consequences, and the report lists them.
+/// The maximum number of symptoms to show. The rest are usually consequences, and the report lists
+/// them.
 const SHOWN_MAX: usize = 3;
 
-/// The lines quoted from the end of a script's output.
+/// How many trailing lines to quote from a script's output.
 const OUTPUT_LINES: usize = 4;
 
-/// The characters of a sentence that may hold text from the store or the user.
+/// The maximum length for a sentence, in characters. Sentences may contain text from the store or
+/// the user.
 const SENTENCE_MAX: usize = 300;
 
 /// Whether a story includes a counterexample. A report leaves it out, because the whole proof follows.
@@ -24,10 +29,10 @@ pub(super) enum Example {
     Omitted,
 }
 
-/// The lines of one symptom, beginning with its headline.
+/// One symptom's lines, starting with its headline.
 type Symptom = Vec<String>;
 
-/// Renders each symptom after a cross.
+/// Renders each symptom, marked with a `✗`.
 pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Example) -> Vec<String> {
     let mut symptoms = Vec::from_iter(run.workloads().flat_map(user_failures));
     let crash = detail.and_then(|detail| crash_symptom(run, detail));
@@ -35,11 +40,12 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Exampl
     symptoms.extend(crash);
     symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, example)));
 
-    // A node that is down breaks most gates.
+    // Skip the gates after a crash, since a node that is down breaks most of them.
     if !has_crashed {
         symptoms.extend(gate_failures(run));
     }
-    // A canary fails by showing something other than its prediction, which only the reason tells.
+    // A canary fails by showing something other than what it predicted, and only the reason
+    // explains that.
     if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
         symptoms = vec![symptom(std::slice::from_ref(&run.why))];
     }

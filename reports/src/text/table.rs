@@ -9,8 +9,8 @@ use splitbrain_record::page::{self, wrapped_to};
 
 /// Lays out one line per row, indented by two spaces.
 ///
-/// The columns in `right` are right-aligned. If the table is wider than the page, the cells of the
-/// column `shrink` are truncated with `..`.
+/// The columns in `right` are right-aligned. If the table is wider than the page, we truncate the
+/// cells in column `shrink` with `..`.
 pub(super) fn blank(
     header: &[&str],
     rows: &[Vec<String>],
@@ -57,7 +57,7 @@ fn with_header(header: &[&str], rows: &[Vec<String>]) -> Vec<Vec<String>> {
     std::iter::once(header).chain(rows.iter().cloned()).collect()
 }
 
-/// Returns the columns of the longest line.
+/// Returns the longest line's width in columns.
 pub(super) fn width(lines: &[String]) -> usize {
     longest(lines.iter().map(String::as_str))
 }
@@ -85,8 +85,8 @@ pub(super) fn folded_within(indent: &str, header: &[&str], rows: &[Vec<String>])
     lines.iter().map(|line| format!("{indent}{line}")).collect()
 }
 
-/// Writes each row as a paragraph of labeled values. We use this if even the narrowest table is wider than the
-/// terminal, which would wrap the rows into each other.
+/// Writes each row as a paragraph of labeled values. We use this if even the narrowest table is too
+/// wide, since the terminal would wrap the rows into each other.
 fn stacked(indent: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     let paragraph = |row: &Vec<String>| {
         let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
@@ -96,14 +96,14 @@ fn stacked(indent: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     rows.iter().flat_map(paragraph).collect()
 }
 
-/// Chooses the widths of the columns, by narrowing the widest one until the table fits the page.
+/// Chooses the column widths, by narrowing the widest column until the table fits the page.
 fn column_widths(header: &[&str], cells: &[Vec<String>], room: usize) -> Vec<usize> {
     let mut widths = Vec::new();
     let mut min_widths = Vec::new();
     for (index, name) in header.iter().enumerate() {
         let column = || cells.iter().map(move |row| row[index].as_str());
         widths.push(longest(column()));
-        // A column is as wide as its header and its longest word at least.
+        // A column must be at least as wide as its header and its longest word.
         min_widths.push(longest(column().flat_map(str::split_whitespace).chain([*name])));
     }
 
@@ -115,7 +115,7 @@ fn column_widths(header: &[&str], cells: &[Vec<String>], room: usize) -> Vec<usi
     widths
 }
 
-/// Wraps each cell to the width of its column, and returns the rows of one line that result.
+/// Wraps each cell to its column's width, turning one row into several single-line rows.
 fn fold_row(row: &[String], widths: &[usize]) -> Vec<Vec<String>> {
     let cells: Vec<Vec<String>> =
         row.iter().zip(widths).map(|(cell, width)| wrapped_to("", cell, *width)).collect();
@@ -133,12 +133,12 @@ pub(super) fn folded_section(title: &str, header: &[&str], rows: &[Vec<String>])
     if rows.is_empty() { Vec::new() } else { titled(title, folded(header, rows)) }
 }
 
-/// Puts an empty line and a title above `body`. Empty if `body` is.
+/// Puts an empty line and a title above `body`. Returns nothing if `body` is empty.
 pub(super) fn titled(title: &str, body: Vec<String>) -> Vec<String> {
     if body.is_empty() { body } else { [vec![String::new(), title.to_string()], body].concat() }
 }
 
-/// The spaces before each column.
+/// The number of spaces before each column.
 const GAP: usize = 2;
 
 /// Truncates a string to `room` columns, ending it with `..`.
@@ -162,7 +162,7 @@ fn layout(cells: &[Vec<String>], right: &[usize]) -> Vec<String> {
     }
     let mut table = builder.build();
 
-    // The blank style sets columns one blank apart; the padding adds the second.
+    // The blank style puts one space between columns, and the padding adds the second.
     table.with(Style::blank()).with(Padding::new(0, 1, 0, 0));
     for column in right {
         table.modify(Columns::one(*column), Alignment::right());

@@ -1,18 +1,19 @@
 //! Glyphs, character sets and colors.
 //!
-//! Sections produce plain Unicode. [`finish`] converts it to ASCII one character for one, so that
-//! columns stay aligned, and colors the verdict words. Color carries no information of its own.
+//! Sections produce plain Unicode. [`finish`] can convert it to ASCII, and colors the verdict
+//! words. Each character maps to exactly one ASCII character, so that columns stay aligned. For
+//! example, the bars `▁▄█` become `.=@`. Color never carries any information by itself.
 
 use splitbrain_judge::measure::cluster::NodeState;
 use splitbrain_judge::measure::group_timeline::GroupState;
 use splitbrain_record::{FaultId, page};
 
-/// The capabilities of the output device.
+/// What the output device supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Style {
     /// The character set.
     pub charset: Charset,
-    /// Whether escape codes for color may occur. Off for files and pipes.
+    /// Whether to use color escape codes. Off for files and pipes.
     pub color: bool,
 }
 
@@ -26,7 +27,7 @@ pub enum Charset {
     Ascii,
 }
 
-/// The heights of a bar, from lowest to highest.
+/// The bar heights, from lowest to highest.
 pub(super) const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Marks a column in which every request failed. A space means that there was no request.
@@ -35,10 +36,10 @@ pub(super) const ZERO: char = '0';
 /// Marks a column in which all nodes held the same data.
 pub(super) const EQUAL: char = '=';
 
-/// A column without anything to show.
+/// Marks a column with nothing to show.
 pub(super) const NOTHING: char = ' ';
 
-/// Returns the glyph of a node state and its label in the legend.
+/// Returns a node state's glyph and its label in the legend.
 pub(crate) fn node(state: NodeState) -> (char, &'static str) {
     match state {
         NodeState::Unknown => (NOTHING, "unknown"),
@@ -54,7 +55,7 @@ pub(crate) fn node(state: NodeState) -> (char, &'static str) {
     }
 }
 
-/// Returns the character for the state of a group, and its meaning. Leaders beyond n9 are letters.
+/// Returns a group state's glyph and its meaning. Leaders after n9 are shown as letters.
 pub(super) fn group(state: GroupState) -> (char, &'static str) {
     match state {
         GroupState::Led(node) => (char::from_digit(node.0.into(), 36).unwrap_or('+'), "led"),
@@ -65,7 +66,7 @@ pub(super) fn group(state: GroupState) -> (char, &'static str) {
     }
 }
 
-/// Returns the glyph of a fault: its number in base 36, so that it takes one column.
+/// Returns a fault's glyph: its number in base 36, so that it fits in one column.
 pub(super) fn fault(id: FaultId) -> char {
     char::from_digit(id.0 % 36, 36).unwrap_or('*')
 }
@@ -91,7 +92,7 @@ pub(super) fn finish(lines: &[String], style: &Style) -> String {
     text
 }
 
-/// One character for one character, so that no column moves.
+/// Converts a character to a single ASCII character, so that columns stay aligned.
 fn ascii(glyph: char) -> char {
     const LEVELS_ASCII: [char; 8] = ['.', ':', '-', '=', '+', '*', '#', '@'];
     if let Some(level) = LEVELS.iter().position(|level| *level == glyph) {
@@ -129,11 +130,11 @@ const WORDS: [(&str, &str); 11] = [
     ("PASS", GOOD),
 ];
 
-/// Colors the verdict words of a line, and its title when it is one.
+/// Colors a line's verdict words, and its title if it has one.
 fn paint(line: &str) -> String {
     let painted = paint_words(line);
 
-    // A title is in capitals, and ends at the first two blanks.
+    // A title is in capitals, and ends at the first double space.
     let title = line.split("  ").next().unwrap_or_default();
     let is_title = title.len() > 2 && title.chars().all(|c| c.is_ascii_uppercase() || c == ' ');
     if is_title && !WORDS.iter().any(|(word, _)| *word == title) {
@@ -159,7 +160,7 @@ fn paint_words(line: &str) -> String {
 
         painted.push(glyph);
         rest = &rest[glyph.len_utf8()..];
-        // A hyphen does not end a word: `not-PASS` may be the name of a run.
+        // A hyphen does not end a word, since `not-PASS` may be a run's name.
         at_word_start = !(glyph.is_alphanumeric() || glyph == '-' || glyph == '_');
     }
     painted

@@ -1,4 +1,14 @@
-//! The section TIMELINE: faults, roles, throughput and latency over time.
+//! The TIMELINE section: faults, roles, throughput and latency over time.
+//!
+//! In this example, fault 1 kills the leader n1. Throughput drops to zero until n2 wins the
+//! election, and n1 comes back as a follower:
+//!
+//! ```text
+//! kill   .....111111.....
+//! n1     LLLLL-----?fffff
+//! n2     fffffffcLLLLLLLL
+//! ok/s   ▆▆▆▆█000▄▇▄▆▆▆▆▆
+//! ```
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,18 +24,18 @@ use splitbrain_record::{CheckName, Convergence, GroupId, RunRecord, page, units}
 
 use super::{RunDetail, commands, table, theme, words};
 
-/// Columns for the scales at the right.
+/// Columns for the scales on the right.
 const SCALE: usize = 22;
-/// Columns for the labels at the left.
+/// Columns for the labels on the left.
 const LABEL: usize = 11;
-/// Columns between two labelled ticks.
+/// Columns between two labeled ticks.
 const TICK: usize = 10;
-/// The number of groups that get a row.
+/// The maximum number of groups that get a row.
 const GROUPS_MAX: usize = 6;
 
-/// Renders the timeline of a run: rows for the faults, the nodes and the clients below one time axis.
+/// Renders a run's timeline: rows for the faults, the nodes and the clients, below one time axis.
 pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    // A row has two blanks before its label and one after it.
+    // A row has two spaces before its label and one after it.
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline = Timeline::new(
         &detail.history,
@@ -41,7 +51,7 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     let mut lines = title(run, &timeline);
     lines.extend(axis(&timeline));
 
-    // The faults, and the state of the cluster.
+    // The faults, and the cluster's state.
     lines.extend(fault_rows(&timeline));
     for (node, states) in &timeline.nodes {
         let glyphs: String = states.iter().map(|state| theme::node(*state).0).collect();
@@ -74,16 +84,16 @@ pub(super) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     lines
 }
 
-/// Returns the interval to draw: from the last whole second before the load to its end or the last
-/// heal, and on until the nodes converged.
+/// Returns the interval to draw. It starts at the last whole second before the load, and extends
+/// until the load has ended, the last fault is healed and the nodes have converged.
 pub(crate) fn window(run: &RunRecord) -> Window {
     let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
     let load_ended = run.load_began + run.load;
     let from = Micros(run.load_began.0 / 1_000_000 * 1_000_000);
     let converged = match run.convergence {
-        // A little more, so that the last column shows the agreement.
+        // Add a little extra, so that the last column shows the agreement.
         Some(Convergence::After { from, at_most, .. }) => (from.0 + at_most.0) * 21 / 20,
-        // The whole wait would leave few columns for the load.
+        // Showing the whole wait would leave too few columns for the load.
         Some(Convergence::Never { from, at_least, .. }) => from.0 + at_least.0.min(run.load.0 / 2),
         Some(Convergence::Unknown { .. }) | None => 0,
     };
@@ -94,7 +104,7 @@ pub(crate) fn window(run: &RunRecord) -> Window {
 fn with_commands(mut window: Window, detail: &RunDetail) -> Window {
     for execution in commands::executions(&detail.events) {
         window.from = window.from.min(Micros(execution.began.0 / 1_000_000 * 1_000_000));
-        // A command's last assertions are read just after its end.
+        // We read a command's last assertions just after it ends.
         window.to = window.to.max(execution.ended + Micros(100_000));
     }
     window
@@ -104,7 +114,7 @@ fn row(label: &str, columns: &str) -> String {
     format!("  {:LABEL$} {columns}", table::shortened(label, LABEL))
 }
 
-/// Renders an empty line and the title, with the length of a column and the legend.
+/// Renders an empty line and the title, with the column duration and the legend.
 fn title(run: &RunRecord, timeline: &Timeline) -> Vec<String> {
     let mut legend = node_legend(timeline);
     if !timeline.groups.is_empty() {
@@ -118,7 +128,7 @@ fn title(run: &RunRecord, timeline: &Timeline) -> Vec<String> {
     table::paragraph("TIMELINE  ", &format!("one column = {column} s; {legend}"))
 }
 
-/// Explains the glyphs that occur in the rows of the nodes and of their differences.
+/// Explains the glyphs that appear in the node rows and the differences row.
 fn node_legend(timeline: &Timeline) -> String {
     let states: BTreeSet<NodeState> =
         timeline.nodes.iter().flat_map(|(_, states)| states).copied().collect();
@@ -134,7 +144,7 @@ fn node_legend(timeline: &Timeline) -> String {
     entries.join(", ")
 }
 
-/// Explains the glyphs that occur in the rows of the groups. One example stands for all leaders.
+/// Explains the glyphs that appear in the group rows. One example stands for all leaders.
 fn group_legend(timeline: &Timeline) -> String {
     let states: BTreeSet<GroupState> =
         timeline.groups.iter().flat_map(|row| &row.states).copied().collect();
@@ -168,10 +178,10 @@ fn axis(timeline: &Timeline) -> Vec<String> {
     vec![row("seconds", &times), row("", &ticks)]
 }
 
-/// Renders one row for each kind of fault, or more if faults of a kind overlap. The digits are the
-/// fault numbers.
+/// Renders one row for each fault kind, or more if faults of the same kind overlap. The digits are
+/// the fault numbers.
 fn fault_rows(timeline: &Timeline) -> Vec<String> {
-    // Each fault goes into the first row of its kind in which all faults ended before it began.
+    // Put each fault in the first row for its kind where all other faults ended before it started.
     let mut rows: Vec<Vec<&Span>> = Vec::new();
     for span in &timeline.faults {
         let can_precede = |other: &&Span| other.kind == span.kind && other.last < span.first;
@@ -192,8 +202,8 @@ fn fault_rows(timeline: &Timeline) -> Vec<String> {
     lines
 }
 
-/// Renders a row for each group. Of many groups it shows those with anomalies, those that faults chose,
-/// and those that changed most.
+/// Renders a row for each group. If there are too many, we prefer groups with anomalies, then
+/// groups that a fault targeted, then groups that changed the most.
 fn group_rows(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
     let anomalous = groups_with_anomalies(run, detail);
     let mut shown: Vec<&GroupRow> = timeline.groups.iter().collect();
@@ -211,14 +221,14 @@ fn group_rows(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<S
     lines
 }
 
-/// Decides which groups get a row. Greater is more important, and earlier fields weigh more.
+/// Decides which groups get a row. Greater is more important, and earlier fields take precedence.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct GroupPriority {
     has_anomaly: bool,
     is_chosen_by_fault: bool,
-    /// The columns in which it had no leader, several leaders, or only failing writes.
+    /// How many columns show the group with no leader, several leaders, or only failing writes.
     unhealthy_columns: usize,
-    /// The number of changes of its state.
+    /// How many times the group's state changed.
     changes: usize,
 }
 
@@ -241,7 +251,7 @@ fn groups_with_anomalies(run: &RunRecord, detail: &RunDetail) -> BTreeSet<GroupI
     culprits.into_iter().flat_map(|culprit| groups.operation_owners(culprit)).collect()
 }
 
-/// Returns the anomalous operations of the kinds that `is_wanted` accepts.
+/// Returns the anomalous operations whose anomaly kind `is_wanted` accepts.
 fn culprits<'d>(
     run: &RunRecord,
     detail: &'d RunDetail,
@@ -252,7 +262,7 @@ fn culprits<'d>(
     ids.filter_map(|id| detail.history.operations.get(id.0 as usize)).collect()
 }
 
-/// Returns the column in which each anomalous operation of the wanted kinds was invoked.
+/// Returns the column in which each anomalous operation was invoked, for the wanted anomaly kinds.
 fn anomaly_columns(
     run: &RunRecord,
     detail: &RunDetail,
@@ -264,7 +274,7 @@ fn anomaly_columns(
 }
 
 fn group_row(GroupRow { group, nodes, states }: &GroupRow, timeline: &Timeline) -> String {
-    // A group may be named by a number or after a node.
+    // Add a prefix if it fits, since a group's name may be just a number or a node's name.
     let long_label = format!("group {group}");
     let label = if long_label.chars().count() > LABEL { group.to_string() } else { long_label };
 
@@ -292,7 +302,7 @@ fn with_note(row: String, note: &str) -> String {
     if note.is_empty() || line.chars().count() > page::width() { row } else { line }
 }
 
-/// Renders the share of the compared keys on which the nodes differed.
+/// Renders the share of compared keys on which the nodes differed.
 fn differences(timeline: &Timeline) -> Option<String> {
     let shares = timeline.differences.iter().map(|difference| match difference {
         Difference::Share(share) => *share,
@@ -326,7 +336,8 @@ fn throughput(timeline: &Timeline) -> String {
     row("ok/s", &format!("{glyphs}  0 .. {}", units::rate(most, timeline.column)))
 }
 
-/// Renders the p99 on a logarithmic scale, because an outage is a thousand times a normal latency.
+/// Renders the p99 on a logarithmic scale, because latency in an outage is a thousand times the
+/// normal latency.
 fn latency(timeline: &Timeline) -> Option<String> {
     let known: Vec<Micros> = timeline.columns.iter().filter_map(|column| column.p99).collect();
     let least = *known.iter().min()?;

@@ -1,12 +1,12 @@
-//! The last line of a screen: the verdict.
+//! The verdict, which is the last line on a screen.
 
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
 
 use super::{table, words};
 
-/// Renders an empty line and the verdict for an exit code. The last line always has the verdict and the start of
-/// the `reason`. If the reason does not fit there, we print all of it above.
+/// Renders an empty line and the verdict for an exit code. The last line always has the verdict and
+/// as much of `reason` as fits. If the reason doesn't fit, we print it in full above.
 pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
     const RESULTS: [RunResult; 5] = [
         RunResult::Pass,
@@ -42,7 +42,7 @@ pub(super) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
         );
     }
 
-    // Missing runs and interrupts decide a suite without being any run's result.
+    // Missing runs and interrupts can decide a suite's result even though no run has that result.
     let deciding = suite.runs.iter().filter(|run| run.result == suite.result).count();
     if words::was_stopped(suite) || deciding == 0 {
         return lines(suite.exit_code, &suite.exit_reason);
@@ -63,7 +63,8 @@ pub(super) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
     lines(suite.exit_code, &text)
 }
 
-/// Returns whether `check` at the prompt found nothing. A few operations are never enough for a pass.
+/// Returns whether `check` at the interactive prompt found nothing. A few operations are never
+/// enough for a pass.
 pub(super) fn is_clean_by_hand(suite: &SuiteRecord) -> bool {
     matches!(&suite.runs[..], [run] if run.by_hand && run.result == RunResult::Undecided)
         && !words::was_stopped(suite)

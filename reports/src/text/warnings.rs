@@ -1,4 +1,5 @@
-//! The warnings of a pass. Each says what the user can do about it; other limits are left to the report.
+//! Warnings for a suite that passed. Each warning says what the user can do about it; other
+//! limitations only appear in the report.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +45,8 @@ pub(super) fn lines(
     warnings.iter().flat_map(|warning| table::wrapped("Warning: ", warning)).collect()
 }
 
-/// Returns the remarks on the first few tests that have any. Canaries are expected to misbehave.
+/// Returns the remarks on the first few tests that have any. Skips canaries, since they are
+/// expected to misbehave.
 fn remarks(suite: &SuiteRecord) -> Vec<String> {
     const TESTS_MAX: usize = 3;
 
@@ -53,7 +55,7 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
 
     let mut warnings = Vec::new();
     for test in tests.iter().take(TESTS_MAX) {
-        // Commands have no history, so the workload beside them knows more.
+        // Commands have no history, so the workload that runs alongside them has more to say.
         let remarks =
             test.workloads().map(|workload| &workload.remarks).max_by_key(|all| all.len());
         warnings
@@ -66,7 +68,7 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     warnings
 }
 
-/// Names the known bugs that appeared in no test.
+/// Names the known bugs that didn't appear in any test.
 fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
     let seen = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs_seen()));
     let listed = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs.keys()));
@@ -80,7 +82,7 @@ fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
     })
 }
 
-/// Names the assertions that should have held at least once.
+/// Names the assertions that should have held at least once, but never did.
 pub(super) fn never_held(messages: &[String]) -> Option<String> {
     (!messages.is_empty()).then(|| {
         format!("{} never held. Run for longer, or with other faults.", wording::messages(messages))

@@ -1,4 +1,4 @@
-//! The results of the live check in a report: an early violation, and an early stop.
+//! Reports the live check's results: an early violation, and an early stop.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{EarlyViolation, Outcome, RunRecord, RunResult, StopRecord, units};
@@ -28,7 +28,7 @@ pub(super) fn about(run: &RunRecord) -> Vec<String> {
     table::wrapped("  watch     ", &sentences.join("; "))
 }
 
-/// Says why a run was stopped early, what it left out therefore, and where its data is.
+/// Says why a run was stopped early, what it skipped as a result, and where its data is.
 fn describe_stop(stopped: &StopRecord, run: &RunRecord) -> Vec<String> {
     let at = units::moment(stopped.at);
     let mut sentences = vec![format!("stopped early at {at}: {} was proven by then", stopped.kind)];
@@ -50,7 +50,8 @@ fn describe_stop(stopped: &StopRecord, run: &RunRecord) -> Vec<String> {
     sentences
 }
 
-/// A canary that passed was expected to have a violation.
+/// Whether to report an early violation. We don't for a run that passed, such as a canary, since
+/// its violation was expected.
 fn is_reported(run: &RunRecord) -> bool {
     run.result != RunResult::Pass
 }

@@ -14,7 +14,7 @@ use splitbrain_record::{
     RunResult, SuiteRecord, Symptom, TargetRecord, process_name, units,
 };
 
-/// The result of one run.
+/// Formats a run's result.
 pub(crate) fn result(result: RunResult) -> &'static str {
     match result {
         RunResult::Pass => "PASS",
@@ -25,7 +25,7 @@ pub(crate) fn result(result: RunResult) -> &'static str {
     }
 }
 
-/// The result of a suite.
+/// Formats a suite's result.
 pub(crate) fn verdict_of_suite(suite: &SuiteRecord) -> &'static str {
     match suite.result {
         _ if was_stopped(suite) => "STOPPED",
@@ -42,17 +42,17 @@ pub(super) fn was_stopped(suite: &SuiteRecord) -> bool {
     matches!(suite.exit_code, 130 | 143) || suite.exit_code != 0 && suite.result == RunResult::Pass
 }
 
-/// Whether every run of a suite took place and ended as expected.
+/// Whether every run in a suite took place and ended as expected.
 pub(super) fn passed(suite: &SuiteRecord) -> bool {
     suite.result == RunResult::Pass && !was_stopped(suite)
 }
 
-/// The directory of a run, for a command line.
+/// Formats a run's directory for a command line.
 pub(crate) fn directory(suite: &SuiteRecord, run: &RunRecord) -> String {
     quoted(&format!("{}/{}", suite.directory, run.directory))
 }
 
-/// The purpose of a run.
+/// Formats a run's purpose.
 pub(crate) fn purpose(purpose: &Purpose) -> &'static str {
     match purpose {
         Purpose::Test => "test",
@@ -62,7 +62,7 @@ pub(crate) fn purpose(purpose: &Purpose) -> &'static str {
     }
 }
 
-/// The name of a target with its profile, if it has one: `built-in raft store`.
+/// Formats a target's name with its profile, if it has one: `built-in raft store`.
 pub(crate) fn target(target: &TargetRecord) -> String {
     match target.settings.get("profile") {
         Some(profile) if target.name == "store" => format!("built-in {profile} store"),
@@ -72,8 +72,8 @@ pub(crate) fn target(target: &TargetRecord) -> String {
     }
 }
 
-/// Like [`target`], with the names of the changed settings that differ among `runs`: `store raft,
-/// bug`.
+/// Like [`target`], but also names the changed settings that differ among `runs`, for example
+/// `built-in raft store, bug`.
 pub(super) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> String {
     let mut text = target(of);
     for (name, value) in of.changed() {
@@ -86,7 +86,7 @@ pub(super) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> Stri
     super::table::shortened(&text, TARGET_MAX)
 }
 
-/// The targets of runs, each once and with all changed settings.
+/// Formats the runs' distinct targets, with all changed settings.
 pub(super) fn targets(runs: &[&RunRecord]) -> String {
     let mut targets: Vec<String> = runs.iter().map(|run| target_in_full(&run.target)).collect();
     targets.sort();
@@ -97,7 +97,7 @@ pub(super) fn targets(runs: &[&RunRecord]) -> String {
     }
 }
 
-/// A target with all changed settings: `redis (wait=0)`.
+/// Formats a target with all changed settings: `redis (wait=0)`.
 pub(super) fn target_in_full(of: &TargetRecord) -> String {
     let mut settings = Vec::new();
     if let Some(nodes) = of.unusual_nodes() {
@@ -114,8 +114,8 @@ pub(super) fn target_in_full(of: &TargetRecord) -> String {
     }
 }
 
-/// Returns `first` with only the settings that all `runs` share. If they differ in the number of
-/// nodes, it has the usual number, which is not named.
+/// Returns `first` with only the settings that all `runs` share. If their node counts differ, we
+/// use the usual count, which reports don't mention.
 pub(super) fn common_target(first: &TargetRecord, runs: &[&RunRecord]) -> TargetRecord {
     let mut common = first.clone();
     for RunRecord { target, .. } in runs {
@@ -127,14 +127,14 @@ pub(super) fn common_target(first: &TargetRecord, runs: &[&RunRecord]) -> Target
     common
 }
 
-/// The control of a canary.
+/// Returns a canary's control.
 pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
     let is_its =
         |run: &&RunRecord| matches!(&run.purpose, Purpose::Control { of } if *of == canary.name);
     suite.runs.iter().find(is_its)
 }
 
-/// Formats what tells `shown` from `other`, such as a canary from its control: `wait=0`.
+/// Formats what distinguishes `shown` from `other`, such as a canary from its control: `wait=0`.
 pub(super) fn contrast(shown: &TargetRecord, other: &TargetRecord) -> String {
     let mut settings = Vec::new();
     for (name, value) in differing(other, shown) {
@@ -164,15 +164,15 @@ pub(crate) fn differing<'t>(
     set.chain(not_set.map(|name| (name.as_str(), None))).collect()
 }
 
-/// Maximum columns of a target in the table of runs.
+/// The maximum width for a target in the table of runs.
 const TARGET_MAX: usize = 26;
 
-/// An anomaly of a kind: `lost write`.
+/// Names a single anomaly of this kind: `lost write`.
 pub(crate) fn anomaly(kind: AnomalyKind) -> String {
     anomalies(1, kind).replacen("1 ", "", 1)
 }
 
-/// The smallest and the largest count of an anomaly over the repetitions of a run.
+/// An anomaly's smallest and largest count across a run's repetitions.
 #[derive(Clone, Copy)]
 pub(crate) struct CountRange {
     least: u64,
@@ -180,7 +180,7 @@ pub(crate) struct CountRange {
 }
 
 impl CountRange {
-    /// Returns the range of a single run.
+    /// Returns the range for a single run.
     pub(crate) fn new(count: u64) -> CountRange {
         CountRange { least: count, most: count }
     }
@@ -202,27 +202,28 @@ impl CountRange {
     }
 }
 
-/// Anomalies by kind as a row of words, most of them first: `57 lost writes and 3 stale reads`.
+/// Lists anomalies by kind, most frequent first: `57 lost writes and 3 stale reads`.
 pub(super) fn all(found: &BTreeMap<AnomalyKind, u64>) -> String {
     let mut found: Vec<_> = found.iter().filter(|(_, number)| **number > 0).collect();
     found.sort_by_key(|(_, number)| std::cmp::Reverse(**number));
     row(&found.into_iter().map(|(kind, number)| anomalies(*number, *kind)).collect::<Vec<_>>())
 }
 
-/// Names a run's most telling symptom: `57 lost writes`, `a node crashed` or `no anomalies`.
+/// Names a run's most informative symptom: `57 lost writes`, `a node crashed` or `no anomalies`.
 pub(crate) fn finding(run: &RunRecord) -> String {
     if let Some(check) = run.workloads().find_map(failed_check) {
         return check;
     }
 
-    // A test that failed for another reason is not named after its known bugs.
+    // If a test failed for another reason, don't name its known bugs as the symptom.
     let is_known = |kind: &AnomalyKind| run.expectation.allows(&Symptom::Anomaly(*kind));
     let has_failed = run.result == RunResult::Fail && run.expectation.must_break.is_empty();
     if has_failed && found(&run.judgements).keys().all(is_known) {
         return finding_without_anomaly(run);
     }
 
-    // The checker of sums reports one anomaly for each counter, however many increments it lacks.
+    // The sums checker reports one anomaly per counter, however many increments the counter is
+    // missing.
     let sums = run.judgements.iter().find(|judgement| judgement.checker == sums::NAME);
     if let Some(counters) = sums.and_then(|sums| sums.found.get(&AnomalyKind::LostWrite)) {
         return format!("lost writes in {}", units::counted(*counters, "counter"));
@@ -248,18 +249,18 @@ fn finding_without_anomaly(run: &RunRecord) -> String {
     }
 }
 
-/// The names of a run's gates whose outcome is wanted.
+/// Returns the run's gates, by name, whose outcome `is_wanted` accepts.
 pub(crate) fn gate_names(run: &RunRecord, is_wanted: fn(&Outcome) -> bool) -> Vec<String> {
     let gates = run.gates().filter(|gate| is_wanted(&gate.outcome));
     gates.map(|gate| gate.name.to_string()).collect()
 }
 
-/// Formats for how long writes stopped.
+/// Formats how long writes stopped.
 pub(super) fn outage(outage: Option<Interval>) -> String {
     outage.map_or("-".to_string(), |time| time.to_string())
 }
 
-/// Names a user's check that failed: the expected one, or else the first.
+/// Names a user check that failed, preferring the check that was expected to fail.
 pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
     if let Some(incident) = run.main_incident() {
         return Some(match &incident.check {
@@ -273,13 +274,14 @@ pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
     Some(format!("check script {} failed", check.name))
 }
 
-/// All operations of a run that had an outcome, final reads left out.
+/// Counts a run's operations that had an outcome, excluding the final reads.
 pub(super) fn operations(run: &RunRecord) -> u64 {
     let operations = run.operations.iter().map(|kind| kind.ok + kind.fail + kind.info);
     operations.chain(run.commands.iter().map(|command| command.executions)).sum()
 }
 
-/// The operations of a run that succeeded, without the final reads. Only these test a guarantee.
+/// Counts a run's successful operations, excluding the final reads. Only successful operations test
+/// a guarantee.
 pub(super) fn successes(run: &RunRecord) -> u64 {
     let operations = run.operations.iter().map(|kind| kind.ok);
     operations.chain(run.commands.iter().map(|command| command.ok)).sum()
@@ -302,12 +304,12 @@ pub(super) fn faults_cell(run: &RunRecord) -> String {
     if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") }
 }
 
-/// The number of faults of a run that were skipped.
+/// Counts a run's skipped faults.
 pub(super) fn faults_skipped(run: &RunRecord) -> usize {
     run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Skipped(_))).count()
 }
 
-/// Describes the faults that did not take effect, with their reasons if they are few.
+/// Describes the faults that did not take effect, including the reasons if there are only a few.
 pub(super) fn missed(run: &RunRecord) -> Option<String> {
     let missed: Vec<String> = run.faults.iter().filter_map(why_missed).collect();
     match missed.len() {
@@ -333,16 +335,16 @@ fn why_missed(record: &FaultRecord) -> Option<String> {
     }
 }
 
-/// How many faults without an effect are named with their reasons.
+/// The maximum number of ineffective faults to list with their reasons.
 const MISSED_MAX: usize = 3;
 
-/// Formats the victims of a fault: `n1 (leader), n3`.
+/// Formats a fault's victims: `n1 (leader), n3`.
 pub(super) fn victims(fault: &FaultRecord) -> String {
     let named: Vec<String> = fault.victims.iter().map(|node| victim(fault, *node)).collect();
     if named.is_empty() { "-".to_string() } else { named.join(", ") }
 }
 
-/// Names a victim with its role. The groups that it led are given only if it is the only victim.
+/// Names a victim with its role. Only includes the groups that it led if it is the only victim.
 fn victim(fault: &FaultRecord, node: NodeId) -> String {
     if !fault.leaders.contains(&node) {
         return process_name(&fault.sidecars, node);
@@ -372,7 +374,7 @@ pub(super) fn nodes(nodes: &[NodeId]) -> String {
     if names.is_empty() { "no node".to_string() } else { row(&names) }
 }
 
-/// A fault where there is little room: `kill of leader`, `partition of n2 and n3`.
+/// Formats a fault compactly: `kill of leader`, `partition of n2 and n3`.
 pub(super) fn fault_in_short(fault: &FaultRecord) -> String {
     if fault.victims.len() == 1 && fault.victims == fault.leaders {
         return format!("{} of leader", fault.kind.noun());

@@ -1,16 +1,17 @@
-//! Records the calls of concurrent clients in a test, and checks that they are consistent.
+//! Records calls from concurrent clients in a test, and checks that they are consistent.
 //!
-//! These are the checkers of Splitbrain, for a cluster that runs inside one process. The crate has no runtime,
-//! clock or global state of a check, so it works in parallel tests and under simulators such as turmoil.
+//! This crate makes Splitbrain's checkers available for clusters that run inside one process.
+//! Checks need no runtime, clock or global state, so they work in parallel tests and under
+//! simulators such as turmoil.
 //!
-//! 1. Give each client a clone of a [`Recorder`], and wrap each call in [`Recorder::invoke`].
-//! 2. Pass the recorder to [`check`], with a [`Level`] or with a [`Model`] of your own.
+//! 1. Give each client its own [`Recorder`] clone, and wrap each call in [`Recorder::invoke`].
+//! 2. Pass the recorder to [`check`], with a [`Level`] or your own [`Model`].
 //! 3. Call [`Report::assert_ok`].
 //!
 //! # Registers, lists and transactions
 //!
-//! Record a [`Request`] and its [`Response`]. Write each value only once, so that a read identifies its
-//! write; most levels need that to decide.
+//! Record a [`Request`] and its [`Response`]. Write each value only once, so that a read identifies
+//! its write; most levels can't be decided otherwise.
 //!
 //! ```
 //! use consistency_checker::{Level, Recorder, Request, Response, Verdict, check};
@@ -34,21 +35,21 @@
 //!
 //! # Your own model
 //!
-//! A [`Model`] is checked for linearizability. See there for an example, and [`NondeterministicModel`] for
-//! calls that can lead to several states.
+//! You can also check calls for linearizability against your own [`Model`]; its documentation has
+//! an example. Use [`NondeterministicModel`] if a call can lead to several states.
 //!
 //! # Reading the source
 //!
 //! Start with `check/mod.rs`, the entry point for every history, and `check/table.rs`.
 
-// The pages of the hidden modules are for readers of the source.
+// The hidden modules' docs are meant for people reading the source.
 #![allow(rustdoc::private_intra_doc_links)]
-// Some helpers serve only the second checker.
+// Some helpers are only used by the second checker.
 #![cfg_attr(not(feature = "recheck"), allow(dead_code))]
 
 mod api;
 
-// The command `splitbrain` is built from these modules. They are not part of the stable interface.
+// The `splitbrain` command uses these modules. They are not part of the stable API.
 #[doc(hidden)]
 pub mod check;
 #[doc(hidden)]

@@ -1,7 +1,17 @@
-//! The common part of all drivers: the JSON lines protocol of docs/guides/drivers.md.
+//! The code that all drivers share. A driver is a program that performs client operations on a
+//! store, and talks to Splitbrain in JSON lines (see docs/guides/drivers.md):
 //!
-//! A driver implements [`Store`] and calls [`serve`]. Each address has its own connection, which
-//! executes one operation at a time. Nothing is retried, but redirects are followed.
+//! ```text
+//! > {"id":8,"node":"127.1.2.3:7002","timeout_ms":1000,"read":{"key":"r0"}}
+//! < {"id":8,"ok":true,"value":3}
+//! ```
+//!
+//! A driver implements [`Store`] and calls [`serve`]. For the request above, we connect to the
+//! address if necessary, pass the read to the store's client, and print the result. If there's no
+//! result within 1000 ms, we report an unknown outcome and close the connection.
+//!
+//! Each address has its own connection, which executes one operation at a time. We follow
+//! redirects, but never retry.
 
 #[cfg(feature = "tls")]
 pub mod tls;
@@ -22,7 +32,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
-/// A request from splitbrain.
+/// A request from Splitbrain.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operation {
@@ -58,12 +68,12 @@ pub enum Operation {
         key: String,
         by: i64,
     },
-    /// Adds to a key's number. The answer has no sum.
+    /// Adds to a key's number, without returning the sum.
     Add {
         key: String,
         by: i64,
     },
-    /// Reads all concurrent values of a key: `{"values": [3, 5], "context": "..."}`.
+    /// Reads a key's concurrent values: `{"values": [3, 5], "context": "..."}`.
     ReadSiblings {
         key: String,
         #[serde(default)]
@@ -71,8 +81,8 @@ pub enum Operation {
         #[serde(default, rename = "final")]
         is_final: bool,
     },
-    /// Replaces the values of the read that returned `context`, and keeps all others. Without a
-    /// context it replaces none.
+    /// Replaces the values returned by the read that `context` came from, and keeps all others.
+    /// Without a context, it replaces nothing.
     WriteSiblings {
         key: String,
         value: i64,
@@ -89,8 +99,8 @@ pub enum Operation {
         #[serde(default, rename = "final")]
         is_final: bool,
     },
-    /// Returns the changes of the keys with a prefix from a revision on, after at most `wait_ms`:
-    /// `{"events": [{"revision": 7, "key": "w/1", "value": 3}]}`.
+    /// Returns the changes to keys with a prefix, starting at revision `from`, and waits at most
+    /// `wait_ms` for them: `{"events": [{"revision": 7, "key": "w/1", "value": 3}]}`.
     Watch {
         prefix: String,
         from: u64,
@@ -101,7 +111,8 @@ pub enum Operation {
         log: String,
         value: i64,
     },
-    /// Returns the first messages of a log from an offset on: `{"messages": [{"offset": 4, "value": 3}]}`.
+    /// Returns a log's next messages, starting at offset `from`: `{"messages": [{"offset": 4,
+    /// "value": 3}]}`.
     Poll {
         log: String,
         from: u64,
@@ -109,19 +120,20 @@ pub enum Operation {
         is_final: bool,
     },
     Transaction(Transaction),
-    /// Executes the write `op`, unless one with the idempotency key `request` has taken effect.
+    /// Executes the write `op`, unless a write with the idempotency key `request` already took
+    /// effect.
     Once {
         request: u64,
         op: Box<Operation>,
     },
-    /// Takes a lock if it is free: `{"done": true, "token": 7}`, or `{"done": false, "holder": 3,
-    /// "token": 6}`. The lock must last for `ttl_ms` from the time at which the request was sent.
+    /// Acquires a lock if it's free: `{"done": true, "token": 7}`, or `{"done": false, "holder": 3,
+    /// "token": 6}`. The lock must last for `ttl_ms` after the request was sent.
     Acquire {
         lock: String,
         holder: u32,
         ttl_ms: u64,
     },
-    /// Restarts the time to live. `done` says whether the lock was still held with this token.
+    /// Resets a lock's time to live. `done` says whether the lock was still held with this token.
     Renew {
         lock: String,
         holder: u32,
@@ -133,7 +145,7 @@ pub enum Operation {
         holder: u32,
         token: u64,
     },
-    /// Writes to a resource, unless it has seen a greater token: `{"done": true}`.
+    /// Writes to a resource, unless it has seen a higher fencing token: `{"done": true}`.
     WriteGuarded {
         resource: String,
         value: i64,
@@ -146,24 +158,26 @@ pub enum Operation {
         #[serde(default, rename = "final")]
         is_final: bool,
     },
-    /// Reads the node's status. The target description has pointers into the answer.
+    /// Reads the node's status. The target description says which response fields to use.
     Status {},
-    /// Returns the group of a sharded store that owns a key now: `{"group": "g1"}`.
+    /// Returns the group that currently owns a key in a sharded store: `{"group": "g1"}`.
     Owner {
         key: String,
     },
-    /// Asks a database that the user runs for our host, database and user. See [`url::Identity`].
+    /// Asks the user's own database which host, database and user we connected to. See
+    /// [`url::Identity`].
     Identify {},
     /// Performs one-time setup before the first operation, such as creating a table.
     Prepare {},
-    /// Removes what `Prepare` and all later operations have created in a database of the user's.
+    /// Removes everything that `Prepare` and later operations created in the user's own database.
     Cleanup {},
-    /// Forms a cluster of `members`, which are addresses separated by commas.
+    /// Forms a cluster from the comma-separated addresses in `members`.
     Initiate {
         members: String,
         election_timeout_ms: i64,
     },
-    /// Makes one of `candidates` the leader. They are addresses or names, separated by commas.
+    /// Makes one of `candidates` the leader. `candidates` is a comma-separated list of addresses or
+    /// names.
     Promote {
         candidates: String,
     },
@@ -172,7 +186,7 @@ pub enum Operation {
     AddMember {
         member: String,
     },
-    /// Gives a vote to a member that has none.
+    /// Turns a non-voting member into a voter.
     PromoteLearner {
         member: String,
     },
@@ -197,7 +211,7 @@ impl Operation {
     }
 }
 
-/// The consistency level of a read.
+/// A read's consistency level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
@@ -208,7 +222,8 @@ pub enum Consistency {
     Local,
     /// The local state, if it is at most this many milliseconds old.
     Bounded(u32),
-    /// The local state, if it includes this position: the highest `seen` in the client's answers, or 0.
+    /// The local state, if it includes this position: the highest `seen` in any response to this
+    /// client, or 0.
     Session(u64),
 }
 
@@ -222,7 +237,7 @@ pub struct Transaction {
     pub otherwise: Vec<Step>,
 }
 
-/// One step of a transaction.
+/// A transaction step.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
@@ -240,13 +255,13 @@ pub fn usage(expected: &str) -> ! {
     std::process::exit(2);
 }
 
-/// Returns `{cluster.password}`, if the description uses it.
+/// Returns `{cluster.password}`, if the target uses it.
 pub fn password() -> Option<String> {
     std::env::var("SPLITBRAIN_PASSWORD").ok()
 }
 
-/// Converts an operation's answer, such as `{"value": 3}`, to the bare result of a transaction
-/// step.
+/// Converts an operation's response, such as `{"value": 3}`, to a transaction step's bare result,
+/// such as `3`.
 pub fn result(answer: Json) -> Json {
     match answer {
         Json::Object(named) => named.into_values().next().unwrap_or_default(),
@@ -254,7 +269,8 @@ pub fn result(answer: Json) -> Json {
     }
 }
 
-/// Writes an integer with leading zeros, so that it takes at least `size` bytes. [`integer`] reads it.
+/// Formats an integer with leading zeros, so that it takes at least `size` bytes. [`integer`]
+/// parses it back.
 pub fn padded(value: i64, size: usize) -> String {
     let digits = value.unsigned_abs().to_string();
     let sign = if value < 0 { "-" } else { "" };
@@ -267,26 +283,26 @@ pub fn integer(bytes: &[u8]) -> Result<i64, OpError> {
     text.parse().map_err(|_| OpError::Malformed(text.into_owned()))
 }
 
-/// The reason why an operation has no result.
+/// Why an operation didn't return a result.
 #[derive(Debug)]
 pub enum OpError {
     /// The operation did not take effect, and never will.
     Failed(String),
-    /// The store returned this text, which is not a valid result of the operation.
+    /// The store returned this text, which isn't a valid result for the operation.
     Malformed(String),
     /// The outcome is unknown. The connection will be closed.
     Unknown(String),
-    /// A local read went to a node that is not a replica of the key.
+    /// A local read went to a node that doesn't replicate the key.
     NoReplica,
-    /// The operation did not take effect, and must be sent to the node `to`: a name such as `n2`, or
-    /// an address that the node announces. If the description lacks `redirect: driver`, or no such
+    /// The operation did not take effect, and must be sent to the node `to`: a name such as `n2`,
+    /// or an address that the node announces. If the target lacks `redirect: driver`, or no such
     /// node exists, the operation fails with `reason`.
     Redirect { to: String, reason: String },
 }
 
 impl OpError {
-    /// Returns the failure of a delete at a node that does not have the key. Another node may have
-    /// it and keep it, so an acknowledgement would make its value look resurrected.
+    /// Returns the error for a delete on a node that doesn't have the key. Another node may still
+    /// have it, so if we acknowledged the delete, the value would later look resurrected.
     pub fn absent() -> OpError {
         OpError::Failed("absent".to_string())
     }
@@ -299,7 +315,7 @@ impl<E: Error> From<E> for OpError {
     }
 }
 
-/// The client protocol of a store.
+/// A store's client protocol.
 pub trait Store: Send + Sync + 'static {
     /// A connection to one node.
     type Connection: Send;
@@ -308,20 +324,21 @@ pub trait Store: Send + Sync + 'static {
     fn connect(&self, node: &str)
     -> impl Future<Output = Result<Self::Connection, OpError>> + Send;
 
-    /// Returns whether a connection can take another operation. If not, it is replaced first.
+    /// Returns whether a connection can take another operation. If not, we open a new one first.
     fn is_usable(&self, _connection: &Self::Connection) -> bool {
         true
     }
 
-    /// Executes an operation and returns the result fields of docs/guides/drivers.md, such as `{"value":
-    /// 3}` or `{}`.
+    /// Executes an operation and returns its result fields, such as `{"value": 3}` or `{}`. See
+    /// docs/guides/drivers.md.
     fn execute(
         &self,
         connection: &mut Self::Connection,
         operation: Operation,
     ) -> impl Future<Output = Result<Json, OpError>> + Send;
 
-    /// Like [`Store::execute`], for a client that chooses the node by itself, from metadata that it keeps.
+    /// Like [`Store::execute`], but for clients that pick a node themselves, based on their own
+    /// metadata.
     fn execute_routed(
         &self,
         connection: &mut Self::Connection,
@@ -331,7 +348,7 @@ pub trait Store: Send + Sync + 'static {
         self.execute(connection, operation)
     }
 
-    /// Executes an operation at the node that an [`OpError::Redirect`] with this reason named.
+    /// Executes an operation after following an [`OpError::Redirect`] with the given reason.
     fn execute_redirected(
         &self,
         connection: &mut Self::Connection,
@@ -342,10 +359,10 @@ pub trait Store: Send + Sync + 'static {
     }
 }
 
-/// The number of redirects that one operation follows. Nodes that disagree can redirect in a circle.
+/// The most redirects that one operation may follow. Nodes that disagree can redirect in a circle.
 const REDIRECTS_MAX: usize = 5;
 
-/// A line of the input: an operation, and where to send it.
+/// An input line: an operation, and where to send it.
 #[derive(Deserialize)]
 struct OperationRequest {
     id: u64,
@@ -359,7 +376,7 @@ struct OperationRequest {
     operation: Operation,
 }
 
-/// A node to which an operation can be redirected.
+/// A node that an operation can be redirected to.
 #[derive(Deserialize)]
 struct Node {
     name: String,
@@ -367,15 +384,15 @@ struct Node {
     proxy: String,
 }
 
-/// The nodes that an operation can be sent to, and the one that it was sent to last.
+/// The nodes that an operation can be sent to, and the last one that it visited.
 pub struct Route {
     nodes: Vec<Node>,
     last: Option<String>,
 }
 
 impl Route {
-    /// Returns the address of this client's proxy to a node, which is given by its name or by an address
-    /// that it announces. The history will name that node, unless the operation visits another one later.
+    /// Returns this client's proxy address for a node, given the node's name or an address that it
+    /// announces. The history records the last node that the operation visits.
     pub fn visit(&mut self, node: &str) -> Option<String> {
         let is_meant =
             |known: &&Node| known.name == node || known.addresses.iter().any(|own| own == node);
@@ -397,7 +414,7 @@ pub async fn serve(store: impl Store) {
         let request = parse_request(&line);
         let deadline = Instant::now() + Duration::from_millis(request.timeout_ms);
 
-        // Each address has its own task, so that a slow operation holds up no other client.
+        // Each address gets its own task, so that a slow operation doesn't hold up other clients.
         let client = clients.entry(request.node.clone()).or_insert_with(|| {
             let (client, requests) = mpsc::unbounded_channel();
             tokio::spawn(serve_client(store.clone(), requests, answers.clone()));
@@ -415,7 +432,8 @@ fn input() -> Box<dyn AsyncRead + Unpin> {
     }
 }
 
-/// Prints all responses that are ready with one write, so that Splitbrain wakes up once for them.
+/// Prints responses, batching all that are ready into one write so that Splitbrain only wakes up
+/// once.
 async fn print_answers(mut answers: mpsc::UnboundedReceiver<Json>) {
     let mut batch = Vec::new();
     let mut lines = Vec::new();
@@ -440,8 +458,8 @@ fn parse_request(line: &str) -> OperationRequest {
     })
 }
 
-/// Executes the requests of one client in order, each until its deadline, and prints each answer as a line
-/// of JSON. A request goes to the address `node`, unless it has a connection string in `url`.
+/// Executes one client's requests in order, each with its own deadline, and queues the responses
+/// for printing. A request goes to the address `node`, unless it has a connection string in `url`.
 async fn serve_client<S: Store>(
     store: Arc<S>,
     mut requests: mpsc::UnboundedReceiver<(OperationRequest, Instant)>,
@@ -465,7 +483,7 @@ async fn serve_client<S: Store>(
 
         let mut answer = outcome.unwrap_or_else(error_answer);
         answer["id"] = id.into();
-        // If the operation was sent on to other nodes, name the last of them.
+        // If the operation was sent on to other nodes, report the last one.
         if let Some(last) = route.last {
             answer["by"] = last.into();
         }
@@ -473,9 +491,8 @@ async fn serve_client<S: Store>(
     }
 }
 
-/// Executes an operation at `address`, and then at each node that it is redirected to. A redirect after
-/// `REDIRECTS_MAX` others is returned as the error. `connections` has the client's connection to each
-/// address, if it is open.
+/// Executes an operation at `address`, following up to `REDIRECTS_MAX` redirects. A further
+/// redirect is returned as an error. `connections` holds the client's open connections, by address.
 async fn execute_with_redirects<S: Store>(
     store: &S,
     connections: &mut HashMap<String, Option<S::Connection>>,
@@ -496,15 +513,16 @@ async fn execute_with_redirects<S: Store>(
 
         match outcome {
             Err(OpError::Redirect { to, reason }) if redirects < REDIRECTS_MAX => {
-                // The client reaches each node through a proxy, whose address `visit` returns. A redirect
-                // to an unknown node cannot be followed, and counts as a refusal.
+                // The client reaches each node through a proxy, whose address `visit` returns. We
+                // can't follow a redirect to an unknown node, so that counts as a definite failure.
                 let Some(proxy) = route.visit(&to) else { return Err(OpError::Failed(reason)) };
                 address = proxy;
                 redirect_reason = Some(reason);
                 redirects += 1;
             }
             Err(OpError::Unknown(why)) => {
-                // Close the connection: a late answer would be mistaken for that of the next operation.
+                // Close the connection, or a late response would be mistaken for the next
+                // operation's.
                 *connection = None;
                 return Err(OpError::Unknown(why));
             }
@@ -513,7 +531,7 @@ async fn execute_with_redirects<S: Store>(
     }
 }
 
-/// Converts an error to its answer. A redirect that was not followed is a definite failure.
+/// Converts an error to a response. A redirect that we didn't follow is a definite failure.
 fn error_answer(error: OpError) -> Json {
     match error {
         OpError::Failed(why) | OpError::Redirect { reason: why, .. } => json!({ "failed": why }),
@@ -523,9 +541,9 @@ fn error_answer(error: OpError) -> Json {
     }
 }
 
-/// Executes one operation at `node`, connecting first if necessary, and returns the answer for the harness.
-/// If another node has redirected the operation here, `redirect` is the reason that it gave. Otherwise the
-/// store's client may choose another node of `route` by itself.
+/// Executes one operation at `node`, connecting first if necessary, and returns the response for
+/// the harness. If another node redirected the operation here, `redirect` is the reason that it
+/// gave. Otherwise, the store's client may pick a different node from `route`.
 async fn connect_and_execute<S: Store>(
     store: &S,
     node: &str,
@@ -535,7 +553,7 @@ async fn connect_and_execute<S: Store>(
     redirect: Option<&str>,
     deadline: Instant,
 ) -> Result<Json, OpError> {
-    // Close a connection that is no longer usable, so that a new one is opened.
+    // Drop an unusable connection, so that we open a new one below.
     connection.take_if(|connection| !store.is_usable(connection));
     if connection.is_none() {
         let attempt = timeout_at(deadline, store.connect(node)).await;
@@ -551,27 +569,27 @@ async fn connect_and_execute<S: Store>(
         None => timeout_at(deadline, store.execute_routed(connected, operation, route)).await,
     };
 
-    // Unlike a timeout while connecting, this one leaves open whether the operation took effect.
+    // Unlike a connect timeout, a timeout here leaves the outcome unknown.
     let mut answer =
         timed_outcome.unwrap_or_else(|_| Err(OpError::Unknown("timeout".to_string())))?;
     answer["ok"] = true.into();
     Ok(answer)
 }
 
-/// Converts an error of [`Store::connect`] to a definite failure, because nothing was sent.
+/// Converts a [`Store::connect`] error to a definite failure, because nothing was sent.
 fn connect_failure(error: OpError, operation: &Operation) -> OpError {
     let (OpError::Failed(why) | OpError::Unknown(why) | OpError::Malformed(why)) = error else {
         return error;
     };
 
     OpError::Failed(match operation {
-        // The user reads this when a cluster does not start.
+        // The user sees this message when a cluster doesn't start.
         Operation::Status {}
         | Operation::Identify {}
         | Operation::Prepare {}
         | Operation::Cleanup {}
         | Operation::Initiate { .. } => format!("cannot connect: {why}"),
-        // The reason that splitbrain itself uses for this case.
+        // Splitbrain's own clients use the same reason for this case.
         _ => "not-sent".to_string(),
     })
 }

@@ -10,22 +10,22 @@ use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use crate::OpError;
 use crate::url::failed;
 
-/// The system's root certificates, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+/// The system's root certificates, unless `SSL_CERT_FILE` or `SSL_CERT_DIR` overrides them.
 static SYSTEM_ROOTS: LazyLock<Vec<CertificateDer<'static>>> = LazyLock::new(|| {
     let mut roots = rustls_native_certs::load_native_certs().certs;
-    // One ancient certificate must not make all others useless.
+    // Skip certificates that rustls can't parse, so that one ancient root doesn't break the rest.
     roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
     roots
 });
 
-/// The files that the user has named, all in the PEM format.
+/// The TLS files that the user specified, all in PEM format.
 #[derive(Default)]
 pub struct Files {
-    /// Replaces the system's roots.
+    /// A CA file, which replaces the system's roots.
     pub ca: Option<String>,
     /// The client's certificate.
     pub certificate: Option<String>,
-    /// The key of the client's certificate, if it is in another file.
+    /// The client certificate's private key, if it's in a separate file.
     pub key: Option<String>,
 }
 
@@ -58,7 +58,7 @@ impl Files {
     }
 }
 
-/// Returns the certificates of a CA file, or without one the system's roots.
+/// Returns the certificates in a CA file, or the system's roots if `ca` is `None`.
 pub fn roots(ca: Option<&str>) -> Result<Vec<CertificateDer<'static>>, OpError> {
     match ca {
         Some(path) => certificates(path),

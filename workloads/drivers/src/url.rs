@@ -1,7 +1,11 @@
-//! The mode `--name NAME`, in which a driver tests a database that the user runs. Requests have a
-//! connection string, and the driver touches only tables or keys that begin with the name.
+//! The `--name NAME` mode, in which a driver tests a database that the user runs. Each request
+//! carries a connection string, and the driver only touches tables or keys that start with the
+//! name.
 //!
-//! No error may quote a connection string, because it can contain a password.
+//! For example, with `--name t1`, the PostgreSQL driver creates the tables `t1_pairs` and
+//! `t1_lists` on `prepare`, runs the workload in them, and drops them on `cleanup`.
+//!
+//! Errors must never quote a connection string, because it can contain a password.
 
 use std::error::Error;
 use std::future::Future;
@@ -14,13 +18,14 @@ use crate::{OpError, Operation, Step, Store, Transaction, usage};
 
 const STANDBY: &str = "this server is a standby or read-only";
 
-/// Leaves room for a suffix in PostgreSQL's identifiers of 63 bytes.
+/// PostgreSQL limits identifiers to 63 bytes, and we need room for a suffix.
 const NAME_LENGTH_MAX: usize = 48;
 
-/// Where a connection has ended up, according to the server. Splitbrain prints it before the first write.
+/// What we're actually connected to, according to the server. Splitbrain prints this before the
+/// first write.
 #[derive(Serialize)]
 pub struct Identity {
-    /// The server's own address or name, which differs from the URL's behind a proxy.
+    /// The server's own address or name. Behind a proxy, this differs from the host in the URL.
     pub host: String,
     /// The database, or the cluster's ID if the store has no databases.
     pub database: String,
@@ -31,30 +36,30 @@ pub struct Identity {
 
 /// A connection to a database that the user runs.
 pub trait Database: Sized + Send + 'static {
-    /// Connects and logs in. It must not write.
+    /// Connects and logs in. Must not write anything.
     fn connect(url: &str, name: &str) -> impl Future<Output = Result<Self, OpError>> + Send;
 
-    /// Returns whether the connection is known to be of no more use.
+    /// Returns whether the connection is known to be closed or unusable.
     fn is_closed(&self) -> bool {
         false
     }
 
-    /// Asks the server who and where we are. It must not write.
+    /// Asks the server who and where we are. Must not write anything.
     fn identify(&mut self) -> impl Future<Output = Result<Identity, OpError>> + Send;
 
-    /// Fails with [`standby`] unless the server accepts writes. It must not write.
+    /// Fails with [`standby`] unless the server accepts writes. Must not write anything.
     fn require_primary(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
 
-    /// Creates the tables or the marker at a primary, unless they exist.
+    /// Creates the tables or the marker key on a primary, unless they exist.
     fn create(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
 
-    /// Returns whether a standby has what [`Database::create`] creates.
+    /// Returns whether the data from [`Database::create`] has reached a standby.
     fn has_arrived(&mut self) -> impl Future<Output = Result<bool, OpError>> + Send;
 
-    /// Removes everything of this name at a primary.
+    /// Removes all tables or keys with our name from a primary.
     fn remove(&mut self) -> impl Future<Output = Result<(), OpError>> + Send;
 
-    /// Executes an operation of a workload, like [`Store::execute`].
+    /// Executes a workload operation, like [`Store::execute`].
     fn execute(
         &mut self,
         operation: Operation,
@@ -69,7 +74,7 @@ pub fn name() -> Option<String> {
         return None;
     }
 
-    // The name becomes a part of SQL statements.
+    // The name ends up in SQL statements, so only allow plain identifiers.
     let is_plain = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '_');
     let is_identifier = name.starts_with(char::is_alphabetic) && name.chars().all(is_plain);
     if !is_identifier || name.len() > NAME_LENGTH_MAX {
@@ -82,7 +87,7 @@ pub fn name() -> Option<String> {
 
 /// Serves requests from standard input until it closes.
 pub async fn serve<D: Database>(name: String) {
-    // The paths of certificates are relative to the user's directory.
+    // Certificate paths are relative to the user's working directory.
     if let Some(directory) = variable("SPLITBRAIN_CWD")
         && let Err(error) = std::env::set_current_dir(&directory)
     {
@@ -97,13 +102,14 @@ pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Returns the password for a connection string that has none. `usual` is the variable that the
-/// store's own client reads.
+/// Returns the password to use if the connection string has none. `usual` is the environment
+/// variable that the store's own client reads.
 pub fn password(usual: &str) -> Option<String> {
     variable("SPLITBRAIN_PASSWORD").or_else(|| variable(usual))
 }
 
-/// Fails if any of these variables is set. They change where or how securely the store's own client connects.
+/// Fails if any of these environment variables is set. Use this for variables that we don't
+/// support, but that change where or how securely the store's own client connects.
 pub fn refuse_variables(names: &[&str]) -> Result<(), OpError> {
     match names.iter().find(|name| variable(name).is_some_and(|value| value != "false")) {
         Some(name) => {
@@ -113,8 +119,8 @@ pub fn refuse_variables(names: &[&str]) -> Result<(), OpError> {
     }
 }
 
-/// Returns the refusal of a server that accepts no writes. It closes the connection, because behind a
-/// load balancer or a DNS name only a new one reaches the new primary.
+/// Returns the error for a server that doesn't accept writes. This error makes us reconnect,
+/// because behind a load balancer or a DNS name, only a new connection reaches the new primary.
 pub fn standby() -> OpError {
     OpError::Failed(STANDBY.to_string())
 }
@@ -129,12 +135,12 @@ pub fn invalid(why: impl std::fmt::Display) -> OpError {
     OpError::Failed(format!("the connection string is invalid: {why}"))
 }
 
-/// Returns the failure for an operation or a step that this mode lacks.
+/// Returns the failure for an operation or step that this mode doesn't support.
 pub fn unsupported(what: impl std::fmt::Debug) -> OpError {
     OpError::Failed(format!("with --name, this driver does not support {what:?}"))
 }
 
-/// Returns an error and its sources in one line.
+/// Formats an error and its sources on one line.
 pub fn describe(error: &dyn Error) -> String {
     let mut text = error.to_string();
     for source in std::iter::successors(error.source(), |&error| error.source()) {
@@ -147,7 +153,7 @@ pub fn describe(error: &dyn Error) -> String {
     text.replace('\n', " ")
 }
 
-/// Returns the steps of a transaction, which must have no conditions.
+/// Returns a transaction's steps, or an error if it has conditions.
 pub fn steps(transaction: Transaction) -> Result<Vec<Step>, OpError> {
     if !transaction.conditions.is_empty() {
         return Err(unsupported("conditions"));
@@ -173,13 +179,13 @@ impl<D: Database> Connection<D> {
         match outcome {
             Ok(()) => Ok(true),
             Err(OpError::Failed(why)) if why == STANDBY => Ok(false),
-            // The question has no effect.
+            // Asking for the role changes nothing, so this is a definite failure.
             Err(OpError::Unknown(why)) => Err(OpError::Failed(why)),
             Err(error) => Err(error),
         }
     }
 
-    /// Handles the status, the setup and the cleanup, and passes all else to the database.
+    /// Handles status, setup and cleanup requests, and passes everything else to the database.
     async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
         match operation {
             Operation::Status {} => {
@@ -213,7 +219,7 @@ impl<D: Database> Store for Named<D> {
     async fn connect(&self, url: &str) -> Result<Connection<D>, OpError> {
         match D::connect(url, &self.name).await {
             Ok(database) => Ok(Connection { database, is_spent: false }),
-            // This word is all that rustls says about the most common mistake.
+            // rustls only says "UnknownIssuer" for the most common mistake, so spell it out.
             Err(OpError::Failed(why)) => {
                 Err(OpError::Failed(why.replace("UnknownIssuer", "no trusted CA has signed it")))
             }

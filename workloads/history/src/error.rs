@@ -1,10 +1,10 @@
-//! The errors of all history readers.
+//! The errors that all history readers share.
 
 use std::io;
 
 use super::FORMAT_VERSION;
 
-/// The reason why a history could not be read.
+/// Why a history couldn't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// The file has no bytes.
@@ -33,7 +33,7 @@ pub enum HistoryError {
         describe(found, help)
     )]
     UnknownFormat {
-        /// A description of the start of the file.
+        /// Describes what the file starts with.
         found: String,
         /// Advice on how to fix the error.
         help: Option<&'static str>,
@@ -41,25 +41,25 @@ pub enum HistoryError {
     /// A line is malformed or inconsistent.
     #[error("line {line}, column {column}: {}", describe(what, help))]
     Malformed {
-        /// Starts at 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// In bytes; starts at 1.
+        /// The column in bytes, starting at 1.
         column: u64,
         /// The problem. It may quote the file, so it is escaped and shortened for display.
         what: String,
         /// Advice on how to fix the error.
         help: Option<&'static str>,
     },
-    /// The file can be read in two ways.
+    /// The file can be interpreted in two ways.
     #[error("line {line} can be read in two ways: {what}\n  = help: add {flag} {} or {flag} {}", values[0], values[1])]
     Ambiguous {
-        /// Starts at 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What the line has.
+        /// What's ambiguous about the line.
         what: &'static str,
-        /// The flag that settles it.
+        /// The flag that resolves the ambiguity.
         flag: &'static str,
-        /// The flag's value for each reading.
+        /// The flag's value for each interpretation.
         values: [String; 2],
     },
     /// The file contains only whitespace and comments.
@@ -94,7 +94,7 @@ impl HistoryError {
         HistoryError::Incompatible { what: what.into(), help: None }
     }
 
-    /// Returns the error with this help. A variant without a `help` field stays as it is.
+    /// Adds help to the error. Variants without a `help` field are returned unchanged.
     #[must_use]
     pub fn with_help(mut self, advice: &'static str) -> Self {
         if let HistoryError::UnknownFormat { help, .. }
@@ -107,8 +107,8 @@ impl HistoryError {
     }
 }
 
-/// How many characters of a long message are shown from its start and its end, where the help
-/// counts as a part of the end. The quoted input in the middle can be arbitrarily long.
+/// How many characters we show from a long message's start and end. The help counts towards the
+/// end. We cut the middle, because it may quote arbitrarily long input.
 const SHOWN_FIRST: usize = 400;
 const SHOWN_LAST: usize = 200;
 
@@ -121,8 +121,8 @@ fn describe(what: &str, help: &Option<&'static str>) -> String {
     format!("{}\n  {help}", on_one_line(what, shown_last))
 }
 
-/// Escapes control characters and shortens a message, so that quoted input cannot look like several
-/// errors. Of a long message, `shown_last` characters are kept at the end.
+/// Escapes control characters and shortens a message, so that quoted input can't look like several
+/// errors. A long message keeps its last `shown_last` characters.
 fn on_one_line(what: &str, shown_last: usize) -> String {
     let mut shown = String::new();
     for character in what.chars() {

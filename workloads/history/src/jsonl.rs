@@ -1,7 +1,12 @@
 //! Reads and writes the JSON-lines format described in [`crate`].
 //!
 //! [`Writer`] writes whole lines, so a crash tears at most the last one. [`read`] accepts arbitrary
-//! bytes: it reports errors with their line, and returns a truncated file as an incomplete history.
+//! bytes: it reports errors with their line number, and returns a truncated file as an incomplete
+//! history.
+//!
+//! For example, if the harness is killed halfway through writing client 3's completion, the file
+//! ends in a torn line and has no trailer. We drop that line, leave client 3's operation open, and
+//! mark the history as incomplete.
 
 use std::io::{self, BufRead, Read, Write};
 
@@ -16,8 +21,8 @@ use super::{
 };
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reason, Reply};
 
-/// The maximum line length in bytes, which bounds memory use for damaged files. A list of a million
-/// elements needs about half of it.
+/// The maximum line length in bytes, which bounds memory use for damaged files. A list with a
+/// million elements needs about half this much.
 pub const LINE_MAX: usize = 16 << 20;
 
 /// Writes a history, event by event.
@@ -59,7 +64,7 @@ impl<W: Write> Writer<W> {
         })
     }
 
-    /// Records the completion of a client's open operation.
+    /// Records that a client's open operation completed.
     pub fn complete(
         &mut self,
         stamp: Timestamp,
@@ -69,7 +74,8 @@ impl<W: Write> Writer<W> {
         self.complete_at(stamp, client, None, None, outcome)
     }
 
-    /// Records a completion. `node` replaces that of the invocation; see [`Operation`] for `via`.
+    /// Records a completion. If given, `node` overrides the invocation's node. See [`Operation`]
+    /// for `via`.
     pub fn complete_at(
         &mut self,
         stamp: Timestamp,
@@ -124,8 +130,8 @@ pub fn resume<W: Write>(history: &History, inner: W) -> io::Result<Writer<W>> {
     for (stamp, operation, is_completion) in events {
         let client = operation.client;
         if is_completion {
-            // A completion names its node only after a redirect (`via`). Otherwise it is that of the
-            // invocation.
+            // A completion only names its node after a redirect (`via`). Otherwise, the
+            // invocation's node applies.
             let node = operation.via.and(operation.node);
             writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
@@ -142,7 +148,7 @@ pub fn resume<W: Write>(history: &History, inner: W) -> io::Result<Writer<W>> {
 ///
 /// # Errors
 ///
-/// The file is empty, malformed, inconsistent, or of another format version.
+/// Fails if the file is empty, malformed or inconsistent, or has a different format version.
 pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
     let mut bytes = Vec::new();
     let mut reader = match read_line(&mut input, &mut bytes, 1)? {
@@ -169,7 +175,7 @@ pub fn read(mut input: impl BufRead) -> Result<History, HistoryError> {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Line {
-    /// The end of the input.
+    /// There's no more input.
     None,
     /// A line that ends with a line feed.
     Whole,
@@ -221,7 +227,7 @@ fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8], number: u64) -> Result<T, Hist
     })
 }
 
-/// An inconsistency in a well-formed event, and the field at which to report it.
+/// An inconsistency in a well-formed event, and the field that the error should point to.
 struct EventError {
     field: &'static str,
     what: String,
@@ -252,22 +258,23 @@ struct Reader {
     events: u64,
     probe_events: u64,
     last_seq: Option<u64>,
-    /// The line of the trailer, once it has been read.
+    /// The trailer's line number, once we've read it.
     trailer: Option<u64>,
 }
 
 enum ClientState {
     Idle,
-    /// The client's open operation, and the line of its invocation.
+    /// The client has an open operation, invoked on this line.
     Open(OperationId, u64),
-    /// The line on which the client invoked its open probe.
+    /// The client has an open probe, invoked on this line.
     Probing(u64),
-    /// The line of the `info` that retired the client.
+    /// The client was retired by an `info` completion on this line.
     Retired(u64),
 }
 
 impl Reader {
-    /// Reads the header. The version comes first, because another version may have other fields.
+    /// Reads the header. We check the version first, because other versions may have different
+    /// fields.
     fn begin(bytes: &[u8], line: Line) -> Result<Self, HistoryError> {
         let version: VersionLine = match parse(bytes, 1) {
             Ok(version) => version,
@@ -292,7 +299,7 @@ impl Reader {
         })
     }
 
-    /// Adds a line after the header.
+    /// Adds any line that follows the header.
     fn add_line(&mut self, line: AnyLine) -> Result<(), EventError> {
         if let Some(trailer) = self.trailer {
             let what = format!("expected nothing after the trailer of line {trailer}");
@@ -308,7 +315,7 @@ impl Reader {
         }
     }
 
-    /// Marks the history as complete, if the trailer has the right number of events.
+    /// Marks the history as complete, if the trailer's event count is right.
     fn add_trailer(&mut self, trailer: &Trailer) -> Result<(), EventError> {
         if trailer.events != self.events {
             let what = format!(
@@ -386,8 +393,9 @@ impl Reader {
         }
     }
 
-    /// Adds the operation that a client invokes, and leaves it open. A *probe*, an operation with which the
-    /// harness examines the store, is left out of the history, and its event is only counted.
+    /// Adds a newly invoked operation, and leaves it open. For a *probe* (an operation that the
+    /// harness uses to examine the store), we only count the event, and leave it out of the
+    /// history.
     fn invoke(
         &mut self,
         invoked: Timestamp,
@@ -404,8 +412,8 @@ impl Reader {
             return Ok(());
         }
 
-        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
-        // a gap only when a kept event follows it, so the count is copied here.
+        // The header records how many sequence number gaps are due to probes. A probe event only
+        // leaves a gap once a kept event follows it, so this is where we update the header.
         self.header.probe_events = self.probe_events;
 
         let Ok(number) = u32::try_from(self.operations.len()) else {
@@ -429,9 +437,9 @@ impl Reader {
         Ok(())
     }
 
-    /// Ends the open operation of a client. `node` answered it, after a redirect from `via` if there was
-    /// one. A *probe*, an operation with which the harness examines the store, is left out of the history,
-    /// and its event is only counted.
+    /// Completes a client's open operation. `node` is the node that responded, and `via` is the
+    /// node that redirected the client there, if any. As in `invoke`, a probe's event is only
+    /// counted.
     fn complete(
         &mut self,
         stamp: Timestamp,
@@ -446,8 +454,7 @@ impl Reader {
             return Ok(());
         }
 
-        // The header says how many gaps in the sequence numbers are due to probes. A probe's event becomes
-        // a gap only when a kept event follows it, so the count is copied here.
+        // As in `invoke`, earlier probe events only become gaps now that a kept event follows them.
         self.header.probe_events = self.probe_events;
 
         let Some(ClientState::Open(id, _)) = self.clients.get(&client) else {
@@ -463,7 +470,8 @@ impl Reader {
             return event_error("ok", what);
         }
 
-        // An operation of unknown outcome may still be running, so its client must not begin another.
+        // An operation with an unknown outcome may still be running, so its client must not start
+        // another.
         let after = match outcome {
             Outcome::Info(_) => ClientState::Retired(self.line),
             Outcome::Ok(_) | Outcome::Fail(_) => ClientState::Idle,
@@ -528,7 +536,7 @@ struct Trailer {
     events: u64,
 }
 
-/// The part of the header that all format versions share.
+/// The header fields that all format versions share.
 #[derive(Deserialize)]
 struct VersionLine {
     history: u64,
@@ -557,7 +565,7 @@ struct AnyLine {
 }
 
 impl AnyLine {
-    /// Returns whether the line has one of the main fields of an invocation or a completion.
+    /// Returns whether the line has any of the main invocation or completion fields.
     fn has_event_fields(&self) -> bool {
         let has_position = self.seq.is_some() || self.us.is_some() || self.client.is_some();
         let has_outcome = self.ok.is_some() || self.fail.is_some() || self.info.is_some();

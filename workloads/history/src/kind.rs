@@ -1,4 +1,4 @@
-//! The kind of a history, which determines its checkers.
+//! A history's kind, which determines its checkers.
 
 use std::fmt;
 
@@ -6,17 +6,18 @@ use serde::{Deserialize, Serialize};
 
 macro_rules! kinds {
     ($($kind:ident $name:literal,)*) => {
-        /// The workload that produced a history, or the model of an imported one.
+        /// The workload that produced a history, or an imported history's model.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(from = "String", into = "String")]
         pub enum Kind {
             $(#[doc = concat!("`", $name, "`")] $kind,)*
-            /// A name that this version does not know. Such a history can be read, but has no checkers.
+            /// A name that this version doesn't know. We can read these histories, but have no
+            /// checkers for them.
             Unknown(String),
         }
 
         impl Kind {
-            /// Returns the name in suites and history headers.
+            /// Returns the name used in suites and history headers.
             pub const fn name(&self) -> &str {
                 match self {
                     $(Kind::$kind => $name,)*

@@ -1,4 +1,7 @@
-//! Consistency levels as data: their names, their implications, and how each is decided.
+//! A table of consistency levels: their names, which levels they imply, and how to check each one.
+//!
+//! Each level implies the ones below it. For example, a `serializable` history also satisfies
+//! `snapshot-isolation`, and a history that violates `read-committed` violates both.
 //!
 //! ```text
 //!                        strict-serializable
@@ -22,11 +25,11 @@
 //! Transactional levels follow A. Adya, "Weak Consistency" (1999), who defines them by forbidden
 //! dependency cycles: a history satisfies a level if some version order has no such cycle. Snapshot
 //! isolation follows A. Cerone and A. Gotsman, "Analysing Snapshot Isolation" (2016). The hierarchy
-//! is that of jepsen.io/consistency.
+//! comes from jepsen.io/consistency.
 //!
-//! `strong-read-committed` and its session variant lie between `read-committed` and the levels of snapshot
-//! isolation with the same prefix.
-//! `regular` and `eventual` are directly below `linearizable`. Their parameter is a [`Conflicts`] rule.
+//! The diagram omits a few levels. `strong-read-committed` lies between `read-committed` and
+//! `strong-snapshot-isolation`, and likewise for their `strong-session` variants. `regular` and
+//! `eventual` are directly below `linearizable`, and take a [`Conflicts`] rule as a parameter.
 //!
 //! A single-object operation counts as a one-step transaction, so transactional levels also apply
 //! to registers. Strict serializability then equals linearizability.
@@ -44,7 +47,7 @@ use crate::Micros;
 /// The edges that a cycle may use in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub enum Order {
-    /// None.
+    /// No additional edges.
     Dependencies,
     /// Session order: one client issued the two operations in sequence.
     Sessions,
@@ -55,7 +58,7 @@ pub enum Order {
 /// The anti-dependency (rw) edges that a forbidden cycle may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub enum RwEdges {
-    /// None.
+    /// No rw edges.
     None,
     /// At most one.
     One,
@@ -72,7 +75,7 @@ pub struct Cycles {
     pub reads: bool,
     /// The anti-dependencies that count.
     pub rw_edges: RwEdges,
-    /// The further edges that count.
+    /// The additional ordering edges that count.
     pub order: Order,
 }
 
@@ -80,12 +83,12 @@ pub struct Cycles {
 /// checking transactional consistency", 2019).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VisibleWriters {
-    /// None.
+    /// No transactions: a read may miss any write.
     None,
-    /// The transactions that an earlier step of the reader read from.
+    /// The transactions that the reader read from in an earlier step.
     ReadEarlier,
-    /// The transactions that any step of the reader read from; with sessions, also the session's
-    /// earlier ones.
+    /// The transactions that the reader read from in any step. With sessions, this also includes
+    /// the session's earlier transactions.
     ReadFrom,
     /// The transactions that precede the reader through any chain of reads and session order.
     CausalPast,
@@ -103,14 +106,16 @@ pub enum Guarantee {
 }
 
 named_enum! {
-    /// Which of several writes of one key a store may keep, under `eventual` and `regular`.
+    /// Which of several writes to one key a store may keep, under `eventual` and `regular`.
     #[derive(Serialize, Deserialize)]
     #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case")]
     pub enum Conflicts {
-        /// A write that no acknowledged write follows in real time. A clock that is ahead breaks this.
+        /// A write that no acknowledged write follows in real time. A clock that runs ahead
+        /// violates this.
         LastWriterWins "last-writer-wins",
-        /// A write that no acknowledged write had seen. Hybrid logical clocks keep this under skew.
+        /// A write that no acknowledged write had seen. Hybrid logical clocks guarantee this
+        /// despite skew.
         AnyConcurrent "any-concurrent",
         /// All writes that no acknowledged write had seen. A plain read returns any of them, and a
         /// write wins over a concurrent delete.
@@ -129,10 +134,10 @@ impl FromStr for Conflicts {
     }
 }
 
-/// The condition that decides a level.
+/// The condition that a history must meet to satisfy a level.
 #[derive(Clone, Copy, Debug)]
 pub enum Rule {
-    /// The dependency graph has no such cycle. For registers, this needs a search for the version
+    /// The dependency graph has none of these cycles. For registers, we must search for a version
     /// order.
     Cycles(Cycles),
     /// Write dependencies have no cycle.
@@ -145,7 +150,7 @@ pub enum Rule {
         /// Whether the commit order must respect session order.
         sessions: bool,
     },
-    /// No two transactions read the same version of an object and then both wrote it.
+    /// No two transactions both read the same object version and then overwrite it.
     LostUpdates,
     /// Each object is linearizable.
     Linearizable,
@@ -157,7 +162,8 @@ pub enum Rule {
     Convergence(Conflicts),
 }
 
-/// The histories whose level summary mentions a level. Any level can be requested for any history.
+/// Which histories list a level in their level summary. Any level can still be requested for any
+/// history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
     /// Histories of multi-object transactions.
@@ -166,11 +172,11 @@ pub enum Scope {
     Operations,
     /// Both kinds of history.
     Both,
-    /// None: the level is checked only on request.
+    /// No histories: the level is only checked on request.
     OnRequest,
 }
 
-/// The definition of a consistency level.
+/// A consistency level's definition.
 #[derive(Debug)]
 pub struct LevelSpec {
     /// The name in suites and reports.
@@ -181,7 +187,7 @@ pub struct LevelSpec {
     pub scope: Scope,
     /// The levels that this one directly implies.
     weaker: &'static [&'static LevelSpec],
-    /// The condition that decides it.
+    /// The condition that a history must meet.
     pub rule: Rule,
     meaning: &'static str,
 }
@@ -190,8 +196,8 @@ const fn cycles(rw_edges: RwEdges, order: Order) -> Rule {
     Rule::Cycles(Cycles { reads: true, rw_edges, order })
 }
 
-/// Defines one static [`LevelSpec`] per row, and [`LEVELS`]. A row has the name with its aliases, the scope,
-/// the rule, the directly implied levels and the meaning.
+/// Defines one static [`LevelSpec`] per row, and [`LEVELS`]. Each row gives a level's name and
+/// aliases, scope, rule, directly implied levels and meaning.
 macro_rules! levels {
     ($($id:ident [$name:literal $(, $alias:literal)*], $scope:ident,
        $rule:expr, implies [$($weaker:ident),*], $meaning:literal;)*) => {
@@ -327,10 +333,10 @@ pub struct Level {
     pub bound: Option<Bound>,
 }
 
-/// The parameter of a level.
+/// A level's parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bound {
-    /// The maximum staleness of a read. Never zero, which would be linearizability.
+    /// How stale a read may be. Never zero, which would be linearizability.
     Age(Micros),
     /// The conflict rule, if one was named.
     Conflicts(Conflicts),
@@ -339,26 +345,27 @@ pub enum Bound {
 impl Level {
     /// Operations take effect one after the other, each between its start and its end.
     pub const LINEARIZABLE: Level = LINEARIZABLE.level();
-    /// One order of all operations explains every answer, and keeps the order of each client.
+    /// One order of all operations explains every response, and preserves each client's order.
     pub const SEQUENTIAL: Level = SEQUENTIAL.level();
     /// A client that sees a write sees everything that its writer had seen and done before.
     pub const CAUSAL: Level = CAUSAL.level();
-    /// Reads can be old, but the final reads of all clients agree and lack no acknowledged write.
+    /// Reads can be stale, but all clients' final reads agree and include every acknowledged write.
     pub const EVENTUAL: Level = EVENTUAL.level();
     /// Transactions take effect one after the other, each between its start and its end.
     pub const STRICT_SERIALIZABLE: Level = STRICT_SERIALIZABLE.level();
-    /// One order of all transactions explains every answer.
+    /// One order of all transactions explains every response.
     pub const SERIALIZABLE: Level = SERIALIZABLE.level();
     /// A transaction reads one snapshot, and no two write the same object at the same time.
     pub const SNAPSHOT_ISOLATION: Level = SNAPSHOT_ISOLATION.level();
-    /// A transaction that sees one write of another sees all of them.
+    /// A transaction that sees one of another transaction's writes sees all of them.
     pub const READ_ATOMIC: Level = READ_ATOMIC.level();
     /// A transaction sees only what was committed.
     pub const READ_COMMITTED: Level = READ_COMMITTED.level();
     /// Transactions overwrite each other in one order, but may read what is not committed.
     pub const READ_UNCOMMITTED: Level = READ_UNCOMMITTED.level();
 
-    /// Returns whether every history that keeps this level keeps `other`. Bounds are not compared.
+    /// Returns whether every history that satisfies this level also satisfies `other`. Ignores
+    /// bounds.
     pub fn implies(self, other: Level) -> bool {
         self.spec.implies(other.spec)
     }
@@ -369,7 +376,7 @@ impl Level {
         self.spec.needs_real_time()
     }
 
-    /// Returns the bound of `bounded-staleness`.
+    /// Returns the time bound, if this is `bounded-staleness`.
     #[doc(hidden)]
     pub fn max_age(self) -> Option<Micros> {
         match self.bound {
@@ -378,7 +385,7 @@ impl Level {
         }
     }
 
-    /// Returns whether the level depends on the order of each client's operations, and not on real time.
+    /// Returns whether the level depends on each client's operation order, but not on real time.
     #[doc(hidden)]
     pub fn needs_sessions(&self) -> bool {
         let weakest = [
@@ -423,7 +430,7 @@ impl Level {
         self.is_convergent().then_some(Level { bound: Some(Bound::Conflicts(rule)), ..self })
     }
 
-    /// Returns this level with the conflict rule that `other` names, unless it names one itself.
+    /// Returns this level with `other`'s explicit conflict rule, unless this level names its own.
     #[doc(hidden)]
     pub fn or_conflicts_of(self, other: Option<Level>) -> Level {
         match (self.bound, other.and_then(|other| other.bound)) {
@@ -440,7 +447,8 @@ impl Level {
         })
     }
 
-    /// Returns the names of the weaker and of the stronger levels than `name`; none if it names no level.
+    /// Returns the names of all levels weaker than `name`, and of all stronger levels. Both lists
+    /// are empty if `name` isn't a level.
     #[doc(hidden)]
     pub fn relatives(name: &str) -> [Vec<&'static str>; 2] {
         let Some(own) = LEVELS.iter().find(|spec| spec.name == name) else {
@@ -459,7 +467,7 @@ impl Level {
         matches!(self.spec.rule, Rule::Linearizable | Rule::Stale | Rule::Convergence(_))
     }
 
-    /// Returns whether a checker can show that lists keep this level. Staleness is not measured for them.
+    /// Returns whether we can check this level for lists. We don't measure staleness for lists.
     #[doc(hidden)]
     pub fn applies_to_lists(self) -> bool {
         !matches!(self.spec.rule, Rule::Stale)
@@ -567,7 +575,7 @@ impl FromStr for Level {
     }
 }
 
-/// Parses the bound of `bounded-staleness`: a non-zero time such as `500ms`.
+/// Parses a `bounded-staleness` bound: a non-zero time such as `500ms`.
 fn parse_age(text: &str) -> Result<Micros, String> {
     match parse_micros(text) {
         None | Some(0) => Err(format!(

@@ -1,10 +1,12 @@
-//! Histories: all operations of a run, in the order in which the recorder observed their events.
+//! A history records all operations in a run, in the order in which the recorder observed their
+//! events.
 //!
 //! One operation precedes another in real time if its completion has a smaller sequence number than
 //! the other's invocation. Otherwise they are concurrent. Timestamps never order operations.
 //!
 //! The file format is JSON lines ([`jsonl`]): a header, one line per event, and a trailer with the
-//! number of events, which reveals truncation.
+//! event count, which lets us detect truncation. In this example, client 3 writes 7 to `r3`. Client
+//! 4's read starts after that write completed, but times out, so its outcome is unknown:
 //!
 //! ```text
 //! {"history":1,"workload":"register","nodes":3}
@@ -15,14 +17,15 @@
 //! {"end":{"events":4}}
 //! ```
 //!
-//! `waited` is present only if all clients were busy when the operation was due. A completion has `node`
-//! if another node than that of the invocation answered, and `via` if the client was redirected to it.
+//! `waited` is only present if all clients were busy when the operation was due. A completion has
+//! `node` if the response came from a different node than the invocation names, and `via` if the
+//! client was redirected there.
 //!
-//! An invocation with `"final":true` is a final read. One with `"probe":true` is another operation of the
-//! harness, which the checkers do not judge; see [`Origin`].
+//! An invocation with `"final":true` is a final read. `"probe":true` marks the harness's other
+//! operations, which the checkers ignore; see [`Origin`].
 //!
-//! Start with [`History`] and [`operation::Op`]. [`level`] defines the consistency levels, [`verdict`] has the
-//! results of checkers, and `seed` has reproducible random streams.
+//! Start with [`History`] and [`operation::Op`]. [`level`] defines the consistency levels,
+//! [`verdict`] has the checkers' results, and `seed` has reproducible random streams.
 
 #[macro_use]
 pub mod names;
@@ -54,10 +57,10 @@ pub use operations::{InvalidOperations, Operations, SEQ_MAX};
 use crate::operation::{ClientId, NodeId, Op, Outcome, Reply};
 use level::Level;
 
-/// The version of the file format that this build writes.
+/// The file format version that this build writes.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The first line of a history file.
+/// A history file's first line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
@@ -66,30 +69,30 @@ pub struct Header {
     /// The kind of history, which determines the checkers.
     #[serde(rename = "workload")]
     pub kind: Kind,
-    /// The number of nodes of the target.
+    /// How many nodes the target has.
     pub nodes: u16,
-    /// The nodes to which clients send no operations, such as controllers.
+    /// The nodes that don't serve clients, such as controllers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_clients: Vec<NodeId>,
     /// The target's consistency level, if it is not the strongest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Level>,
-    /// Why the history must not pass: the importer had to drop information that could reveal a
-    /// violation.
+    /// If set, why the history must not pass: the importer had to drop information that could
+    /// reveal a violation.
     #[serde(skip)]
     pub no_pass_reason: Option<String>,
     /// Whether the file orders only each client's own operations. The order between clients is then
     /// arbitrary, and no verdict may depend on it.
     #[serde(skip)]
     pub lacks_real_time: bool,
-    /// The number of events of probes that the reader left out before the last other event. They explain
-    /// as many gaps in the sequence numbers.
+    /// How many probe events the reader left out before the last event that it kept. Each one
+    /// explains a gap in the sequence numbers.
     #[serde(skip)]
     pub probe_events: u64,
 }
 
 impl Header {
-    /// Creates a header for a target that promises the strongest level.
+    /// Creates a header for a target that guarantees the strongest level.
     pub fn new(kind: impl Into<Kind>, nodes: u16) -> Header {
         Header {
             history: FORMAT_VERSION,
@@ -103,7 +106,8 @@ impl Header {
         }
     }
 
-    /// Returns the level to check: the `requested` one with the declared conflict rule, or else the declared one.
+    /// Returns the level to check. This is the `requested` level if there is one, and otherwise the
+    /// header's. A requested level without a conflict rule inherits the header's rule.
     pub fn level_for(&self, requested: Option<Level>) -> Option<Level> {
         requested.map(|level| level.or_conflicts_of(self.consistency)).or(self.consistency)
     }
@@ -114,21 +118,21 @@ impl Header {
     }
 }
 
-/// The index of an operation in its history, in invocation order, from 0.
+/// An operation's index in its history, in invocation order, starting at 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OperationId(pub u32);
 
-/// The time of an event.
+/// When an event happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timestamp {
-    /// The event's position in the total order of the run.
+    /// The event's position in the run's total order.
     pub seq: u64,
-    /// The time since the start of the run, for reports and measurements.
+    /// The time since the run started, for reports and measurements.
     pub at: Micros,
 }
 
-/// Microseconds since the start of the run, on the recorder's monotonic clock.
+/// Microseconds since the run started, on the recorder's monotonic clock.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -168,12 +172,12 @@ impl Micros {
 /// Why an operation was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// It is part of the load, and was queued this long for a free client.
+    /// The operation is part of the load, and waited this long for a free client.
     Load(Micros),
-    /// It reads the final state.
+    /// The operation reads the final state.
     Final,
-    /// The harness examines the store: in the preflight, or for a sample of the replicas. A probe changes
-    /// no key of the workload, and no checker sees it.
+    /// The harness is examining the store, either in the preflight or to sample the replicas.
+    /// Probes never change the workload's keys, and checkers don't see them.
     Probe,
 }
 
@@ -186,14 +190,14 @@ impl Origin {
     }
 }
 
-/// One operation of a client: its request, its timing and its outcome.
+/// One client operation: its request, timing and outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
     /// The index in the history.
     pub id: OperationId,
     /// The calling client.
     pub client: ClientId,
-    /// The node that the client asked last, and so the one that answered, if known.
+    /// The last node that the client asked, and thus the node that responded, if known.
     pub node: Option<NodeId>,
     /// The node that the client asked first, if it was redirected from there.
     pub via: Option<NodeId>,
@@ -203,10 +207,11 @@ pub struct Operation {
     pub is_final: bool,
     /// How long the operation was queued for a free client. Always zero in a closed-loop run.
     pub waited: Micros,
-    /// Taken before the first byte was sent.
+    /// The invocation time, taken before the first byte was sent.
     pub invoked: Timestamp,
-    /// Taken after the last byte of the response was read, or when the client gave up; `None` if
-    /// the history ends first. An [`Outcome::Info`] operation may still take effect later.
+    /// The completion time, taken after the whole response was read or when the client gave up;
+    /// `None` if the history ends first. An [`Outcome::Info`] operation may still take effect
+    /// later.
     pub completed: Option<Timestamp>,
     /// The outcome. An operation that was still open at the end is `Info("open")`.
     pub outcome: Outcome,
@@ -223,7 +228,7 @@ impl Operation {
         self.via.into_iter().chain(self.node)
     }
 
-    /// Returns the reply of a successful operation.
+    /// Returns the reply, if the operation succeeded.
     #[inline]
     pub fn reply(&self) -> Option<&Reply> {
         match &self.outcome {
@@ -243,19 +248,19 @@ impl Operation {
     }
 }
 
-/// All operations of a run.
+/// All operations in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
-    /// The first line of the file.
+    /// The file's first line.
     pub header: Header,
-    /// In invocation order: `operations[i].id == i`.
+    /// The operations in invocation order: `operations[i].id == i`.
     pub operations: Operations,
     /// Whether the trailer was present. A checker must not pass a truncated history.
     pub complete: bool,
 }
 
 impl History {
-    /// Returns the operation with an ID from this history.
+    /// Returns an operation by its ID, which must come from this history.
     #[inline]
     pub fn operation(&self, id: OperationId) -> &Operation {
         &self.operations[id.0 as usize]
@@ -266,15 +271,16 @@ impl History {
         self.operations.iter().rev().any(|read| read.is_final)
     }
 
-    /// Returns whether the last read of some data shows its final state, so that a write which it lacks
-    /// is lost and not merely late. Other tools seldom mark their final reads, so in an imported
-    /// history, which has no nodes, every last read does.
+    /// Returns whether `last_read`, the last read of some data, shows that data's final state. If
+    /// so, a write that's missing from it is lost rather than just late. Other tools seldom mark
+    /// their final reads, so in an imported history (which has no nodes), every last read counts.
     pub fn shows_final_state(&self, last_read: OperationId) -> bool {
         self.header.nodes == 0 || self.operation(last_read).is_final
     }
 
-    /// Returns whether a read was sent before the last write of its data, as a predicate. The audit rewrites
-    /// some keys after its first final reads, which then no longer show the final state.
+    /// Returns a predicate that tells whether a read was sent before its data was last written. The
+    /// audit rewrites some keys after its first final reads, so those reads no longer show the
+    /// final state.
     pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<'_> {
         let mut last_writes = BTreeMap::new();
         for write in self.operations.iter().skip_while(|operation| !operation.is_final) {
@@ -290,8 +296,8 @@ impl History {
         }
     }
 
-    /// Like [`History::precedes_last_write`], but only for the final reads of a run. Other tools do not read
-    /// again after a late write.
+    /// Like [`History::precedes_last_write`], but only for final reads in our own runs. Other tools
+    /// don't read again after a late write.
     pub fn is_superseded_final_read(&self) -> impl Fn(&Operation) -> bool + use<'_> {
         let precedes_last_write = self.precedes_last_write();
         move |read| self.header.nodes > 0 && read.is_final && precedes_last_write(read)
@@ -303,8 +309,9 @@ impl History {
         self.operations.len() - initial.count()
     }
 
-    /// Returns a history of another kind, for a checker that reduces its problem to that of another checker.
-    /// `operations` must be in invocation order, with consecutive IDs.
+    /// Returns a copy with a different kind and operations, so that one checker can reduce its
+    /// problem to another checker's. `operations` must be in invocation order, with consecutive
+    /// IDs.
     pub fn translated(&self, kind: Kind, operations: Vec<Operation>) -> History {
         let header = Header { kind, ..self.header.clone() };
         History { header, operations: Operations::in_order(operations), complete: self.complete }

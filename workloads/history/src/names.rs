@@ -13,7 +13,7 @@ macro_rules! named_enum {
             /// All variants, in declaration order.
             pub const ALL: [$enum; [$($name,)*].len()] = [$($enum::$variant,)*];
 
-            /// Returns the name on the command line and in reports.
+            /// Returns the name used on the command line and in reports.
             pub fn name(self) -> &'static str {
                 match self { $($enum::$variant => $name,)* }
             }

@@ -1,8 +1,9 @@
-//! The operations of a history, with the invariants that checkers rely on.
+//! A history's operations, with the invariants that checkers rely on.
 //!
 //! Checkers index operations by ID and compare sequence numbers without validation, so misordered
 //! operations could produce a false pass. [`Operations::new`] therefore sorts and validates
-//! operations from outside the crate. The file readers validate while parsing.
+//! operations from outside the crate. For example, it rejects an operation that is invoked at
+//! sequence number 5 but completes at 3. The file readers validate while parsing.
 
 use std::ops::Deref;
 
@@ -17,7 +18,7 @@ pub const SEQ_MAX: u64 = u64::MAX >> 1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Operations(Vec<Operation>);
 
-/// A violated invariant of [`Operations`]. The field `what` names the operation.
+/// Describes which [`Operations`] invariant was violated. The field `what` names the operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages document the fields")]
 pub enum InvalidOperations {
@@ -126,7 +127,7 @@ fn check_completion(operation: &Operation) -> Result<(), InvalidOperations> {
 
 /// Checks that the sequence numbers of all events are distinct and at most [`SEQ_MAX`].
 fn check_sequence_numbers(operations: &[Operation]) -> Result<(), InvalidOperations> {
-    // Each sequence number with the index of its operation.
+    // Each sequence number with its operation's index.
     let mut events: Vec<(u64, usize)> = Vec::with_capacity(2 * operations.len());
     for (index, operation) in operations.iter().enumerate() {
         events.push((operation.invoked.seq, index));

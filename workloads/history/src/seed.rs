@@ -1,8 +1,9 @@
 //! Named random streams, derived from one seed.
 //!
-//! Each consumer has its own stream, so adding a client does not change the faults. The generator,
-//! xoshiro256++, is fixed, but the sampling algorithms may change with a release of `rand`. A run
-//! therefore saves its concrete plan, and a replay follows the plan instead of the seed.
+//! Each consumer has its own stream. For example, `client-3` and `nemesis` draw independently, so
+//! adding a client doesn't change the faults. The generator, xoshiro256++, is fixed, but a new
+//! `rand` release may change the sampling algorithms. A run therefore saves its concrete plan, and
+//! a replay follows the plan instead of the seed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// A random number generator.
 pub type Stream = Xoshiro256PlusPlus;
 
-/// The root of all randomness of a run, written in hexadecimal.
+/// The source of all randomness in a run, written in hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(try_from = "String", into = "String")]
@@ -27,7 +28,7 @@ impl Seed {
         Stream::seed_from_u64(self.child(name).0)
     }
 
-    /// Derives the seed for a component with its own streams, such as one run of a suite.
+    /// Derives the seed for a component with its own streams, such as one run in a suite.
     pub fn child(self, name: &str) -> Seed {
         // 64-bit FNV-1a: stable across releases, and good enough to separate names, because
         // xoshiro's seeding mixes the result.

@@ -1,6 +1,11 @@
-//! Reconciles an operation's completion with its invocation, in the same way for every model.
+//! Reconciles an operation's completion with its invocation, so that the models don't have to deal
+//! with the many ways in which stores respond.
 //!
-//! Afterwards [`RawOperation::argument`] is what the operation actually did, a read that is `:ok`
+//! For example, a write invoked with `3` may complete as `:ok` with the value `3`, `"OK"` or
+//! `{:error "timeout"}`. The first two become a successful write of 3, and the last gets an unknown
+//! outcome.
+//!
+//! Afterwards, [`RawOperation::argument`] is what the operation actually did. A read that is `:ok`
 //! with `nil` found nothing, and a compare-and-set or acquire that is `:ok` with `false` was
 //! rejected.
 
@@ -22,13 +27,13 @@ const ACKNOWLEDGEMENTS: [&str; 8] =
 const VALUE_UPDATES: [&str; 9] =
     ["write", "put", "append", "cas", "add", "remove", "enqueue", "transfer", "insert"];
 
-/// The steps of a transaction that write a value.
+/// The transaction steps that write a value.
 const WRITE_STEPS: [&str; 4] = ["w", "write", "append", "insert"];
 
-/// Facts about all responses of a file.
+/// What we've learned from all the responses in a file.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ResponseSummary {
-    /// The line of the first read that returned `nil`.
+    /// The line where a read first returned `nil`.
     pub(crate) nil_read: Option<u64>,
     pub(crate) has_deletes: bool,
     /// Whether any response held a value other than `nil`.
@@ -37,27 +42,29 @@ pub(crate) struct ResponseSummary {
     has_reads: bool,
     /// Whether any response revealed the state.
     reveals_state: bool,
-    /// The line of the first indeterminate operation whose key or written value is unknown.
+    /// The first line with an indeterminate operation whose key or written value is unknown.
     unknown_effect: Option<u64>,
-    /// Likewise for a write of `nil`, which is a delete unless this file's values appear only in
-    /// completions.
+    /// The first line with an indeterminate write of `nil`. That's normally a delete, but if this
+    /// file's values only appear in completions, its value is unknown.
     nil_write: Option<u64>,
     /// Whether any written value appears only in its completion.
     has_late_values: bool,
-    /// The line of the first indeterminate delete without a key. A file of one register needs none.
+    /// The first line with an indeterminate delete that has no key. That's fine if the file has
+    /// only one register.
     keyless_delete: Option<u64>,
-    /// Whether the key of any delete appears only in its completion.
+    /// Whether any delete's key appears only in its completion.
     has_late_delete_keys: bool,
 }
 
 impl ResponseSummary {
-    /// Returns why the responses cannot support a pass, if they cannot.
+    /// Returns why the history can't pass with these responses, or `None` if it can.
     pub(crate) fn no_pass_reason(&self) -> Option<&'static str> {
         (self.has_reads && !self.reveals_state)
             .then_some("no read returned a result, so nothing can be checked")
     }
 
-    /// Fails if an operation may have written anything, which would explain any read.
+    /// Fails if we can't tell what some operation wrote, since that operation could explain any
+    /// read.
     pub(crate) fn expect_known_effects(&self) -> Result<(), HistoryError> {
         let Some(line) = self.unknown_effect() else { return Ok(()) };
         let what = format!(
@@ -67,29 +74,30 @@ impl ResponseSummary {
             .with_help("record its key and value in the :invoke or the :info event"))
     }
 
-    /// Returns the line of an indeterminate operation that may have written any value.
+    /// Returns the line number of an indeterminate operation that could have written any value.
     fn unknown_effect(&self) -> Option<u64> {
         let unknown_write = if self.has_late_values { self.nil_write } else { None };
         let unknown_delete = if self.has_late_delete_keys { self.keyless_delete } else { None };
         self.unknown_effect.or(unknown_write).or(unknown_delete)
     }
 
-    /// Rewrites an operation into the form that the models expect, because stores answer in many ways.
-    /// Afterwards `raw.end` is the real outcome, even if an `:ok` carried an error, and `raw.argument` has
-    /// the value that an acknowledged update wrote. This summary records what the operation shows about the
-    /// whole file. Fails if the completion does not fit the invocation, as when it has another key.
+    /// Rewrites an operation into the form that the models expect, and updates this summary.
+    ///
+    /// Afterwards, `raw.end` is the real outcome, even if an `:ok` carried an error, and
+    /// `raw.argument` is the value that an acknowledged update wrote. Fails if the completion
+    /// doesn't match the invocation, e.g. because it has a different key.
     pub(crate) fn normalize<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
         choices: &Choices<'_>,
         arena: &'a Bump,
     ) -> Result<(), HistoryError> {
-        // First the function's name, as `:final-read` to `:read`. Then the outcome of an `:ok` whose value
-        // is a map such as `{:error "timeout"}`, or a boolean.
+        // First normalize the function name, e.g. `:final-read` to `:read`. Then fix the outcome if
+        // an `:ok` carries a boolean or a status map such as `{:error "timeout"}`.
         resolve_alias(raw);
         interpret_status(raw);
         interpret_success_flag(raw, choices);
-        // An update of unknown outcome that names no value may have written any.
+        // An indeterminate update that names no value could have written anything.
         self.record_unknown_effect(raw, choices.get());
 
         self.has_deletes |= raw.function == "cas"
@@ -98,8 +106,9 @@ impl ResponseSummary {
 
         match (raw.function, raw.end) {
             ("txn", _) => self.reconcile_transaction(raw, choices, arena)?,
-            // A value such as `[[:read :x nil]]` makes this a transaction. Return here, because
-            // `record_observation` goes by the function, and would count it as a plain read or write.
+            // A value such as `[[:read :x nil]]` makes this a transaction. Return early, because
+            // `record_observation` only looks at the function, and would count it as a plain read
+            // or write.
             ("read" | "write", _) if are_steps(&raw.argument) => {
                 return self.reconcile_transaction(raw, choices, arena);
             }
@@ -107,7 +116,7 @@ impl ResponseSummary {
                 self.reconcile_read(raw, seen, choices, arena)?
             }
             ("dequeue" | "drain", Completion::Ok(seen)) => expect_same_key(raw, seen)?,
-            // A rejected compare-and-set has written nothing.
+            // A rejected compare-and-set wrote nothing.
             ("cas", Completion::Ok(Edn::Bool(false))) => {}
             ("cas", Completion::Ok(answer)) => {
                 expect_confirmed_swap(raw, answer)?;
@@ -143,8 +152,8 @@ impl ResponseSummary {
         first_line.get_or_insert(raw.position.line);
     }
 
-    /// Records a step of the indeterminate transaction of `line`, if it is an update without a key or
-    /// without a value.
+    /// Records a step in the indeterminate transaction on `line`, if the step is an update that
+    /// lacks a key or a value.
     fn record_unknown_step(&mut self, step: &Edn<'_>, line: u64) {
         if !is_step(step, &WRITE_STEPS) && !is_step(step, &["delete"]) {
             return;
@@ -168,7 +177,7 @@ impl ResponseSummary {
         }
     }
 
-    /// Takes the key of a delete from its completion if the invocation has none.
+    /// Takes a delete's key from its completion if the invocation has none.
     fn reconcile_delete(&mut self, raw: &mut RawOperation<'_>) {
         self.has_deletes |= raw.end != Completion::Fail;
         if raw.argument == Edn::Nil
@@ -179,7 +188,7 @@ impl ResponseSummary {
         }
     }
 
-    /// Replaces the argument of an acknowledged update with the value that it wrote.
+    /// Replaces an acknowledged update's argument with the value that it wrote.
     fn reconcile_update<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -205,9 +214,9 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Normalizes an acknowledged read that returned `seen`, and records whether that is nil or a value.
-    /// With `--nil-read unknown`, a read of nil gets an unknown outcome. Fails if `seen` is for another
-    /// key.
+    /// Normalizes a successful read that returned `seen`, and records whether that was nil or a
+    /// value. With `--nil-read unknown`, a nil read gets an unknown outcome. Fails if `seen` is for
+    /// a different key.
     fn reconcile_read<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -217,8 +226,9 @@ impl ResponseSummary {
     ) -> Result<(), HistoryError> {
         expect_same_key(raw, seen)?;
 
-        // The argument is a copy of the result if the invocation is missing, or was filled in afterwards.
-        // Restore what the client asked for: `[7 nil]` for the result `[7 [1 2]]`, and nil for `3`.
+        // If the invocation is missing or was filled in afterwards, the argument is a copy of the
+        // result. Restore what the client asked for: `[7 nil]` for the result `[7 [1 2]]`, and nil
+        // for `3`.
         if raw.argument == seen && seen != Edn::Nil {
             raw.repeats_result = true;
             raw.argument = request_for(seen, arena);
@@ -238,9 +248,11 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Checks that each step in the completion of a transaction answers the same step of its invocation.
-    /// The models take the steps from the completion, so a write that is answered with something else than
-    /// its value gets that value back: `[:w :x "OK"]` in answer to `[:w :x 1]` becomes `[:w :x 1]`.
+    /// Checks that each step in a transaction's completion matches the same step in its invocation.
+    ///
+    /// The models take the steps from the completion, so if a write step returned something other
+    /// than its value, we put the value back. For example, if `[:w :x 1]` completes as `[:w :x
+    /// "OK"]`, it becomes `[:w :x 1]` again.
     fn reconcile_transaction<'a>(
         &mut self,
         raw: &mut RawOperation<'a>,
@@ -255,14 +267,15 @@ impl ResponseSummary {
 
         let answered = raw.answer().unwrap_or(Edn::Nil).items();
 
-        // An interactive transaction lists its steps only in its completion, so copy them from there. Sends
-        // and polls are not copied: in a completion they have offsets, which an invocation cannot have.
+        // An interactive transaction only lists its steps in its completion, so copy them from
+        // there. We don't copy sends and polls, because their completions contain offsets, which an
+        // invocation can't have.
         let is_invoked_without_steps = matches!(raw.argument, Edn::Nil | Edn::Sequence([]));
         if is_invoked_without_steps && !answered.iter().any(is_send_or_poll) {
             raw.argument = Edn::Sequence(answered);
         }
 
-        // The completion is copied only if one of its steps changes.
+        // Only copy the completion if a step needs correcting.
         let mut corrected: Option<&mut [Edn<'a>]> = None;
         for (at, (step, answer)) in raw.argument.items().iter().zip(answered).enumerate() {
             if let Some(correction) = self.reconcile_step(raw, step, answer, choices, arena)? {
@@ -277,11 +290,12 @@ impl ResponseSummary {
         Ok(())
     }
 
-    /// Checks that `answer` has the function and the key of the invoked `step`, `[function key value]`. A
-    /// key of nil matches any key. For a read, records in the summary whether it returned nil or a value.
+    /// Checks that `answer` has the same function and key as the invoked `step`, `[function key
+    /// value]`. A nil key matches any key. For a read, also records whether it returned nil or a
+    /// value.
     ///
-    /// Returns a replacement for `answer` if the step is a write and the two values differ. The replacement
-    /// has the value that was really written.
+    /// If the step is a write and the two values differ, returns a replacement for `answer` with
+    /// the value that was really written.
     fn reconcile_step<'a>(
         &mut self,
         raw: &RawOperation<'a>,
@@ -291,7 +305,8 @@ impl ResponseSummary {
         arena: &'a Bump,
     ) -> Result<Option<Edn<'a>>, HistoryError> {
         let [function, key, rest @ ..] = step.items() else { return Ok(None) };
-        // Only a complete answer shows which of its parts is the key that the invocation left open.
+        // If the invocation left the key open, take it from the response, but only if the response
+        // is complete. Otherwise, we can't tell which part is the key.
         let key = match answer.items() {
             [_, named, others @ ..] if *key == Edn::Nil && others.len() >= rest.len() => named,
             _ => key,
@@ -301,8 +316,8 @@ impl ResponseSummary {
         }
 
         let answered = answer.items().get(2).copied().unwrap_or(Edn::Nil);
-        // The summary tracks nil where it may mean "absent" or "unknown", as in Knossos's `:read`. In
-        // Elle's `:r` it always means "absent".
+        // Only track nil for Knossos's `:read`, where it may mean "absent" or "unknown". In Elle's
+        // `:r`, it always means "absent".
         if function.is_named("read") {
             if answered == Edn::Nil {
                 self.nil_read.get_or_insert(raw.end_line());
@@ -361,8 +376,8 @@ fn is_blank(argument: &Edn<'_>) -> bool {
     matches!(argument, Edn::Nil | Edn::Sequence([] | [_, Edn::Nil]))
 }
 
-/// Returns the request of a read that returned `seen`: `[key nil]` if `seen` is a key followed by nil or by
-/// a sequence, as in `[7 [1 2]]`, and otherwise nil.
+/// Reconstructs the request for a read that returned `seen`. This is `[key nil]` if `seen` is a key
+/// followed by nil or a sequence, as in `[7 [1 2]]`, and nil otherwise.
 fn request_for<'a>(seen: Edn<'a>, arena: &'a Bump) -> Edn<'a> {
     match seen {
         Edn::Sequence([key, Edn::Nil | Edn::Sequence(_)]) if !key.has_parts() => {
@@ -372,7 +387,7 @@ fn request_for<'a>(seen: Edn<'a>, arena: &'a Bump) -> Edn<'a> {
     }
 }
 
-/// Renames a function to the one that the models know.
+/// Replaces a function alias with the name that the models know.
 fn resolve_alias(raw: &mut RawOperation<'_>) {
     match raw.function {
         // Maelstrom's broadcast is a set.
@@ -385,9 +400,9 @@ fn resolve_alias(raw: &mut RawOperation<'_>) {
     }
 }
 
-/// Corrects the outcome of an update that is `:ok` with a status map as its value. `{:error "timeout"}`
-/// makes the outcome unknown. `{:ok false}` becomes plain `false`, which `interpret_success_flag` handles
-/// next.
+/// Corrects the outcome when an update is `:ok` but its value is a status map. `{:error "timeout"}`
+/// makes the outcome unknown. `{:ok false}` becomes plain `false`, which `interpret_success_flag`
+/// handles next.
 fn interpret_status(raw: &mut RawOperation<'_>) {
     let Some(answer) = raw.answer() else { return };
     let (argument, answer) = without_common_key(raw.argument, answer);
@@ -402,8 +417,8 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
         return;
     }
 
-    // For a write of a boolean, plain `false` would be mistaken for the written value. So make the outcome
-    // unknown here, as `interpret_success_flag` does for other writes that return `false`.
+    // If a boolean was written, plain `false` would be mistaken for the written value. So make the
+    // outcome unknown here, as `interpret_success_flag` does for other writes that return `false`.
     let writes_value = !matches!(raw.function, "acquire" | "release" | "delete");
     if writes_value && matches!(argument, Edn::Bool(_)) {
         if has_success_flag(entries, false) {
@@ -415,13 +430,14 @@ fn interpret_status(raw: &mut RawOperation<'_>) {
     if has_success_flag(entries, false) {
         raw.end = Completion::Ok(Edn::Bool(false));
     } else if has_success_flag(entries, true) && raw.function == "cas" {
-        // Other updates may keep a map that reports success. As the answer to a compare-and-set,
-        // `expect_confirmed_swap` would report a map as malformed.
+        // Other updates can keep a map that reports success, but for a compare-and-set,
+        // `expect_confirmed_swap` would reject it as malformed.
         raw.end = Completion::Ok(Edn::Bool(true));
     }
 }
 
-/// Returns only the two values if both forms are `[key value]` with the same key, and otherwise the forms.
+/// If both forms are `[key value]` with the same key, returns just the two values. Otherwise,
+/// returns the forms unchanged.
 fn without_common_key<'a>(argument: Edn<'a>, answer: Edn<'a>) -> (Edn<'a>, Edn<'a>) {
     match (argument, answer) {
         (Edn::Sequence([key, sent]), Edn::Sequence([answered_key, answered]))
@@ -433,8 +449,8 @@ fn without_common_key<'a>(argument: Edn<'a>, answer: Edn<'a>) -> (Edn<'a>, Edn<'
     }
 }
 
-/// Returns whether the map `answer` reports the outcome of an update, and is not a document that was
-/// written or read.
+/// Returns whether the map `answer` reports an update's outcome, as opposed to being a document
+/// that was written or read.
 fn is_status_map(function: &str, argument: &Edn<'_>, answer: &Edn<'_>) -> bool {
     let may_get_status = match function {
         "acquire" | "release" | "delete" => true,
@@ -453,8 +469,8 @@ fn has_success_flag(entries: &[(Edn<'_>, Edn<'_>)], flag: bool) -> bool {
 }
 
 /// Treats a boolean result, possibly after a key, as a success flag unless the written value was a
-/// boolean. `false` is a rejected compare-and-set or acquire, and an unknown outcome for other
-/// writes.
+/// boolean. `false` means that a compare-and-set or acquire was rejected. For other writes, it
+/// makes the outcome unknown.
 fn interpret_success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
     let done = match (raw.end, raw.argument) {
         (Completion::Ok(Edn::Bool(done)), argument) if !matches!(argument, Edn::Bool(_)) => done,
@@ -473,9 +489,11 @@ fn interpret_success_flag(raw: &mut RawOperation<'_>, choices: &Choices<'_>) {
         "read" | "get" | "dequeue" => raw.end,
         _ if done => Completion::Ok(Edn::Bool(true)),
         "cas" => refusal(choices.get()),
-        // Unlike a comparison, an acquire often fails for other reasons, such as a timeout.
+        // Unlike a compare-and-set, an acquire often returns false for other reasons, such as a
+        // timeout, so the user must choose.
         "acquire" => refusal(choices.ask(raw.end_line())),
-        // A set returns false if the element is already present; other stores if they did nothing.
+        // A set returns false if the element is already present, while other stores do so if they
+        // did nothing. We can't tell which.
         _ => Completion::Info,
     };
 }
@@ -491,8 +509,8 @@ pub(crate) fn is_acknowledgement(answer: &Edn<'_>) -> bool {
     }
 }
 
-/// Rejects an answer to a compare-and-set that may be a row count or the old value. The two look
-/// alike, and neither shows whether the swap happened.
+/// Rejects a compare-and-set response that could be a row count or the old value. The two look
+/// alike, so we can't tell whether the swap happened.
 fn expect_confirmed_swap<'a>(raw: &RawOperation<'a>, answer: Edn<'a>) -> Result<(), HistoryError> {
     if matches!(answer, Edn::Sequence(_))
         || is_acknowledgement(&answer)
@@ -508,14 +526,14 @@ fn expect_confirmed_swap<'a>(raw: &RawOperation<'a>, answer: Edn<'a>) -> Result<
     Err(raw.end_position.unwrap_or(raw.position).malformed(what))
 }
 
-/// Returns the new value of a compare-and-set, with or without a key.
+/// Returns a compare-and-set's new value, whether or not the argument has a key.
 fn new_value<'a>(argument: &Edn<'a>) -> Option<Edn<'a>> {
     let last = argument.items().last()?;
     Some(*last.items().last().unwrap_or(last))
 }
 
-/// Returns the value that an update wrote, given the values of its invocation and of its completion.
-/// Parts that are nil in the invocation come from the completion. If the two conflict, `--written` decides.
+/// Returns the value that an update wrote, given its invocation and completion values. Parts that
+/// are nil in the invocation come from the completion. If the two conflict, `--written` decides.
 fn written_value<'a>(
     raw: &RawOperation<'a>,
     argument: Edn<'a>,
@@ -530,7 +548,7 @@ fn written_value<'a>(
         return answer;
     }
 
-    // Sequences such as `[key value]` are decided part by part.
+    // Handle sequences such as `[key value]` part by part.
     if let (Edn::Sequence(sent), Edn::Sequence(answered)) = (argument, answer)
         && sent.len() == answered.len()
     {
@@ -541,14 +559,15 @@ fn written_value<'a>(
         return Edn::Sequence(arena.alloc_slice_copy(&parts));
     }
 
-    // An answer of another type, such as a revision number for a string, is not the value.
+    // A response with a different type can't be the value, e.g. a revision number when a string was
+    // written.
     if discriminant(&argument) != discriminant(&answer) {
         return argument;
     }
 
-    // The values conflict. `get` and `ask` both return the value of `--written`, by default the invocation.
-    // Without the flag, `ask` also reports the line as ambiguous. That is not needed for an answer that is
-    // evidently no value, such as the row count 1 or `{:ok 1}`.
+    // The values conflict. `get` and `ask` both return the `--written` setting, which defaults to
+    // the invocation, but `ask` also reports the line as ambiguous if the flag is missing. We don't
+    // need to ask if the response clearly isn't a value, such as the row count 1 or `{:ok 1}`.
     let trusted_event: Written = if is_row_count_or_status(&answer, &argument) {
         choices.get()
     } else {
@@ -560,8 +579,8 @@ fn written_value<'a>(
     }
 }
 
-/// Returns whether the answer to an update is evidently not a value: the row count 1, or a map such as
-/// `{:ok 1}` that shares no key with the document in `argument`.
+/// Returns whether an update's response clearly isn't a value: it's the row count 1, or a map such
+/// as `{:ok 1}` that shares no key with the document in `argument`.
 fn is_row_count_or_status<'a>(answer: &Edn<'a>, argument: &Edn<'a>) -> bool {
     match (answer, argument) {
         (Edn::Int(1), _) => true,

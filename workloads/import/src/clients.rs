@@ -1,22 +1,26 @@
-//! Maps a file's processes to clients. A client has one open operation at a time, so an operation
-//! gets its own client if its process continues while it is open or indeterminate.
+//! Maps a file's processes to clients. A client can only have one open operation at a time, so if a
+//! process moves on while an operation is still open or indeterminate, we need an extra client.
+//!
+//! For example, process 2's write times out, and process 2 then reads. The write may still take
+//! effect during the read, so we move the write to a new client. That client gets a provisional ID
+//! until we've read the whole file and know which numbers are free.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::operation::ClientId;
 
 use super::events::Process;
 
-/// Corrections to client IDs that are known only after the whole file is read.
+/// Client ID corrections that we only know after reading the whole file.
 pub(crate) struct ClientRenumbering {
     /// The lowest provisional ID; see [`Clients::renumbering`].
     top: u32,
-    /// The final ID of the first provisional client.
+    /// The first provisional client's final ID.
     first: u32,
     detached: FxHashMap<usize, ClientId>,
 }
 
 impl ClientRenumbering {
-    /// Corrects the client of the operation with this number.
+    /// Updates `client` to the final client ID for operation `number`.
     pub(crate) fn correct(&self, number: usize, client: &mut ClientId) {
         *client = self.detached.get(&number).copied().unwrap_or(*client);
         if client.0 >= self.top {
@@ -25,7 +29,7 @@ impl ClientRenumbering {
     }
 }
 
-/// The allocator of client IDs.
+/// Allocates client IDs.
 #[derive(Default)]
 pub(crate) struct Clients {
     taken: FxHashSet<ClientId>,
@@ -62,13 +66,13 @@ impl Clients {
     }
 
     /// Maps the provisional IDs to small unused ones, so that reports show `c7` instead of
-    /// `c4294967294`. This must wait until all process numbers are known.
+    /// `c4294967294`. We can only do this once we know all process numbers.
     pub(crate) fn renumbering(self) -> ClientRenumbering {
         let top = u32::MAX - self.renamed;
         let named = self.taken.iter().filter(|client| client.0 < top);
         let first = named.max().map_or(0, |client| client.0 + 1);
 
-        // If the small IDs would run into the provisional ones, keep the latter.
+        // If the small IDs would collide with the provisional ones, keep the provisional IDs.
         let top = if top - first < self.renamed { u32::MAX } else { top };
         ClientRenumbering { top, first, detached: self.detached }
     }

@@ -1,8 +1,9 @@
-//! A parser for EDN, Clojure's data notation, that works on one block of a file. [`super::json`]
-//! produces the same forms from JSON.
+//! A parser for EDN, Clojure's data notation. It works on one block of input at a time.
+//! [`super::json`] produces the same forms from JSON.
 //!
-//! Tags are ignored, `#_` discards the next form, and a number that is not a 64-bit integer becomes
-//! a symbol. Maps and sets are sorted, so that equal collections compare equal.
+//! Tags are ignored, `#_` discards the next form, and a number that isn't a 64-bit integer becomes
+//! a symbol. Maps and sets are sorted, so that equal collections compare equal. For example, `#{2
+//! 1}` parses like `[1 2]`, and `#my/tag [1 #_2 3]` like `[1 3]`.
 
 use std::fmt::{self, Write as _};
 
@@ -12,18 +13,19 @@ use bumpalo::collections::Vec as BumpVec;
 /// The maximum nesting depth, which bounds the recursion. Events need three levels.
 pub(crate) const DEPTH_MAX: usize = 64;
 
-/// The initial capacity of a collection. Most are smaller, and the arena is reused for each event.
+/// A collection's initial capacity. Most are smaller, but the waste is harmless, since we reuse the
+/// arena for each event.
 const PARTS: usize = 16;
 
-/// An EDN value. It borrows from the input or from an arena, so parsing needs no allocation per
-/// value.
+/// An EDN value. It borrows from the input or from an arena, so parsing doesn't have to allocate
+/// each value separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Edn<'a> {
     Nil,
     Bool(bool),
     Int(i64),
     Text(&'a str),
-    /// Without its colon.
+    /// A keyword, without its colon.
     Keyword(&'a str),
     /// Any other token: a symbol, a character, or a number that is not a 64-bit integer.
     Symbol(&'a str),
@@ -39,7 +41,7 @@ impl<'a> Edn<'a> {
         entries.iter().find(|(key, _)| key.is_named(keyword)).map(|(_, value)| value)
     }
 
-    /// Returns the items of a sequence; none for any other form.
+    /// Returns a sequence's items, or an empty slice for any other form.
     pub(crate) fn items(&self) -> &'a [Edn<'a>] {
         match self {
             Edn::Sequence(items) => items,
@@ -143,7 +145,7 @@ fn quoted(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// The syntax of a file's events.
+/// The syntax that a file's events use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notation {
     Edn,
@@ -160,7 +162,7 @@ pub(crate) struct SyntaxError {
     pub(crate) what: String,
 }
 
-/// The result of parsing. The error is boxed to keep the common case small.
+/// A parse result. The error is boxed to keep the common case small.
 pub(crate) type ParseResult<T> = Result<T, Box<SyntaxError>>;
 
 pub(crate) fn malformed<T>(at: usize, what: impl Into<String>) -> ParseResult<T> {
@@ -185,7 +187,7 @@ const ENDS: u8 = 1;
 const SPACE: u8 = 2;
 const MAY_SKIP: u8 = 4;
 
-/// Builds the table of byte classes. A table lookup avoids branches in the hot loop.
+/// Builds the byte class table. A table lookup avoids branches in the hot loop.
 const fn kinds() -> [u8; 256] {
     let mut kinds = [0; 256];
 
@@ -210,7 +212,7 @@ const fn kinds() -> [u8; 256] {
 
 static KINDS: [u8; 256] = kinds();
 
-/// Returns whether a byte belongs to the token before it, unlike whitespace, a bracket, `"` or `;`.
+/// Returns whether a byte continues the current token. Whitespace, brackets, `"` and `;` don't.
 #[inline]
 fn continues_token(byte: &u8) -> bool {
     KINDS[usize::from(*byte)] & ENDS == 0
@@ -220,11 +222,11 @@ fn continues_token(byte: &u8) -> bool {
 pub(crate) struct Parser<'b> {
     bytes: &'b [u8],
     at: usize,
-    /// Holds the items of collections.
+    /// Storage for collection items.
     arena: &'b Bump,
     /// The current nesting depth.
     depth: usize,
-    /// Whether the parser reached the end of the block, so that more input could change the result.
+    /// Whether the parser hit the block's end, in which case more input could change the result.
     hit_end: bool,
 }
 
@@ -289,7 +291,7 @@ impl<'b> Parser<'b> {
                 self.inside(Parser::form)?;
             }
             _ => {
-                // A `#` at the end of the block may be the start of `#_`.
+                // A `#` as the block's last byte could turn out to be `#_`.
                 self.hit_end |= rest.len() < 2;
                 return Ok(false);
             }
@@ -297,7 +299,7 @@ impl<'b> Parser<'b> {
         Ok(true)
     }
 
-    /// Parses the next form. The end of the input is an error.
+    /// Parses the next form. Running out of input is an error.
     pub(crate) fn form(&mut self) -> ParseResult<Edn<'b>> {
         match self.skip_space()? {
             Some(b'0'..=b'9' | b'-') => match self.number() {
@@ -368,8 +370,9 @@ impl<'b> Parser<'b> {
         Ok(())
     }
 
-    /// Parses the map key that starts at the next byte, and returns its name without copying it: `type` for
-    /// both `:type` and `"type"`. Any other key, including a string with escapes, has the empty name.
+    /// Parses the map key that starts at the next byte, and returns its name without copying:
+    /// `type` for both `:type` and `"type"`. Other keys, including strings with escapes, return an
+    /// empty name.
     #[inline]
     pub(crate) fn name(&mut self) -> ParseResult<&'b [u8]> {
         let begin = self.at;
@@ -379,7 +382,7 @@ impl<'b> Parser<'b> {
                 if word.len() > 1 {
                     return Ok(&word[1..]);
                 }
-                // A colon alone is no keyword. Rewind, so that `form` reports it below.
+                // A lone colon isn't a keyword. Rewind, so that `form` reports the error below.
                 self.at = begin;
             }
             b'"' => {
@@ -407,7 +410,7 @@ impl<'b> Parser<'b> {
             if next != Some(b'#') {
                 return Ok(next);
             }
-            // This includes the prefix of a namespaced map, `#:ns{...}`.
+            // This also skips a namespaced map's prefix, as in `#:ns{...}`.
             let is_tag =
                 matches!(self.bytes.get(self.at + 1), Some(b':' | b'a'..=b'z' | b'A'..=b'Z'));
             if !is_tag {
@@ -432,7 +435,7 @@ impl<'b> Parser<'b> {
         self.at += 1;
         let mut forms = BumpVec::with_capacity_in(PARTS, self.arena);
         while !self.is_closed(closing, opened)? {
-            // Most forms of a large file are numbers in lists.
+            // In a large file, most forms are numbers in lists, so try that first.
             match self.number() {
                 Some(number) => forms.push(Edn::Int(number)),
                 None => forms.push(self.form()?),
@@ -526,7 +529,7 @@ impl<'b> Parser<'b> {
         })
     }
 
-    /// Parses the digits of `\uXXXX`, and a second such escape if the two are a surrogate pair.
+    /// Parses the digits in `\uXXXX`, plus a second escape if the two form a surrogate pair.
     fn unicode_escape(&mut self, backslash: usize) -> ParseResult<char> {
         let first = self.code_unit().ok_or_else(|| invalid_escape(backslash))?;
         let is_surrogate = char::from_u32(first.into()).is_none();
@@ -555,8 +558,9 @@ impl<'b> Parser<'b> {
         is_next
     }
 
-    /// Parses the next token if it is an integer of up to 18 characters, which is the common case. For any
-    /// other token, such as `1.5` or `12N`, consumes nothing and returns `None`.
+    /// A fast path for the common case: parses the next token if it's an integer with at most 18
+    /// characters. For any other token, such as `1.5` or `12N`, consumes nothing and returns
+    /// `None`.
     #[inline]
     fn number(&mut self) -> Option<i64> {
         let rest = &self.bytes[self.at..];
@@ -579,7 +583,7 @@ impl<'b> Parser<'b> {
             return None;
         }
 
-        // If the block of input ends here, more digits may follow in the next one.
+        // If the block ends here, more digits may follow in the next one.
         self.hit_end |= next.is_none();
         self.at += end;
         Some(if is_negative { -number } else { number })

@@ -1,4 +1,6 @@
-//! Refuses an event with a field that could change what its operation means, such as a table or a token.
+//! Rejects events with unknown fields, because these could change what an operation means. For
+//! example, if we ignored `:table`, we'd mistake key 1 in two different tables for the same
+//! register.
 
 use splitbrain_history::HistoryError;
 
@@ -13,14 +15,14 @@ const DIAGNOSTIC: [&str; 22] = [
     "opid", "requestid", "txnid", "msgid", "pollms", "endprocess",
 ];
 
-/// Returns whether a field has one of these names, apart from case and punctuation.
+/// Returns whether a field has one of these names, ignoring case and punctuation.
 pub(crate) fn is_one_of(field: &[u8], names: &[&str]) -> bool {
     let letters =
         field.iter().filter(|byte| byte.is_ascii_alphanumeric()).map(u8::to_ascii_lowercase);
     names.iter().any(|name| name.bytes().eq(letters.clone()))
 }
 
-/// Fails at the first field of a client's event that is neither known nor `ignored`.
+/// Fails if a client event has a field that is neither known nor `ignored`.
 pub(crate) fn expect_known(
     position: Position,
     event: &Event<'_>,

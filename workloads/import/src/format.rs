@@ -1,15 +1,16 @@
-//! The supported file formats, and their detection from the first bytes of a file.
+//! The supported file formats, and how we detect them from a file's first bytes. For example,
+//! `{"history":1` starts our own JSON lines, and `{:process 0` starts Jepsen's EDN.
 
 use splitbrain_history::HistoryError;
 
 use super::{jepsen_log, plume};
 
 splitbrain_history::named_enum! {
-    /// A format of history files: the values of `--format`.
+    /// A history file format, as given with `--format`.
     pub enum Format {
         /// Splitbrain's own JSON lines; see [`splitbrain_history::jsonl`].
         Jsonl "jsonl",
-        /// The text log of a Jepsen run.
+        /// A Jepsen run's text log.
         JepsenLog "jepsen-log",
         /// Jepsen's events as a sequence of EDN maps.
         JepsenEdn "jepsen-edn",
@@ -17,7 +18,7 @@ splitbrain_history::named_enum! {
         JepsenJson "jepsen-json",
         /// Jepsen's events in one EDN vector or list, as Knossos reads them.
         Knossos "knossos",
-        /// The key-value events of Porcupine's examples.
+        /// The key-value events in Porcupine's examples.
         PorcupineKv "porcupine-kv",
         /// One transactional read or write per line, as Plume, PolySI and AWDIT read them.
         Plume "plume",
@@ -28,7 +29,7 @@ fn first_line(text: &[u8]) -> &[u8] {
     text.split(|byte| *byte == b'\n').next().unwrap_or_default()
 }
 
-/// Quotes the start of the first line for an error message.
+/// Quotes the first line's beginning, for an error message.
 fn excerpt(text: &[u8]) -> String {
     let line = first_line(text);
     format!("{:?}", String::from_utf8_lossy(&line[..line.len().min(40)]))
@@ -67,7 +68,8 @@ fn is_json_object(text: &[u8]) -> bool {
     text.strip_prefix(b"{").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"\""))
 }
 
-/// Detects the format of a file that starts with a JSON object. `members` follows its brace.
+/// Detects the format when a file starts with a JSON object. `members` is the text after the
+/// opening brace.
 fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryError> {
     match history_value(members) {
         Some([b'[', ..]) => {
@@ -89,7 +91,7 @@ fn detect_json_object(start: &[u8], members: &[u8]) -> Result<Format, HistoryErr
     }
 }
 
-/// Returns the text from the value of the first member on, if that member is named "history".
+/// If the first member is named "history", returns the text starting at its value.
 fn history_value(members: &[u8]) -> Option<&[u8]> {
     let after_name = members.trim_ascii_start().strip_prefix(b"\"history\"")?;
     let value = after_name.trim_ascii_start().strip_prefix(b":")?;

@@ -1,8 +1,8 @@
-//! Streams the top-level forms of an EDN or JSON file, with their positions. The forms may be
+//! Streams the top-level forms in an EDN or JSON file, along with their positions. The forms may be
 //! wrapped in one vector or list.
 //!
-//! Only one block of the file is in memory. A form that crosses the end of the block is parsed
-//! again after more is read.
+//! We only keep one block in memory at a time. For example, if a block ends in `{:process 0, :ty`,
+//! the parser runs out of input, so we read more and parse that form again from its start.
 
 use std::io::{BufRead, Read};
 
@@ -14,22 +14,23 @@ use super::events::shortened;
 use super::fields::is_one_of;
 use super::json;
 
-/// The maximum size of a form in bytes, including preceding whitespace. It bounds memory use for an
-/// unterminated form. The longest real events are transactions of a few thousand steps.
+/// A form's maximum size in bytes, including preceding whitespace. This bounds memory use for an
+/// unterminated form. The longest real events are transactions with a few thousand steps.
 const FORM_MAX: usize = 4 << 20;
 
 /// The minimum read size, chosen to fit into a core's cache.
 const BLOCK: usize = 1 << 17;
 
-/// Limits the copying for a map with very many keys. So many fields include an unknown one.
+/// How many extra field names we keep per event, which limits copying for huge maps. With this
+/// many, we'll find an unknown field to reject anyway.
 const OTHER_FIELDS_MAX: usize = 256;
 
 /// A position in a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Position {
-    /// Starts at 1.
+    /// The line number, starting at 1.
     pub(crate) line: u64,
-    /// In bytes; starts at 1.
+    /// The column in bytes, starting at 1.
     pub(crate) column: usize,
 }
 
@@ -70,10 +71,10 @@ pub(crate) struct Event<'a> {
     pub(crate) time: Option<Edn<'a>>,
     pub(crate) index: Option<Edn<'a>>,
     pub(crate) is_final: Option<Edn<'a>>,
-    /// The start and end time of a line that holds a whole operation.
+    /// The start and end time, if one line holds a whole operation.
     pub(crate) start: Option<Edn<'a>>,
     pub(crate) end: Option<Edn<'a>>,
-    /// A time in a field other than `:time`, so its unit is unknown.
+    /// A time from a field other than `:time`. We don't know its unit.
     pub(crate) timestamp: Option<Edn<'a>>,
     /// Whether a field such as `:success` is false.
     pub(crate) has_false_success_flag: bool,
@@ -82,7 +83,7 @@ pub(crate) struct Event<'a> {
     /// The names of all other fields that are not nil.
     pub(crate) other_fields: &'a [&'a [u8]],
     pub(crate) consumer: ConsumerFields<'a>,
-    /// The source text of the value and the key.
+    /// The value's and the key's source text.
     pub(crate) value_text: &'a [u8],
     pub(crate) key_text: &'a [u8],
 }
@@ -90,7 +91,7 @@ pub(crate) struct Event<'a> {
 /// The event fields that only logs use.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ConsumerFields<'a> {
-    /// `:seek-to-beginning?` of an assignment.
+    /// An assignment's `:seek-to-beginning?`.
     pub(crate) from_beginning: bool,
     /// `:rebalance-log`.
     pub(crate) rebalances: Option<Edn<'a>>,
@@ -135,8 +136,8 @@ pub(crate) fn names_success_flag(name: &[u8]) -> bool {
 }
 
 impl<'a> Event<'a> {
-    /// Stores the field `name` with the value `form`, which was parsed from `text` at the byte offset `at`.
-    /// Fails if a field such as `:type` occurs twice.
+    /// Stores the field `name` with the value `form`, which was parsed from `text` at byte offset
+    /// `at`. Fails if a field such as `:type` occurs twice.
     #[inline]
     pub(crate) fn put(
         &mut self,
@@ -150,8 +151,8 @@ impl<'a> Event<'a> {
             b"process" => &mut self.process,
             b"type" => &mut self.kind,
             b"f" => &mut self.function,
-            // For the value and the key, the text is kept too: an invocation stores only that, and parses
-            // it again when its operation completes.
+            // Keep the source text for the value and the key. An invocation only stores that text,
+            // and parses it again when its operation completes.
             b"value" => {
                 self.value_text = text;
                 &mut self.value
@@ -159,7 +160,7 @@ impl<'a> Event<'a> {
             b"time" => &mut self.time,
             b"index" => &mut self.index,
             b"error" => &mut self.error,
-            // A key of nil counts as no key.
+            // A nil key counts as no key.
             b"key" | b"k" if form == Edn::Nil => return Ok(()),
             b"key" | b"k" => {
                 self.key_text = text;
@@ -184,9 +185,9 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// Interprets a field that Jepsen does not define, if its name suggests a time, a client or a success
-    /// flag, as `:start_time`, `:threadId` and `:success` do. Case, `-` and `_` in the name are ignored. Of
-    /// two fields with the same meaning, the first counts.
+    /// Interprets a field that Jepsen doesn't define, if its name suggests a time, a client or a
+    /// success flag, like `:start_time`, `:threadId` and `:success`. We ignore case, `-` and `_` in
+    /// the name. If two fields have the same meaning, the first wins.
     fn put_other(&mut self, name: &'a [u8], form: Edn<'a>, arena: &'a Bump) {
         if form == Edn::Nil {
             return;
@@ -295,7 +296,7 @@ enum Section {
 }
 
 impl Section {
-    /// Describes a file that ends in this section, at `position`, between two forms.
+    /// Returns the result for a file that ends at `position` in this section, between two forms.
     fn end_of_file(self, position: Position) -> FileEnd {
         match self {
             Section::Beginning | Section::Plain => FileEnd { are_enclosed: false, cut_off: None },
@@ -313,7 +314,8 @@ impl Section {
         }
     }
 
-    /// Returns the section that follows a token at `position`. Fails if the history is over.
+    /// Returns the section that follows a token at `position`. Fails if there's input after the
+    /// closing bracket.
     fn after(self, token: &Token<'_>, position: Position) -> Result<Section, HistoryError> {
         match (token, self) {
             (Token::Opening(bracket), _) => {
@@ -349,7 +351,7 @@ struct ParseStep<'a> {
     next: ParseResult<(usize, Token<'a>)>,
     /// The offset at which the parser stopped.
     end: usize,
-    /// Whether the parser reached the end of the block, so that more input could change the result.
+    /// Whether the parser hit the block's end, in which case more input could change the result.
     hit_end: bool,
 }
 
@@ -368,7 +370,7 @@ impl<'a> ParseStep<'a> {
 }
 
 impl<'a> Token<'a> {
-    /// Parses the next token of a JSON file. Returns its offset too.
+    /// Parses the next JSON token, and returns it with its offset.
     fn read_json(parser: &mut json::Parser<'a>, section: Section) -> ParseResult<(usize, Self)> {
         let byte = parser.skip_space();
         let begin = parser.at;
@@ -382,7 +384,7 @@ impl<'a> Token<'a> {
         Ok((begin, token))
     }
 
-    /// Parses the next token of an EDN file. Returns its offset too.
+    /// Parses the next EDN token, and returns it with its offset.
     fn read_edn(parser: &mut Parser<'a>, section: Section) -> ParseResult<(usize, Self)> {
         let byte = parser.skip_space()?;
         let begin = parser.at();
@@ -414,7 +416,7 @@ impl<'a> Token<'a> {
     }
 }
 
-/// Facts about a file that are known at its end.
+/// What we know about a file once we reach its end.
 pub(crate) struct FileEnd {
     /// Whether the forms were wrapped in one vector or list.
     pub(crate) are_enclosed: bool,
@@ -431,7 +433,7 @@ pub(crate) fn each(
     each_in_buffer(Buffer::new(input, BLOCK), notation, emit)
 }
 
-/// Calls `emit` for each top-level form of the file behind `buffer`, which holds one block at a time.
+/// Calls `emit` for each top-level form, reading the file through `buffer` one block at a time.
 /// Returns whether brackets enclosed the forms, and whether the file is truncated.
 fn each_in_buffer(
     mut buffer: Buffer<impl BufRead>,
@@ -447,7 +449,8 @@ fn each_in_buffer(
         let unparsed = &buffer.bytes[buffer.begin..];
         let ParseStep { next, end, hit_end } = ParseStep::read(unparsed, notation, section, &arena);
 
-        // A token that reaches the end of the block is parsed again with more input.
+        // If the token reaches the block's end, it may be incomplete, so parse it again with more
+        // input.
         let needs_more = hit_end && !buffer.is_exhausted;
         let is_too_long = end > FORM_MAX || (needs_more && unparsed.len() > FORM_MAX);
         if is_too_long {
@@ -487,7 +490,7 @@ fn each_in_buffer(
 /// The input that was read but not yet parsed.
 struct Buffer<R> {
     input: R,
-    /// Unparsed from `begin` on.
+    /// The buffered input. Everything from `begin` on is unparsed.
     bytes: Vec<u8>,
     begin: usize,
     /// The file position of `begin`.
@@ -548,7 +551,7 @@ mod tests {
         assert_eq!(read("").unwrap(), [""; 0]);
     }
 
-    /// Returns every form, and the final result, of reading `text` with a block size.
+    /// Reads `text` with the given block size, and returns every form followed by the final result.
     fn in_blocks(text: &[u8], notation: Notation, block: usize) -> Vec<String> {
         let mut all = Vec::new();
         let ended = each_in_buffer(Buffer::new(text, block), notation, |position, form| {

@@ -1,4 +1,5 @@
-//! Checks that the `:index` of events increases, which shows that they were not reordered.
+//! Checks that the events' `:index` increases, which shows that they weren't reordered. For
+//! example, we reject a file with the indices 0, 2, 1.
 
 use splitbrain_history::HistoryError;
 
@@ -33,7 +34,7 @@ impl IndexDisorder {
 }
 
 impl Indices {
-    /// Records an event's index. `before` is the previous index of the same process.
+    /// Records an event's index. `before` is the same process's previous index.
     pub(crate) fn record(&mut self, position: Position, index: i64, before: Option<i64>) {
         if let Some(last) = self.all.last().copied().filter(|last| *last >= index) {
             self.disorder.get_or_insert(IndexDisorder { position, last, index });
@@ -42,8 +43,8 @@ impl Indices {
         self.decreases |= before.is_some_and(|last| last > index);
     }
 
-    /// Returns a remark if `:index` evidently counts something else, such as operations, so that
-    /// only the lines give the order. Fails if events are out of order.
+    /// Fails if events are out of order. If `:index` clearly counts something else, such as
+    /// operations, we rely on the line order instead, and return a remark that says so.
     pub(crate) fn finish(mut self) -> Result<Option<String>, HistoryError> {
         let Some(disorder) = self.disorder else { return Ok(None) };
         self.all.sort_unstable();

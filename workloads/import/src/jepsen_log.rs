@@ -7,11 +7,11 @@
 //! 4   :fail   :cas    [3 0]   :no-connection
 //! ```
 //!
-//! The prefix before the process, such as time and thread, varies between versions and is skipped.
-//! The events mean the same as in EDN.
+//! We skip the prefix before the process, such as the time and thread, which varies between
+//! versions. The events mean the same as in EDN.
 //!
-//! If the events name the logger `jepsen.util`, lines of other loggers are skipped. So are the
-//! continuation lines of an error message.
+//! If the events name the logger `jepsen.util`, we skip lines from other loggers. We also skip an
+//! error message's continuation lines.
 
 use std::io::{BufRead, Read};
 
@@ -24,7 +24,7 @@ use super::forms::{Event, Position};
 /// The maximum line length in bytes.
 const LINE_MAX: usize = 4 << 20;
 
-/// The logger of Jepsen's events.
+/// The logger that Jepsen writes its events to.
 const LOGGER: &[u8] = b"jepsen.util";
 
 /// The maximum number of lines before the first event.
@@ -52,7 +52,7 @@ fn is_damaged_event(line: &[u8]) -> bool {
         && words.next().is_none_or(|kind| kind.starts_with(b":"))
 }
 
-/// Returns the offset of a line's event. It starts with the process, which is the word before the
+/// Returns the offset where a line's event starts. That's the process, i.e. the word before the
 /// type.
 fn event_offset(line: &[u8]) -> Option<usize> {
     let mut before: Option<&[u8]> = None;
@@ -71,7 +71,7 @@ fn event_offset(line: &[u8]) -> Option<usize> {
     None
 }
 
-/// Calls `emit` for each event of a log.
+/// Calls `emit` for each event in a log.
 pub(crate) fn each(
     mut input: impl BufRead,
     mut emit: impl FnMut(Position, &Event<'_>) -> Result<(), HistoryError>,
@@ -98,26 +98,27 @@ pub(crate) fn each(
     reader.finish()
 }
 
-/// Separates the events of a log from its other lines.
+/// Separates a log's events from its other lines.
 #[derive(Default)]
 struct LineReader {
-    /// Whether the log may have lines of other loggers; `None` until the first event shows it.
+    /// Whether the log may contain lines from other loggers. `None` until we've seen the first
+    /// event.
     has_other_loggers: Option<bool>,
     /// The error for the first non-event line. It is held back until the first event shows whether
     /// the log has other loggers.
     held_error: Option<HistoryError>,
     /// Whether an error message may continue on the next line.
     error_may_continue: bool,
-    /// Whether events start their lines, as in a history.txt.
+    /// Whether event lines have no prefix, as in a history.txt.
     events_begin_lines: bool,
 }
 
 impl LineReader {
-    /// Parses the event in `text`, which is the line with the number `line`. Returns `None` for a line that
-    /// is empty, continues an error message, or may be from another logger than the one for events.
+    /// Parses the event in `text`, which is line number `line`. Returns `None` if the line is
+    /// empty, continues an error message, or may come from another logger.
     ///
-    /// Other loggers are allowed only if the first event has `jepsen.util` in its line. So the error for an
-    /// earlier line is held back until that event is read.
+    /// We only allow other loggers if the first event's line contains `jepsen.util`. Until we've
+    /// seen that event, we hold back any error for earlier lines.
     fn read<'a>(
         &mut self,
         text: &'a [u8],
@@ -143,8 +144,8 @@ impl LineReader {
             return Err(error);
         }
 
-        // The error message of an `:info` or `:fail` may continue on the next line. To tell such a line
-        // from an event, remember whether events begin their lines or follow a prefix.
+        // An `:info` or `:fail` event's error message may continue on the next line. To tell such a
+        // line from an event, remember whether events have a prefix.
         self.events_begin_lines = begins_with_event(text);
         self.error_may_continue =
             event.kind.is_some_and(|kind| kind.is_named("info") || kind.is_named("fail"));
@@ -203,10 +204,11 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
     let is_invoke_or_ok =
         event.kind.is_some_and(|kind| kind.is_named("invoke") || kind.is_named("ok"));
 
-    // The error is the rest of the line: after the value if there is one, and else after the function.
+    // The error is whatever follows the value, or the function if there's no value.
     let after_function = parser.at();
     let error_start = match optional_form(&mut parser) {
-        // In a `:fail` or `:info`, a keyword or text that is not EDN is no value, but already the error.
+        // In a `:fail` or `:info`, a keyword or any non-EDN text here isn't a value; it starts the
+        // error.
         Ok(Some(Edn::Keyword(_))) | Err(_) if !is_invoke_or_ok => after_function,
         Ok(Some(value)) => {
             event.value = Some(value);
@@ -222,7 +224,7 @@ fn parse_fields<'a>(bytes: &'a [u8], arena: &'a Bump) -> ParseResult<Event<'a>> 
     if rest.is_empty() {
         return Ok(event);
     }
-    // After the value of an `:invoke` or `:ok`, only text that begins with a keyword is accepted.
+    // In an `:invoke` or `:ok`, any text after the value must start with a keyword.
     if is_invoke_or_ok && !rest.starts_with(':') {
         let what = format!("expected one value and nothing after it, got {rest}");
         return edn::malformed(error_start, what);

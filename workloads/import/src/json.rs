@@ -1,7 +1,8 @@
 //! Parses JSON into [`Edn`] forms, with `serde_json`.
 //!
-//! Values are converted from their raw text, because `serde_json` would round integers beyond 64
-//! bits to floats, which could make different values equal.
+//! We convert values from their raw text, because `serde_json` rounds integers beyond 64 bits to
+//! floats. That could make different values equal, such as 18446744073709551616 and
+//! 18446744073709551617.
 
 use std::fmt;
 
@@ -16,7 +17,7 @@ use super::forms::{Event, Form};
 /// The limit up to which an `f64` represents every integer exactly.
 const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
-/// The members of an object.
+/// A JSON object's members.
 struct Members<'a>(Vec<(&'a RawValue, &'a RawValue)>);
 
 impl<'a> Deserialize<'a> for Members<'a> {
@@ -46,7 +47,7 @@ pub(crate) struct Parser<'a> {
     arena: &'a Bump,
     /// The number of bytes consumed.
     pub(crate) at: usize,
-    /// Whether the parser reached the end of the block, so that more input could change the result.
+    /// Whether the parser hit the block's end, in which case more input could change the result.
     pub(crate) hit_end: bool,
 }
 
@@ -63,7 +64,7 @@ impl<'a> Parser<'a> {
         self.bytes.get(self.at).copied()
     }
 
-    /// Parses the next value. The end of the input is an error.
+    /// Parses the next value. Running out of input is an error.
     pub(crate) fn value(&mut self) -> ParseResult<Edn<'a>> {
         let raw = self.next()?;
         self.form(raw, 0)
@@ -119,7 +120,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns the offset of a raw value, which must be a subslice of the input.
+    /// Returns a raw value's offset. The value must point into the input.
     fn offset(&self, raw: &RawValue) -> usize {
         raw.get().as_ptr() as usize - self.bytes.as_ptr() as usize
     }
@@ -139,7 +140,8 @@ impl<'a> Parser<'a> {
         Ok(&text[1..text.len() - 1])
     }
 
-    /// Converts a value inside `depth` brackets. It is valid JSON, so its first byte shows its type.
+    /// Converts a value that is nested `depth` levels deep. It's valid JSON, so its first byte
+    /// tells us its type.
     fn form(&self, raw: &'a RawValue, depth: usize) -> ParseResult<Edn<'a>> {
         if depth > DEPTH_MAX {
             let what = format!("brackets are nested deeper than {DEPTH_MAX} levels");
@@ -168,7 +170,8 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// JSON has one kind of number, so `1.0` is `1` and `1.50` is `1.5`.
+    /// Converts a number. JSON has only one number type, so `1.0` equals `1`, and `1.50` equals
+    /// `1.5`.
     fn number(&self, text: &'a str) -> Edn<'a> {
         if let Ok(number) = text.parse() {
             return Edn::Int(number);
@@ -185,7 +188,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Converts an error of `serde_json` in `text`, which starts at offset `before`.
+/// Converts a `serde_json` error in `text`, which starts at offset `before`.
 fn invalid(text: &[u8], before: usize, error: &serde_json::Error) -> Box<SyntaxError> {
     let lines = text.split_inclusive(|byte| *byte == b'\n').take(error.line().saturating_sub(1));
     let at = lines.map(<[u8]>::len).sum::<usize>() + error.column().saturating_sub(1);

@@ -1,8 +1,16 @@
-//! Reads history files in any supported format.
+//! Reads history files in any supported format, so that we can check histories from other tools.
 //!
-//! Files in Jepsen's formats pass through three stages. `forms` splits the input into EDN, JSON or log events.
-//! `events` pairs invocations with completions. `models` detects the data type and converts the pairs to
-//! operations.
+//! Files in Jepsen's formats pass through three stages. `forms` splits the input into EDN, JSON or
+//! log events. `events` pairs invocations with completions. `models` detects the data type and
+//! converts the pairs to operations. For example:
+//!
+//! ```text
+//! {:process 0, :type :invoke, :f :write, :value 3}
+//! {:process 0, :type :ok,     :f :write, :value 3}
+//! ```
+//!
+//! `forms` yields two events, `events` pairs them by process, and `models` concludes that this is a
+//! register history, in which client 0 successfully wrote 3.
 //!
 //! Start with [`read`], which returns one history or an error.
 
@@ -43,7 +51,8 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 ///
 /// # Errors
 ///
-/// The format is unknown, the file is malformed or ambiguous, or the file contradicts `options`.
+/// Fails if the format is unknown, the file is malformed or ambiguous, or the file contradicts
+/// `options`.
 pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile, HistoryError> {
     if input.fill_buf()?.starts_with(BYTE_ORDER_MARK) {
         input.consume(BYTE_ORDER_MARK.len());
@@ -84,7 +93,7 @@ pub fn read(input: &mut dyn BufRead, options: &ReadOptions) -> Result<ParsedFile
     Ok(ParsedFile { history, format, remarks })
 }
 
-/// Rejects a `--model` that contradicts a format which determines the model itself.
+/// For formats that determine the model themselves, rejects a conflicting `--model`.
 fn expect_model(history: History, options: &ReadOptions) -> Result<ParsedHistory, HistoryError> {
     let history = ParsedHistory::Operations(history);
     match options.model {

@@ -1,6 +1,8 @@
-//! Options for the cases in which a file's format leaves the meaning open.
+//! Options that resolve ambiguities in a file.
 //!
-//! Each case has a flag. A file whose meaning depends on a flag is refused until the flag is given.
+//! Each ambiguity has a flag, and we reject a file whose meaning depends on a missing flag rather
+//! than guess. For example, an `:ok` acquire that returns `false` may mean that the lock was held,
+//! or just that the request failed, so the user must pass `--ok-false`.
 
 use std::cell::OnceCell;
 use std::fmt;
@@ -11,7 +13,7 @@ use splitbrain_history::level::Level;
 
 use crate::{Format, ModelName};
 
-/// The caller's knowledge about a file. By default, everything is detected.
+/// What the caller knows about a file. By default, we detect everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     /// `--format`; otherwise detected from the first bytes.
@@ -32,9 +34,10 @@ pub struct ReadOptions {
     pub written: Option<Written>,
     /// `--pairs`.
     pub pairs: Option<Pairs>,
-    /// `--ignore-field`: the unknown fields of events that do not change what an operation means.
+    /// `--ignore-field`: unknown event fields that don't change what an operation means.
     pub ignored_fields: Vec<String>,
-    /// `--consistency`. A file need not settle what this level does not depend on, such as real time.
+    /// `--consistency`. The file may be ambiguous about things that this level doesn't depend on,
+    /// such as real time.
     pub level: Option<Level>,
 }
 
@@ -43,7 +46,7 @@ pub(crate) trait Choice: Copy + fmt::Display + 'static {
     const FLAG: &str;
     /// Describes a line that needs the flag.
     const WHAT: &str;
-    /// The first value is the default. An error offers the first two.
+    /// All values. The first is the default, and error messages suggest the first two.
     const ALL: &[Self];
 
     fn given(options: &ReadOptions) -> Option<Self>;
@@ -89,60 +92,60 @@ macro_rules! choices {
 }
 
 choices! {
-    /// The meaning of a successful read of `nil`.
+    /// What it means when a successful read returns `nil`.
     NilRead, nil_read, "--nil-read", "a read returns nil" {
         /// The key was absent, the set empty, or the counter 0.
         Absent "absent",
         /// The result is unknown, as in Knossos.
         Unknown "unknown",
     }
-    /// The source of the event order.
+    /// What determines the event order.
     EventOrder, order, "--order", ":time contradicts the order of the lines" {
-        /// The order of the lines.
+        /// The line order.
         Lines "lines",
-        /// `:time`. An operation that ends when another process begins one overlaps with that.
+        /// `:time`. If one operation ends exactly when another process starts one, they overlap.
         Time "time",
     }
-    /// The grouping of operations into sessions.
+    /// How operations are grouped into sessions.
     Sessions, sessions, "--sessions",
     "an operation has no invocation, so it may or may not overlap the one before it" {
         /// One session per process. Without invocations, an operation begins when its process's
         /// previous one ends.
         Process "process",
-        /// One session per process. Without invocations, an operation begins when that of the
-        /// previous line ends.
+        /// One session per process. Without invocations, an operation begins when the previous
+        /// line's operation ends.
         Serial "serial",
         /// No sessions: each operation has its own client.
         None "none",
         /// A process starts a new session after each indeterminate operation, as if it reconnected.
         UntilInfo "until-info",
     }
-    /// The meaning of `:ok` with the value `false` for a compare-and-set or an acquire.
+    /// What it means when a compare-and-set or an acquire is `:ok` with the value `false`.
     OkFalse, ok_false, "--ok-false", "an acquire returns false" {
         /// The store rejected the request because the value differed or the lock was held.
         Refused "refused",
         /// The request had no effect, for any reason, as with `:fail`.
         Failed "failed",
     }
-    /// The event that has the written value, if invocation and completion differ.
+    /// Which event has the written value, if the invocation and the completion differ.
     Written, written, "--written",
     "a write completes with a different value than it was invoked with" {
-        /// The invocation. The completion has something else, such as a revision.
+        /// The invocation. The completion holds something else, such as a revision.
         Invocation "invocation",
         /// The completion.
         Completion "completion",
     }
-    /// The meaning of `[a b]` as the value of a register operation.
+    /// What `[a b]` means as a register operation's value.
     Pairs, pairs, "--pairs",
     "a read names no key and returns a pair" {
         /// A key and a value, as with Jepsen's `independent`.
         Keys "keys",
-        /// A single value of the only register.
+        /// A single value, in a file with only one register.
         Values "values",
     }
 }
 
-/// The caller's options, and the first ambiguity that they do not settle.
+/// The caller's options, and the first ambiguity that they don't resolve.
 pub(crate) struct Choices<'r> {
     pub(crate) options: &'r ReadOptions,
     ambiguity: OnceCell<HistoryError>,
@@ -158,7 +161,8 @@ impl<'r> Choices<'r> {
         C::given(self.options).unwrap_or(C::ALL[0])
     }
 
-    /// Like [`Choices::get`], for a line whose meaning depends on the value. Without the flag, the file is refused.
+    /// Like [`Choices::get`], for a line whose meaning depends on the value. If the flag is
+    /// missing, we'll reject the file.
     pub(crate) fn ask<C: Choice>(&self, line: u64) -> C {
         if C::given(self.options).is_none() {
             self.refuse(line, C::WHAT, C::FLAG, [C::ALL[0], C::ALL[1]]);
@@ -166,7 +170,8 @@ impl<'r> Choices<'r> {
         self.get()
     }
 
-    /// Refuses the file, because a line has a different meaning under each of two values of a flag.
+    /// Marks the file for rejection, because a line's meaning depends on which of two values a flag
+    /// has.
     pub(crate) fn refuse(
         &self,
         line: u64,
@@ -187,7 +192,8 @@ impl<'r> Choices<'r> {
         self.options.level.is_none_or(Level::needs_real_time)
     }
 
-    /// Fails if the file was ambiguous. This waits for the end, because a syntax error is the more useful message.
+    /// Fails if the file was ambiguous. We wait until the end, because a syntax error would be the
+    /// more useful message.
     pub(crate) fn finish(self) -> Result<(), HistoryError> {
         self.ambiguity.into_inner().map_or(Ok(()), Err)
     }

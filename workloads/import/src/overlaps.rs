@@ -1,12 +1,13 @@
 //! Matches completions to invocations when one process has several open operations.
 //!
 //! A Jepsen process waits for each response, but other histories omit `:process` or use one process
-//! for a thread pool. A completion then belongs to the one open operation with the same function,
-//! keys and written values.
+//! for a whole thread pool. We then match a completion to the open operation with the same
+//! function, keys and written values. For example, if `write 1` and `write 2` are both open, `:ok
+//! :write 2` completes the second.
 //!
-//! Among identical requests, it completes the oldest. If they also complete identically, this
-//! pairing is the least restrictive: any linearization of another pairing also fits it. If they
-//! complete differently, the pairing is unknown and the file is rejected.
+//! If several requests are identical, we pick the oldest. As long as they also complete
+//! identically, this pairing is the least restrictive: any linearization that fits another pairing
+//! fits this one too. If they complete differently, we can't know the pairing, and reject the file.
 
 use bumpalo::Bump;
 use splitbrain_history::HistoryError;
@@ -15,14 +16,15 @@ use super::edn::{Edn, Notation};
 use super::events::{Arguments, ClientEvent, Invocation, shortened};
 use super::forms::Position;
 
-/// The maximum number of open operations, since each completion is compared with all of them.
+/// The maximum number of open operations. We need a limit, because we compare each completion with
+/// all of them.
 const OPEN_MAX: usize = 1000;
 
-/// The open operations of a process, except its latest.
+/// A process's open operations, except its latest.
 #[derive(Default)]
 pub(crate) struct Overlaps(Vec<Overlap>);
 
-/// An operation that is open together with others of its process.
+/// An operation that is open at the same time as others from its process.
 struct Overlap {
     invocation: Invocation,
     arguments: Arguments,
@@ -33,8 +35,8 @@ impl Overlaps {
         self.0.is_empty()
     }
 
-    /// Stores the open operation because its process invokes another one at `next`. Fails beyond
-    /// [`OPEN_MAX`].
+    /// Sets an open operation aside, because its process invokes another one at `next`. Fails if
+    /// that would exceed [`OPEN_MAX`].
     pub(crate) fn put_aside(
         &mut self,
         mut invocation: Invocation,
@@ -81,7 +83,7 @@ impl Overlaps {
         Ok(())
     }
 
-    /// Returns the indices of the operations that a completion can belong to.
+    /// Returns the indices of all operations that a completion could belong to.
     fn candidates(&self, completion: &ClientEvent<'_, '_>, notation: Notation) -> Vec<usize> {
         let arena = Bump::new();
         let mut candidates = Vec::new();
@@ -95,10 +97,10 @@ impl Overlaps {
         candidates
     }
 
-    /// Checks that it does not matter whether a completion belongs to the open operation at the index
+    /// Checks that it doesn't matter whether a completion belongs to the operation at index
     /// `chosen` or to one of the `others` that it also fits. They must all be the same request, and
-    /// complete in the same way. The others have not completed yet, so each remembers what it must complete
-    /// with.
+    /// complete the same way. The others are still open, so we record the outcome that each must
+    /// have.
     fn expect_interchangeable(
         &mut self,
         chosen: usize,
@@ -111,7 +113,7 @@ impl Overlaps {
 
         let Overlap { invocation, arguments } = &self.0[chosen];
         let are_identical = others.iter().all(|at| self.0[*at].arguments.is_same(arguments));
-        // `chosen` may itself have been one of the `others` of an earlier completion.
+        // An earlier completion may have recorded a required outcome for `chosen`.
         let has_other_outcome =
             arguments.required_outcome.as_ref().is_some_and(|required| *required != outcome);
         if !are_identical || has_other_outcome {
@@ -135,8 +137,8 @@ impl Overlaps {
     }
 }
 
-/// Returns whether a completion's value can answer an invocation's value, in which nil matches
-/// anything.
+/// Returns whether a completion's value matches an invocation's value. A nil in the invocation
+/// matches anything.
 fn answers(done: &Edn<'_>, argument: &Edn<'_>) -> bool {
     match (done, argument) {
         (Edn::Nil | Edn::Bool(_), _) | (_, Edn::Nil) => true,

@@ -32,12 +32,12 @@ pub enum Remark {
     Initial(String),
     /// The checks that were skipped, and why.
     Unchecked(String),
-    /// Some events have no time, so line numbers stand in: line 12 is at 12 ms.
+    /// Some events have no time, so we use line numbers instead: line 12 is at 12 ms.
     NoTimes,
 }
 
 splitbrain_history::named_enum! {
-    /// The data types that an imported history can be about: the values of `--model`.
+    /// The data type that an imported history describes, as given with `--model`.
     pub enum ModelName {
         /// Registers with reads, writes and compare-and-sets.
         Register "register",
@@ -69,7 +69,7 @@ splitbrain_history::named_enum! {
 }
 
 impl ModelName {
-    /// The names that other tools use for some of the models.
+    /// Other tools' names for some models.
     pub const ALIASES: [(&'static str, ModelName); 7] = [
         ("cas-register", ModelName::Register),
         ("kv", ModelName::KeyValue),
@@ -94,7 +94,7 @@ impl FromStr for ModelName {
     }
 }
 
-/// The operations of a history file.
+/// A history file's operations.
 #[derive(Clone, Debug)]
 pub enum ParsedHistory {
     /// A history that Splitbrain's own operations can express.
@@ -113,13 +113,14 @@ impl<'h> From<&'h ParsedHistory> for AnyHistory<'h> {
 }
 
 impl ParsedHistory {
-    /// Returns the model that the history is judged by.
+    /// Returns the model that the history is checked against.
     pub fn model(&self) -> ModelName {
         match self {
             Self::Operations(history) => match history.header.kind {
                 Kind::Set => ModelName::Set,
                 Kind::Append => ModelName::ListAppend,
-                // Plain "bank" allows overdrafts as a kind of history, but forbids them as a model.
+                // The names are confusing: the history kind "bank" allows overdrafts, but the model
+                // "bank" forbids them.
                 Kind::Bank => ModelName::BankWithDebts,
                 Kind::SolventBank => ModelName::Bank,
                 Kind::UniqueIds => ModelName::UniqueIds,
@@ -140,7 +141,8 @@ impl ParsedHistory {
         }
     }
 
-    /// Records why the history can fail, but not pass. Returns `None` for a log, whose checker needs it whole.
+    /// Marks the history so that it can fail but not pass, and records why. Returns `None` for a
+    /// log, whose checker needs the complete history.
     pub(super) fn without_pass(mut self, why: &str) -> Option<Self> {
         let reason = match &mut self {
             Self::Operations(history) => &mut history.header.no_pass_reason,

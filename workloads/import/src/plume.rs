@@ -1,9 +1,9 @@
-//! The text format of Plume, PolySI and AWDIT: one read or write of a register on each line.
+//! The text format that Plume, PolySI and AWDIT use, with one register read or write per line.
 //!
 //! ```text
 //! w(3,17,0,5)      write key 3, value 17, in session 0 and transaction 5
 //! r(3,17,1,6)      a read of that value
-//! w(3,18,1,-1)     a write of an aborted transaction
+//! w(3,18,1,-1)     a write in an aborted transaction
 //! ```
 //!
 //! Every register is initially 0. A session's transactions are ordered by their first lines.
@@ -19,7 +19,7 @@ use splitbrain_history::{
     Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
 };
 
-/// The transaction ID of all aborted writes.
+/// The transaction ID that all aborted writes share.
 const ABORTED: i64 = -1;
 
 /// The maximum line length in bytes; ample for four 64-bit numbers.
@@ -60,7 +60,8 @@ fn parse(text: &[u8]) -> Option<Line> {
     fields.next().is_none().then_some(line)
 }
 
-/// Parses a decimal number. Going through `str` would take a tenth of the time of a whole check.
+/// Parses a decimal number. We do this by hand, because going through `str` would account for a
+/// tenth of the total check time.
 fn integer(text: &[u8]) -> Option<i64> {
     let (sign, digits) = match text {
         [b'-', digits @ ..] => (-1, digits),
@@ -86,11 +87,11 @@ struct PlumeTransaction {
     results: Vec<StepReply>,
 }
 
-/// Reads a history. `initial` replaces 0 as the initial value of all registers.
+/// Reads a history. `initial` overrides the registers' initial value, which is 0 by default.
 ///
 /// # Errors
 ///
-/// A line is malformed, or a transaction occurs in two sessions.
+/// Fails if a line is malformed, or a transaction occurs in two sessions.
 pub(crate) fn read(
     input: &mut dyn BufRead,
     initial: Option<&str>,
@@ -107,7 +108,7 @@ pub(crate) fn read(
     Ok(History { header, operations: Operations::in_order(operations), complete: true })
 }
 
-/// Parses the argument of `--initial`.
+/// Parses the `--initial` argument.
 fn initial_value(text: Option<&str>) -> Result<Value, HistoryError> {
     let Some(text) = text else { return Ok(Value::number(0)) };
     text.parse().map(Value::number).map_err(|_| {
@@ -166,7 +167,7 @@ impl TransactionCollector {
             Ok(client) if client != ClientId::INITIAL => client,
             _ => return Err("a session from 0 to 4294967294".to_string()),
         };
-        // `None` is for a read of an aborted transaction, which is ignored.
+        // `None` means a read in an aborted transaction, which we ignore.
         let Some(index) = self.find_or_begin(line, client, number)? else { return Ok(()) };
 
         let transaction = &mut self.transactions[index];
@@ -189,9 +190,9 @@ impl TransactionCollector {
         Ok(())
     }
 
-    /// Returns the index in `transactions` of the transaction of `line`, which has the line number
-    /// `number`. A new transaction is added first. Returns `None` if the line is to be ignored, and as an
-    /// error what was expected instead of its transaction ID.
+    /// Returns the index in `transactions` for `line`'s transaction, adding the transaction if it's
+    /// new. `number` is the line number. Returns `None` if the line should be ignored. If the
+    /// transaction ID is invalid, the error says what we expected.
     fn find_or_begin(
         &mut self,
         line: &Line,
@@ -205,9 +206,10 @@ impl TransactionCollector {
                     "a non-negative transaction number, or -1 for an aborted one".to_string()
                 );
             }
-            // No isolation level constrains the reads of an aborted transaction.
+            // No isolation level constrains an aborted transaction's reads.
             ABORTED if !line.is_write => return Ok(None),
-            // All aborted transactions have the same ID, so each of their writes becomes a transaction.
+            // All aborted transactions have the same ID, so we make each aborted write its own
+            // transaction.
             ABORTED => new_index,
             id => *self.indices.entry(id).or_insert(new_index),
         };
@@ -245,8 +247,8 @@ fn opening(transactions: &[PlumeTransaction], initial: Value) -> Option<PlumeTra
     })
 }
 
-/// Returns the sorted registers that were read with the initial value. Skips those that the file
-/// initializes itself, in a transaction that starts a session and writes only this value.
+/// Returns the registers that were read with the initial value, sorted. Skips registers that the
+/// file initializes itself, in a transaction that starts a session and writes only this value.
 fn keys_to_initialize(transactions: &[PlumeTransaction], initial: Value) -> Vec<&Key> {
     let writes_initial = |step: &Step| matches!(step, Step::Write(_, value) if *value == initial);
     let mut sessions: FxHashSet<ClientId> = FxHashSet::default();
@@ -270,7 +272,7 @@ fn keys_to_initialize(transactions: &[PlumeTransaction], initial: Value) -> Vec<
     keys
 }
 
-/// Converts a transaction. Its lines stand in for its times, in milliseconds.
+/// Converts a transaction. We use its line numbers as its times, in milliseconds.
 fn operation(transaction: PlumeTransaction, id: u32) -> Operation {
     let PlumeTransaction { client, is_aborted, first_line, last_line, steps, results } =
         transaction;

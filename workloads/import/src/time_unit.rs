@@ -1,6 +1,7 @@
-//! Refuses bounded staleness for a file without times in nanoseconds.
+//! Refuses to check bounded staleness unless the file's times are in nanoseconds.
 //!
-//! With a larger unit, the whole history would seem shorter than the bound, and every stale read would pass.
+//! For example, if `:time` were in milliseconds, a 60 s history would seem to last 60 µs. That's
+//! shorter than the bound, so every stale read would pass.
 
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::ClientId;
@@ -8,7 +9,7 @@ use splitbrain_history::{History, HistoryError, Micros};
 
 use super::Remark;
 
-/// No round trip to a store is faster.
+/// No round trip to a store is faster than this.
 const FASTEST: Micros = Micros(20);
 
 /// Fails if the history's level has a time bound, and its times cannot be trusted.

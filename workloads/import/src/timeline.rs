@@ -1,8 +1,8 @@
-//! Sorts events by time: for `--order time`, and for files with one line per operation that holds
-//! both its start and its end time.
+//! Sorts events by time. We do this for `--order time`, and for files with one line per operation,
+//! holding both its start and end time.
 //!
-//! Intervals are closed, as in Porcupine: an operation that ends when another begins overlaps with
-//! it, unless both belong to one process.
+//! Intervals are closed, as in Porcupine. For example, a write from 10 to 20 overlaps a read from
+//! 20 to 30, unless both belong to the same process.
 
 use bumpalo::Bump;
 use rustc_hash::FxHashSet;
@@ -12,7 +12,7 @@ use super::edn::Edn;
 use super::events::shortened;
 use super::forms::{Event, Position};
 
-/// A time in billionths of the file's unit. Used only to order events.
+/// A time in billionths of whatever unit the file uses. We only use it to order events.
 pub(crate) type Time = i128;
 
 const SCALE: Time = 1_000_000_000;
@@ -39,7 +39,7 @@ fn scaled(number: f64) -> Time {
     (number * SCALE as f64) as Time
 }
 
-/// Parses a date and a time of day, which may be followed by a fraction of a second and a zone.
+/// Parses a date and time, optionally followed by fractional seconds and a time zone.
 fn parse_timestamp(text: &str) -> Option<Time> {
     let (date_time, rest) = text.split_at_checked("2026-01-31T12:00:00".len())?;
     let digits: String = date_time.chars().filter(char::is_ascii_digit).collect();
@@ -54,8 +54,8 @@ fn parse_timestamp(text: &str) -> Option<Time> {
     Some(seconds * SCALE + scaled(fraction.replace(',', ".").parse().unwrap_or(0.0)))
 }
 
-/// Returns the UTC offset in seconds of a zone such as `+01`, `+0100` or `+01:00`; 0 if there is
-/// none.
+/// Returns the UTC offset in seconds for a zone such as `+01`, `+0100` or `+01:00`, or 0 if there's
+/// no zone.
 fn offset(zone: &str) -> Option<i64> {
     let zone = zone.split([' ', '[']).find(|word| !word.is_empty()).unwrap_or_default();
     if !zone.starts_with(['+', '-']) {
@@ -68,7 +68,7 @@ fn offset(zone: &str) -> Option<i64> {
 /// Converts the Gregorian `YYYYMMDDhhmmss` to seconds since an arbitrary epoch.
 fn seconds_of(digits: i64) -> i64 {
     let [month, day, hour, minute, second] = [8, 6, 4, 2, 0].map(|n| digits / 10i64.pow(n) % 100);
-    // Years begin in March, so that a leap day is the last day of its year.
+    // Start each year in March, so that the leap day comes last.
     let year = digits / 10i64.pow(10) - i64::from(month < 3);
     let months_since_march = (month + 9) % 12;
 
@@ -78,7 +78,7 @@ fn seconds_of(digits: i64) -> i64 {
     ((days * 24 + hour) * 60 + minute) * 60 + second
 }
 
-/// Buffers all events of a file for sorting.
+/// Buffers all events in a file for sorting.
 pub(crate) struct Timeline<'a> {
     arena: &'a Bump,
     /// Whether each line is a whole operation.
@@ -89,7 +89,7 @@ pub(crate) struct Timeline<'a> {
 /// A buffered event.
 struct TimedEvent<'a> {
     at: Time,
-    /// The start of the operation if the line is a whole one; otherwise the same as `at`.
+    /// The operation's start time if the line is a whole operation; otherwise the same as `at`.
     start: Time,
     position: Position,
     event: Event<'a>,
@@ -153,8 +153,8 @@ impl<'a> Timeline<'a> {
         self.events.len() > 2 && self.events.iter().all(|event| event.at == self.events[0].at)
     }
 
-    /// Returns the events by time. At equal times, invocations precede completions as far as the
-    /// order within each process allows.
+    /// Returns the events in time order. At equal times, invocations precede completions, as far as
+    /// each process's own order allows.
     pub(crate) fn sorted(mut self) -> Vec<(Position, Event<'a>)> {
         self.events.sort_by_key(|timed| (timed.at, timed.start));
 
@@ -168,8 +168,8 @@ impl<'a> Timeline<'a> {
     }
 }
 
-/// Returns the start and the end of a line that is a whole operation. `:time` stands in for the one
-/// that is missing.
+/// Returns the start and end time for a line that is a whole operation. If either is missing, we
+/// use `:time` instead.
 fn interval(position: Position, event: &Event<'_>) -> Result<(Time, Time), HistoryError> {
     let start = expect_time(position, event.start.or(event.time), "start")?;
 
@@ -188,7 +188,7 @@ fn interval(position: Position, event: &Event<'_>) -> Result<(Time, Time), Histo
     Ok((start, end))
 }
 
-/// Parses the time in `form`, which is the value of `field`.
+/// Parses the time in `form`, which came from the event's `field`.
 fn expect_time(
     position: Position,
     form: Option<Edn<'_>>,
@@ -200,19 +200,19 @@ fn expect_time(
     })
 }
 
-/// The place of an event among those with the same time.
+/// Where an event goes among events with the same time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum TieRank {
-    /// An invocation that follows no completion of its process.
+    /// An invocation with no earlier completion from its process.
     First,
-    /// An event that must keep its place between others of its process.
+    /// An event that must keep its place among its process's other events.
     Middle,
-    /// A completion that precedes no invocation of its process.
+    /// A completion with no later invocation from its process.
     Last,
 }
 
-/// Sorts events with the same time so that as many operations as possible overlap: invocations go first
-/// and completions last, unless that would reorder the events of one process.
+/// Sorts events with the same time so that as many operations as possible overlap: invocations go
+/// first and completions last, unless that would reorder a process's own events.
 fn break_ties<'t, 'a>(tied: &'t [TimedEvent<'a>]) -> Vec<(TieRank, &'t TimedEvent<'a>)> {
     let mut ranked: Vec<_> = tied.iter().map(|timed| (TieRank::Middle, timed)).collect();
 
@@ -242,13 +242,13 @@ fn break_ties<'t, 'a>(tied: &'t [TimedEvent<'a>]) -> Vec<(TieRank, &'t TimedEven
     ranked
 }
 
-/// Finds the first event whose time contradicts the line order. Only the order between an
-/// invocation and a completion matters, not that among invocations or among completions.
+/// Finds the first event whose time contradicts the line order. We only compare invocations with
+/// completions, since the order between two invocations or two completions doesn't matter.
 #[derive(Default)]
 pub(crate) struct TimeOrderCheck {
     last_invocation: Option<Time>,
     last_completion: Option<Time>,
-    /// The line of that event.
+    /// The line number of that first contradicting event, if any.
     pub(crate) contradiction: Option<u64>,
 }
 

@@ -1,4 +1,5 @@
-//! Alters single reads of a correct history of the workload `register`.
+//! Takes a correct `register` history, corrupts one read at a time, and verifies that the checker
+//! notices.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use splitbrain_history::{History, Micros, Operation, Operations, Timestamp, test
 
 use crate::WorkloadSpec;
 
-/// Generates a history of a correct store with overlapping operations.
+/// Generates a history with overlapping operations, by simulating a correct store.
 fn correct_history(count: usize) -> History {
     let spec = WorkloadSpec::Register(Default::default());
     let mut generator = spec.generator(Seed(5));

@@ -1,4 +1,4 @@
-//! Tests of the checkers on histories that a workload generates.
+//! Tests the checkers on histories that our workloads generate.
 
 mod correct_store;
 mod unordered;

@@ -26,7 +26,7 @@ enum Store {
     KeepsEverything,
 }
 
-/// The updates of one key that a replica has received, by the index of their operation.
+/// The updates to one key that a replica has received, as operation indices.
 type Replica = BTreeSet<usize>;
 
 fn read(store: Store, op: &Op, replica: &Replica, operations: &[Operation]) -> Reply {
@@ -111,7 +111,7 @@ fn simulate(workload: &str, store: Store, length: usize, random: &mut Stream) ->
 const SIBLINGS: &str = r#"{"siblings":{"keys":1}}"#;
 const COUNTER: &str = r#"{"counter":{"keys":1,"sums":false,"reads":50}}"#;
 
-/// Changes the answer of one read, or of all final reads alike.
+/// Changes one read's response, or changes all final reads in the same way.
 fn alter(history: History, random: &mut Stream) -> History {
     let mut operations = history.operations.into_vec();
     let (value, by) = (Value(random.random_range(1..9)), random.random_range(-2..3));

@@ -1,6 +1,10 @@
-//! The `command` fault: a user's command breaks something, and another one heals it.
+//! The `command` fault: one user-supplied command breaks something, and another heals it.
 //!
-//! A failure of these commands is an error of the environment, never a finding about the store.
+//! For example, `inject` may add a firewall rule, `heal` remove it, and `proof` test whether the
+//! rule exists. We then require `proof` to fail before the fault, succeed during it, and fail again
+//! after the heal.
+//!
+//! If one of these commands breaks, that is an environment error, never a finding about the store.
 
 use std::time::Duration;
 
@@ -21,10 +25,10 @@ use crate::{
     Skip, VictimKinds,
 };
 
-/// How often `proof` is run while it still succeeds after `heal`.
+/// How often we rerun `proof` after `heal`, until it fails.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The exit codes of a shell for a command that it cannot execute or find (POSIX, "Exit Status for
+/// A shell's exit codes for a command that it cannot execute or find (POSIX, "Exit Status for
 /// Commands").
 const NOT_EXECUTED: [u16; 2] = [126, 127];
 
@@ -91,11 +95,12 @@ struct CommandAction {
     command: CommandFault,
     /// The victims for which `inject` was started.
     injected: Vec<NodeId>,
-    /// The first result of `proof` that contradicts an effect.
+    /// The first `proof` result that casts doubt on the fault's effect.
     contradiction: Option<String>,
 }
 
-/// Runs the command `line` of the key `key` for a node, and fails unless it succeeds.
+/// Runs the command `line` for a node, and fails if it exits with an error. `key` is the command's
+/// YAML key, such as `inject`, for error messages.
 async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> anyhow::Result<()> {
     let (status, text) = ctx.run(node, line).await?;
     if status == 0 {
@@ -103,8 +108,9 @@ async fn run(ctx: &FaultContext<'_>, node: NodeId, key: &str, line: &str) -> any
     }
 
     let failure = format!("`{key}: {line}` failed for {node} with exit code {status}");
-    // Errors are saved, and masking finds only whole values. With `--inject`, the value is a script, which
-    // can print a password that is just a part of it.
+    // Errors are saved to disk, so keep the output out of them. Masking only recognizes whole
+    // values: with `--inject` the value is an entire script, and we would miss a password that the
+    // script prints.
     if template::names(line).iter().any(|name| name.starts_with(template::ENVIRONMENT)) {
         tracing::warn!("`{key}` printed: {}", secret::masked(&text));
         bail!(
@@ -195,7 +201,7 @@ impl Action for CommandAction {
             (None, Some(proof)) => Ok(format!(
                 "`{proof}` failed before the fault, succeeded during it and failed after the heal"
             )),
-            // The judge replaces this with what the clients noticed.
+            // The judge replaces this text with what the clients observed.
             (None, None) => Ok("`inject` succeeded".to_string()),
         }
     }

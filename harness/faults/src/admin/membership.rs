@@ -1,5 +1,9 @@
-//! The `membership` fault: the members of the cluster are changed under load, through the target's
-//! admin interface.
+//! The `membership` fault: changes the cluster's members under load, through the target's admin
+//! interface.
+//!
+//! We repeatedly compare the leader's member list with the list we want, and request one change at
+//! a time. For example, to replace n2 with the spare node n4, we add n4, promote it if it joined as
+//! a learner, and then remove n2. The heal restores the original members the same way.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,11 +25,11 @@ use crate::{
     ResolvedFault, Resource, Selector, Skip,
 };
 
-/// How often the voters are polled: a fraction of the duration of a change.
+/// How often we poll the voters. A membership change takes several times as long.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The time that the removals of `abandon` get to reach the store. Their answers are not awaited,
-/// because a node without a majority gives none.
+/// How long we give `abandon`'s removal requests to reach the store. We don't wait for responses,
+/// because a node without a majority never sends one.
 const SEND_TIME: Duration = Duration::from_millis(500);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
@@ -127,7 +131,7 @@ impl Fault for Membership {
             ChangeKind::Remove | ChangeKind::Abandon => None,
         };
 
-        // Adding a member changes the majority for all nodes, so all count as victims.
+        // Adding a member changes the quorum for every node, so they all count as victims.
         let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
         let reserves = victim.into_iter().chain(spare).collect();
 
@@ -152,7 +156,7 @@ struct MembershipAction {
     spare: Option<NodeId>,
     /// The voters before the fault.
     before: BTreeSet<NodeId>,
-    /// The nodes that were made ready to be added.
+    /// The nodes that we already prepared for joining.
     joined: BTreeSet<NodeId>,
     /// The evidence, once the change is complete.
     seen: Option<String>,
@@ -160,7 +164,7 @@ struct MembershipAction {
     last_voters: Option<BTreeSet<NodeId>>,
     /// The store's latest refusal to list or change its members.
     refusal: Option<String>,
-    /// The error of the latest command. Commands are retried, because a busy store refuses them.
+    /// The latest command's error. We retry commands, because a busy store rejects them.
     failed: Option<anyhow::Error>,
 }
 
@@ -189,7 +193,7 @@ impl MembershipAction {
         }
     }
 
-    /// Asks the node `via` for a change, and records its refusal or the error.
+    /// Sends a change request to the node `via`, and records any refusal or error.
     async fn request(&mut self, ctx: &FaultContext<'_>, via: NodeId, change: MemberChange) {
         match ctx.change_members(via, change).await {
             Ok(refusal) => {
@@ -200,9 +204,9 @@ impl MembershipAction {
         }
     }
 
-    /// Reads the members, and requests the next change towards the voters `wanted`. Returns whether the
-    /// members already are as wanted; the caller repeats this until they are. A new node is first added as
-    /// a learner, if the store has those, and is promoted by a later call.
+    /// Requests the next change that brings the voters closer to `wanted`. Returns true if they
+    /// already match; the caller repeats this until they do. If the store has learners, a new node
+    /// is first added as a learner, and a later call promotes it.
     async fn reconcile(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -213,14 +217,14 @@ impl MembershipAction {
         };
         self.last_voters = Some(voters.clone());
 
-        // Some stores allow only one learner, so learners come first. Voters are removed last, so that
-        // the cluster never has fewer than necessary.
+        // Deal with learners first, because some stores allow only one at a time. Remove voters
+        // last, so the cluster never shrinks more than necessary.
         let change = if let Some(node) = learners.difference(wanted).next() {
             MemberChange::Remove(*node)
         } else if let Some(node) = learners.first() {
             MemberChange::Promote(*node)
         } else if let Some(node) = wanted.difference(&voters).next() {
-            // The request may be repeated, but a node is prepared for joining only once.
+            // We may retry the request, but must prepare the node for joining only once.
             let is_first_request = self.joined.insert(*node);
             if is_first_request {
                 ctx.change(*node, NodeChange::Join).await?;
@@ -243,8 +247,8 @@ impl MembershipAction {
         wanted: &BTreeSet<NodeId>,
     ) -> anyhow::Result<bool> {
         match (self.change, self.victim) {
-            // The requests were sent once, in `inject`. Any change at the remaining node
-            // counts, because a careful store starts only one removal.
+            // `inject` already sent the requests. Any change at the remaining node counts, because
+            // a careful store starts only one removal at a time.
             (ChangeKind::Abandon, Some(stays)) => {
                 self.last_voters = ctx.members(stays).await.ok().map(|members| members.voters);
                 Ok(self.last_voters.as_ref().is_some_and(|last| *last != self.before))
@@ -253,7 +257,8 @@ impl MembershipAction {
         }
     }
 
-    /// Requests changes until the voters are the original ones, if those are known.
+    /// Requests changes until the original voters are back. Does nothing if we never learned who
+    /// they were.
     async fn restore_voters(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let before = self.before.clone();
         while !before.is_empty() && !self.reconcile(ctx, &before).await? {
@@ -262,8 +267,8 @@ impl MembershipAction {
         Ok(())
     }
 
-    /// Returns the error for voters that were not restored within `timeout`. It is a failure of the
-    /// target, unless the latest command could not be run.
+    /// Builds the error for voters that weren't restored within `timeout`. We blame the target,
+    /// unless we couldn't run the latest command.
     fn take_restore_error(&mut self, timeout: Duration) -> anyhow::Error {
         if let Some(failed) = self.failed.take() {
             return failed.context("the original members could not be restored");
@@ -277,7 +282,7 @@ impl MembershipAction {
         TargetFailure::new(summary).into()
     }
 
-    /// Returns the latest refusal or error, as the end of a sentence.
+    /// Returns the latest refusal or error, formatted to be appended to a message.
     fn last_problem(&self) -> String {
         match (&self.failed, &self.refusal) {
             (Some(error), _) => format!("; {error}"),
@@ -307,7 +312,7 @@ fn names(nodes: &BTreeSet<NodeId>) -> String {
 #[async_trait]
 impl Action for MembershipAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        // If no leader lists the voters in time, nothing is changed, and the evidence says so.
+        // If no leader lists the voters in time, we change nothing, and the evidence says so.
         let deadline = Instant::now() + ctx.timeouts().status;
         self.before = loop {
             match self.members(ctx).await {
@@ -362,18 +367,18 @@ impl Action for MembershipAction {
         // A member that is cut off cannot rejoin.
         ctx.await_other_faults().await;
 
-        // The evidence is collected after the heal, but must describe the fault. So what `restore_voters`
-        // overwrites is saved here, and put back below.
+        // The evidence is collected after the heal, but must describe the fault. Save the fields
+        // that `restore_voters` overwrites, and put them back below.
         let voters_under_fault = self.last_voters.clone();
         let refusal_under_fault = self.refusal.clone();
 
-        // A member may have to start, and then to copy all data.
+        // A member may have to start up and then copy all the data.
         let timeout = ctx.timeouts().start + ctx.timeouts().settle;
         let restored = tokio::time::timeout(timeout, self.restore_voters(ctx)).await;
         self.last_voters = voters_under_fault;
         match restored {
             Ok(result) => result?,
-            // This error quotes the store's refusal of the heal, so that must still be in `self.refusal`.
+            // This error quotes the store's refusal to heal, so don't restore `self.refusal` yet.
             Err(_) => return Err(self.take_restore_error(timeout)),
         }
         self.refusal = refusal_under_fault;

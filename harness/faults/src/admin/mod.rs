@@ -1,4 +1,5 @@
-//! Faults that imitate an operator.
+//! Faults that imitate an operator, such as promoting a follower or removing a member while clients
+//! are running.
 
 pub(crate) mod command;
 pub(crate) mod membership;

@@ -1,4 +1,8 @@
-//! The `promote` fault: a node is asked to become the leader, through the target's admin interface.
+//! The `promote` fault: asks a node to become the leader, through the target's admin interface.
+//!
+//! The evidence comes from the nodes' status, not from the response. For example, if n1 leads in
+//! epoch 3 and we promote n2, the fault took effect once n2 reports that it leads in epoch 4 or
+//! later.
 
 use std::time::Duration;
 
@@ -16,7 +20,7 @@ use crate::{
     ResolvedFault, Resource, Selector, Skip,
 };
 
-/// How often the leader is polled: a fraction of the duration of an election.
+/// How often we poll for the new leader. An election takes several times as long.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Asks a node to become the leader, as an operator would.
@@ -59,16 +63,16 @@ impl Fault for Promote {
 struct PromoteAction {
     /// The status before the promotion.
     before: ClusterStatus,
-    /// The target's answer, if it did not accept the promotion.
+    /// The target's response, if it refused the promotion.
     refusal: Option<String>,
-    /// The leader of the latest epoch before the promotion.
+    /// The node that led the latest epoch before the promotion.
     old_leader_node: Option<NodeId>,
     /// The new leader and its epoch.
     leads: Option<(NodeId, Option<u64>)>,
 }
 
 impl PromoteAction {
-    /// Explains that no new leader was seen.
+    /// Returns the message for a promotion that produced no new leader.
     fn why_no_new_leader(&self) -> String {
         let mut why = match (self.before.latest_epoch(GroupId::DEFAULT), self.old_leader_node) {
             (None, _) => "no follower became the leader".to_string(),
@@ -92,7 +96,8 @@ impl Action for PromoteAction {
         self.before = ctx.fresh_status().await;
         self.old_leader_node = old_leader(&self.before, &self.before);
         for node in ctx.victims {
-            // An answer can be lost, so only the statuses decide whether a node was promoted.
+            // The response can get lost, so only the nodes' status decides whether the promotion
+            // worked.
             self.refusal = ctx.promote(*node).await?;
         }
         Ok(())
@@ -139,7 +144,7 @@ impl Action for PromoteAction {
     }
 }
 
-/// Returns the node that has become the leader, and its epoch.
+/// Returns the newly elected leader and its epoch, if there is one.
 fn new_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<(NodeId, Option<u64>)> {
     now.leaders(GroupId::DEFAULT)
         .filter(|(node, leader)| is_new_leader(before, *node, leader))
@@ -147,17 +152,18 @@ fn new_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<(NodeId, Op
         .max_by_key(|(_, epoch)| *epoch)
 }
 
-/// Returns whether the replica `leader` of `node` has become the leader since the status `before`.
+/// Returns whether `node`, whose replica is `leader`, became the leader after the status `before`.
 fn is_new_leader(before: &ClusterStatus, node: NodeId, leader: &Replica) -> bool {
     match before.latest_epoch(leader.group) {
-        // Some stores have no epochs, and standbys may know none without their primary. Then only a former
-        // follower counts, because an old primary that starts again was not promoted.
+        // Some stores have no epochs, and standbys may not know the epoch without their primary. In
+        // that case only a former follower counts: an old primary that merely restarts wasn't
+        // promoted.
         None => before.replica(node, leader.group).is_some_and(|then| then.role != Role::Leader),
         epoch => leader.epoch > epoch,
     }
 }
 
-/// Returns the node that now leads in the latest epoch from before the promotion.
+/// Returns the node that still leads in the last epoch we saw before the promotion, if any.
 fn old_leader(before: &ClusterStatus, now: &ClusterStatus) -> Option<NodeId> {
     let epoch = before.latest_epoch(GroupId::DEFAULT);
     now.leaders(GroupId::DEFAULT).find(|(_, leader)| leader.epoch == epoch).map(|(node, _)| node)

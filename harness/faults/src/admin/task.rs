@@ -1,7 +1,10 @@
-//! The `task` fault: an operator's task of the description runs while clients use the store.
+//! The `task` fault: runs one of the target's operator tasks while clients use the store.
 //!
-//! That its steps succeed is no evidence. The evidence is that the store answers `observe` differently
-//! afterwards, and that this answer does not change by itself.
+//! Successful steps don't prove that a task did anything, so each task has an `observe` request.
+//! The evidence is that its response changes after the steps, and doesn't keep changing on its own.
+//!
+//! For example, for a task that moves a shard, `observe` may return "n1" twice before the steps and
+//! "n2" afterwards. That counts. A response that contains the current time doesn't.
 
 use std::time::Duration;
 
@@ -21,18 +24,18 @@ use crate::{
     ResolvedFault, Selector, Skip,
 };
 
-/// The pause between two attempts of a step, and between two observations.
+/// The delay before we retry a step or repeat an observation.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The least time for which the answer to `observe` must stay the same after a task. Clocks and cached
-/// statistics often change once a second.
+/// The minimum time for which the `observe` response must stay the same after a task. Clocks and
+/// cached statistics often change once a second.
 const STABLE_MIN: Duration = Duration::from_millis(1500);
 
-/// The number of further changes from which an answer counts as changing by itself. Fewer can be late
-/// effects of the task, or those of another fault.
+/// After this many further changes, we conclude that a response changes on its own. Fewer changes
+/// could be late effects of the task, or come from another fault.
 const CHANGES_MAX: usize = 3;
 
-/// Runs an operator's task of the description. It is active until the task is done.
+/// Runs one of the target's operator tasks. The fault is active until the task is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RunTask {
@@ -49,7 +52,7 @@ fn first_node() -> Selector {
 
 impl Fault for RunTask {
     fn examples() -> Vec<Self> {
-        // No example fits every target, because each description names its own tasks.
+        // No example fits every target, because each target defines its own tasks.
         Vec::new()
     }
 
@@ -90,12 +93,12 @@ struct TaskAction {
 
 enum TaskState {
     Pending,
-    /// The steps are running. `before` is the answer to `observe` before them.
+    /// The steps are running. `before` is the `observe` response from before they started.
     Running {
         task: Box<Task>,
         before: String,
     },
-    /// The answer to `observe` changed within `took`, as `seen` describes.
+    /// The `observe` response changed within `took`. `seen` describes the change.
     Changed {
         observe: Box<Request>,
         took: Duration,
@@ -106,8 +109,8 @@ enum TaskState {
 }
 
 impl TaskAction {
-    /// Tries a request once. The inner error is the store's answer. A command that cannot be run is an
-    /// error of the environment.
+    /// Sends a request once. The inner error is the store's error response. The outer error means
+    /// that we couldn't run the command, which is an environment error.
     async fn attempt(
         &self,
         ctx: &FaultContext<'_>,
@@ -121,7 +124,8 @@ impl TaskAction {
         }
     }
 
-    /// The control of the task: waits until the answer to `observe` has stayed the same for `time`.
+    /// Runs the task's control: waits until the `observe` response stays the same for `time`, and
+    /// fails if it keeps changing.
     async fn await_stable(
         &self,
         ctx: &FaultContext<'_>,
@@ -147,8 +151,8 @@ impl TaskAction {
         Ok(())
     }
 
-    /// Runs the steps and waits for their effect. Nothing is repeated after the end of the period, but a
-    /// running request is not interrupted, because the store may execute it anyway.
+    /// Runs the steps and waits for their effect. We stop retrying when the period ends, but don't
+    /// interrupt a request in flight, because the store may execute it anyway.
     async fn run(
         &self,
         ctx: &FaultContext<'_>,
@@ -166,7 +170,8 @@ impl TaskAction {
         self.await_change(ctx, period, &task.observe, before).await
     }
 
-    /// Repeats `observe` until its answer differs from `before`, and one last time when the period ends.
+    /// Repeats `observe` until its response differs from `before`, with one last try when the
+    /// period ends.
     async fn await_change(
         &self,
         ctx: &FaultContext<'_>,
@@ -185,7 +190,8 @@ impl TaskAction {
     }
 }
 
-/// Compares the answers to `observe` before and after a task. An empty answer is no evidence.
+/// Compares the `observe` responses before and after a task. An empty response doesn't count as
+/// evidence.
 fn evidence_of_change(observe: &Request, before: &str, after: &str) -> Evidence {
     let title = observe.title();
     if after == before || after.is_empty() {
@@ -206,7 +212,7 @@ fn changes_by_itself(first: &str, second: &str) -> String {
     )
 }
 
-/// Returns the beginning of an answer, quoted and on one line.
+/// Returns the first few characters of a response, quoted and on one line.
 fn excerpt(answer: &str) -> String {
     let line = answer.split_whitespace().collect::<Vec<_>>().join(" ");
     format!("\"{line:.60}\"")
@@ -218,7 +224,7 @@ impl Action for TaskAction {
         let task =
             ctx.task(&self.name).with_context(|| format!("there is no task `{}`", self.name))?;
 
-        // Observe twice, to detect an answer that changes without the task.
+        // Observe twice, to detect a response that changes even without the task.
         let first = self.attempt(ctx, &task.observe).await?;
         tokio::time::sleep(PAUSE).await;
         let second = self.attempt(ctx, &task.observe).await?;
@@ -265,7 +271,7 @@ impl Action for TaskAction {
     async fn control(&mut self, ctx: &FaultContext<'_>) -> Result<(), String> {
         let TaskState::Changed { observe, took, .. } = &self.state else { return Ok(()) };
 
-        // The judge must also learn of the moves of keys that no client uses any more.
+        // The judge must also learn when a key moved that clients no longer use.
         if let Some(owners) = ctx.fresh_status().await.owners() {
             owners.request_all();
         }

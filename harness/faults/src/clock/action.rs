@@ -1,4 +1,5 @@
-//! The action of all clock faults: it sets a skew, and waits until each victim's server has read a wrong clock.
+//! The action shared by all clock faults. It skews the victims' clocks, and checks that each
+//! victim's server actually reads a skewed clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,19 +12,20 @@ use splitbrain_tracer::{ClockKind, Skew};
 
 use crate::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs, Resource};
 
-/// The time between two checks of a victim. Its server may be down at the end of the fault.
+/// How often we check each victim. One check at the end isn't enough, because the server may be
+/// down by then.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the needs of a fault with this skew.
+/// Returns what a fault with this skew needs.
 pub(super) fn needs(skew: Skew) -> Needs {
     Needs { skew, holds: Resource::Clock, ..Needs::from_features(&[Feature::FalseClocks]) }
 }
 
 pub(super) struct SkewAction {
     skew: Skew,
-    /// The wrong clocks that each victim has read.
+    /// The skewed clocks that each victim has read.
     read: BTreeMap<NodeId, Vec<ClockKind>>,
-    /// A source from which each victim has read the real time instead.
+    /// For each victim that bypassed the skew, the source from which it read the real time.
     unshifted: BTreeMap<NodeId, String>,
 }
 
@@ -32,7 +34,7 @@ impl SkewAction {
         SkewAction { skew, read: BTreeMap::new(), unshifted: BTreeMap::new() }
     }
 
-    /// Records which of the wrong clocks each victim has read by now.
+    /// Records which skewed clocks each victim has read so far.
     async fn check(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let wrong: Vec<ClockKind> =
             ClockKind::ALL.into_iter().filter(|clock| self.skew.affects(*clock)).collect();

@@ -12,20 +12,20 @@ use splitbrain_tracer::Skew;
 use super::action::{self, SkewAction};
 use crate::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 
-/// Makes the clocks of nodes run too slow or too fast.
+/// Makes nodes' clocks run too slow or too fast.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClockDrift {
     /// The nodes whose clocks drift.
     pub node: Selector,
-    /// The speed of the clocks, other than `100%`.
+    /// The clock speed; anything but `100%`.
     pub rate: ClockRate,
     /// The clocks that drift.
     #[serde(default, skip_serializing_if = "DriftingClocks::is_both")]
     pub clock: DriftingClocks,
 }
 
-/// The clocks of a node that drift.
+/// Which of a node's clocks drift.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum DriftingClocks {
@@ -42,7 +42,7 @@ impl DriftingClocks {
     }
 }
 
-/// The speed of a clock relative to real time, from `1%` to `10000%`.
+/// A clock's speed relative to real time, from `1%` to `10000%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockRate(u16);
 

@@ -9,15 +9,15 @@ use splitbrain_tracer::{ClockKind, Skew};
 use super::action::{self, SkewAction};
 use crate::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 
-/// Sets a clock of nodes forward or back.
+/// Sets nodes' clocks forward or back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClockJump {
     /// The nodes whose clock jumps.
     pub node: Selector,
-    /// The size of the jump.
+    /// How far the clock jumps.
     pub by: Time,
-    /// The direction of the jump.
+    /// Which way the clock jumps.
     #[serde(default)]
     pub to: JumpDirection,
     /// The clock that jumps.

@@ -9,7 +9,7 @@ use splitbrain_tracer::Skew;
 use super::action::{self, SkewAction};
 use crate::{ClusterView, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 
-/// Sets the wall clock of nodes forward and back many times.
+/// Flips nodes' wall clocks forward and back many times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClockStrobe {
@@ -17,7 +17,7 @@ pub struct ClockStrobe {
     pub node: Selector,
     /// How far the clock is ahead in every other period.
     pub by: Time,
-    /// The time between two steps of the clock.
+    /// The time between two clock steps.
     pub period: Time,
 }
 

@@ -1,4 +1,4 @@
-//! The `disk-error` fault: writes or syncs of a node fail.
+//! The `disk-error` fault: a node's writes or syncs fail.
 
 use async_trait::async_trait;
 use schemars::JsonSchema;
@@ -14,7 +14,7 @@ use crate::{
     Selector, Skip,
 };
 
-/// Makes the writes or syncs of nodes fail with EIO.
+/// Makes nodes' writes or syncs fail with EIO.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskError {
@@ -71,7 +71,7 @@ struct DiskErrorAction {
 }
 
 impl DiskErrorAction {
-    /// Returns the counter of the calls that this fault makes fail.
+    /// Returns how many writes or syncs have failed, whichever this fault targets.
     fn failed(&self, now: &DiskReport) -> u64 {
         match self.on {
             FailingCall::Writes => now.failed_writes,

@@ -16,7 +16,7 @@ use crate::{
     Selector, Skip,
 };
 
-/// Leaves no free space on the disks of nodes.
+/// Makes nodes run out of disk space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskFull {
@@ -80,14 +80,15 @@ impl Fault for DiskFull {
 struct DiskFullAction {
     refuses: FullDiskMode,
     counters: DiskCounters,
-    /// Whether the victims have a file layer. Without one, RLIMIT_FSIZE is set to 0 instead.
+    /// Whether the victims have a file layer. Without one, we set RLIMIT_FSIZE to 0 instead.
     layered: bool,
-    /// The victims for which the kernel reported that limit, or which exited as soon as it was set.
+    /// The victims for which the kernel confirmed the RLIMIT_FSIZE of 0, or that exited as soon as
+    /// we set it.
     limited: Vec<NodeId>,
 }
 
 impl DiskFullAction {
-    /// Makes the disks of the victims full, or frees them again with `None`.
+    /// Makes the victims' disks full, or frees them again if `full` is `None`.
     async fn set_full(
         &self,
         ctx: &FaultContext<'_>,
@@ -115,7 +116,7 @@ impl Action for DiskFullAction {
         for (&node, old_process) in ctx.victims.iter().zip(before) {
             let is_limited = match ctx.process(node).await {
                 Some(process) => !process.may_write_files,
-                // A busy node can fail a write and exit before its limit is read.
+                // A busy node can fail a write and exit before we read its limit.
                 None => old_process.is_some(),
             };
             if is_limited {
@@ -159,7 +160,8 @@ impl DiskFullAction {
         }
     }
 
-    /// Returns the evidence without a file layer. Only an exit proves that a victim tried to write.
+    /// Returns the evidence when there is no file layer. In that case, only an exit proves that a
+    /// victim tried to write.
     fn effect_of_limits(&self, ctx: &FaultContext<'_>) -> Evidence {
         for node in ctx.victims {
             if !self.limited.contains(node) {

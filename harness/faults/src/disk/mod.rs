@@ -1,4 +1,8 @@
-//! Faults of disks and of stored data.
+//! Faults that affect disks and stored data.
+//!
+//! Some act on a running node: `disk-error`, for example, makes its syncs fail with EIO. Others
+//! damage the data while the node is down: `disk-flip` kills the node, flips one bit in a file, and
+//! restarts it.
 
 pub(crate) mod error;
 pub(crate) mod flip;

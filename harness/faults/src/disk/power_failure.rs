@@ -1,4 +1,4 @@
-//! The `power-failure` fault: a power failure, which loses all unsynced data.
+//! The `power-failure` fault: nodes crash and lose all unsynced data.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,13 +9,13 @@ use splitbrain_record::OnData;
 use crate::support::power_failure::{self, PowerCutAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
-/// Cuts the power of nodes, so that they lose all unsynced data.
+/// Simulates a power failure, in which nodes lose all unsynced data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PowerFailure {
     /// The nodes that lose power.
     pub node: Selector,
-    /// How long they stay down, at most 10s.
+    /// How long the nodes stay down, at most 10s.
     #[serde(default = "power_failure::default_down")]
     pub down: Time,
 }

@@ -11,7 +11,7 @@ use splitbrain_targets::description::Files;
 use crate::support::damage::{self, Damage, DamageAction};
 use crate::{ClusterView, Fault, InRandomPlans, Needs, Problem, ResolvedFault, Selector, Skip};
 
-/// The limit on `age`, because the end of a run may have to wait that long.
+/// The maximum `age`. We need a limit because a run may have to wait that long before it can end.
 const AGE_MAX: Time = Time::from_secs(30);
 
 /// Kills a node, restores an old copy of its data, and restarts it.
@@ -21,7 +21,7 @@ const AGE_MAX: Time = Time::from_secs(30);
 pub struct DiskRollback {
     /// The node whose data is rolled back.
     pub node: Selector,
-    /// The age of the copy when it is restored, at most 30s.
+    /// How old the copy is when it is restored, at most 30s.
     pub age: Time,
     /// The files to restore. All by default.
     pub files: Option<Files>,
@@ -35,7 +35,7 @@ impl Fault for DiskRollback {
     fn needs(&self) -> Needs {
         Needs {
             preparation: self.age,
-            // A correct store may lose writes if a node silently forgets what it has acknowledged.
+            // Even a correct store may lose writes if a node silently forgets what it acknowledged.
             in_random_plans: InRandomPlans::Never,
             ..damage::needs(self.files.as_ref())
         }

@@ -1,4 +1,4 @@
-//! The `disk-slow` fault: every sync of a node takes longer.
+//! The `disk-slow` fault: a node's syncs take longer.
 
 use async_trait::async_trait;
 use schemars::JsonSchema;
@@ -17,13 +17,13 @@ use crate::{
 /// The longest delay that the file layer accepts.
 const DELAY_MAX: Time = Time::from_secs(10);
 
-/// Delays every sync of nodes.
+/// Delays every disk sync on the selected nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskSlow {
     /// The nodes whose disk is slow.
     pub node: Selector,
-    /// The delay of each sync, 1ms to 10s.
+    /// The delay per sync, 1ms to 10s.
     pub by: Time,
 }
 

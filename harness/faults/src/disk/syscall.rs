@@ -26,7 +26,7 @@ pub struct Syscall {
     pub error: Option<CallError>,
 }
 
-/// An error of a system call.
+/// The error that a system call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum CallError {
@@ -52,7 +52,7 @@ impl HasSelector for Syscall {
 }
 
 impl Fault for Syscall {
-    /// None, because the fault means nothing without a trigger.
+    /// There are no examples, because this fault is meaningless without a trigger.
     fn examples() -> Vec<Self> {
         Vec::new()
     }
@@ -90,7 +90,7 @@ impl Fault for Syscall {
 
 struct SyscallAction {
     error: Option<Errno>,
-    /// The call, and the time since which this fault has held it.
+    /// The held call, and when this fault started holding it.
     call: Option<(HeldCall, Instant)>,
     evidence: Evidence,
 }

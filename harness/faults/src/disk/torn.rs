@@ -12,14 +12,14 @@ use splitbrain_record::OnData;
 use crate::support::power_failure::{self, PowerCutAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
-/// Cuts the power of nodes in the middle of writes, so that only some unsynced sectors survive.
+/// Simulates a power failure in the middle of writes, so that only some unsynced sectors survive.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskTorn {
     /// The nodes that lose power.
     pub node: Selector,
-    /// How long they stay down, at most 10s.
+    /// How long the nodes stay down, at most 10s.
     #[serde(default = "power_failure::default_down")]
     pub down: Time,
     /// The seed that chooses the surviving sectors. Random by default.

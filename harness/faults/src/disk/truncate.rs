@@ -30,7 +30,7 @@ impl Fault for DiskTruncate {
 
     fn needs(&self) -> Needs {
         Needs {
-            // A correct store may lose writes if a node silently forgets what it has acknowledged.
+            // Even a correct store may lose writes if a node silently forgets what it acknowledged.
             in_random_plans: InRandomPlans::Never,
             ..damage::needs(self.files.as_ref())
         }

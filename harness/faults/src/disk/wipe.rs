@@ -66,7 +66,8 @@ impl Fault for Wipe {
         let action = WipeAction { node, before, data: None, survived: false };
         let mut fault = ResolvedFault::new(vec![node], action);
         if needs_majority {
-            // Another fault could break the majority from which the node recovers.
+            // Reserve every node: another fault could break the majority that this node recovers
+            // from.
             fault.reserves = view.nodes.clone();
         }
         Ok(fault)
@@ -117,7 +118,8 @@ impl Action for WipeAction {
     }
 }
 
-/// Verifies that the new data directory of `node` is another one, and has no old link to the outside.
+/// Verifies that `node` really lost its data: the data directory must be a new one, and must not
+/// keep any old symlink that points outside it.
 fn check_nothing_kept(node: NodeId, old: &Listing, new: &Listing) -> Result<(), String> {
     let kept_link = old.outside_links.iter().find(|link| new.outside_links.contains(link));
     if let Some((link, target)) = kept_link {

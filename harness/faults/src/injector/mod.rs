@@ -1,10 +1,14 @@
-//! Executes the faults of a plan: waits for their time or condition, injects them, heals them, and
-//! records their evidence.
+//! Executes a plan's faults: waits for each one's start, injects it, heals it, and records its
+//! evidence.
+//!
+//! For example, with `kill: { node: leader, at: 3s, for: 2s }`, we sleep until 3 s, find that n1 is
+//! the leader, reserve n1 and kill it. Two seconds later we restart n1, release it, and record that
+//! it has a new process.
 //!
 //! Each fault has its own task, so that no heal waits for another fault. Faults planned for the
 //! same time start in plan order. With `in_order`, as in a replay, a fault also waits until all
-//! earlier faults have started or were skipped. When the load ends, pending faults are skipped and
-//! active faults are healed at once.
+//! earlier faults have started or were skipped. When the load ends, we skip pending faults and heal
+//! active ones at once.
 
 mod start;
 #[cfg(test)]
@@ -41,7 +45,7 @@ use super::{
 };
 use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
 
-/// Starts the faults of a run.
+/// Starts a run's faults.
 #[derive(Clone)]
 pub struct Injector {
     /// The cluster.
@@ -50,11 +54,11 @@ pub struct Injector {
     pub status: watch::Receiver<ClusterStatus>,
     /// Returns the number of writes acknowledged so far by one node, or by all for `None`.
     pub acknowledged: Arc<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
-    /// Holds the client of a write that triggers a fault.
+    /// Holds back a client whose write triggers a fault.
     pub acknowledgements: Arc<Acknowledgements>,
     /// The event log, which receives every step of every fault.
     pub events: Arc<EventLog>,
-    /// The clock of the run.
+    /// The run's clock.
     pub clock: Clock,
     /// If `testbed` is a service, the injector for the whole run.
     pub parent: Option<Arc<Injector>>,
@@ -68,7 +72,7 @@ pub struct Injection {
     shared: Arc<SharedState>,
     /// The records that [`Injection::heal_all`] has collected and not yet returned.
     records: Vec<FaultRecord>,
-    /// The first error of the tasks that it has collected.
+    /// The first error among the tasks that `heal_all` has collected.
     error: Option<anyhow::Error>,
 }
 
@@ -78,7 +82,7 @@ impl Injector {
         self.parent.as_deref().unwrap_or(self)
     }
 
-    /// Returns the injector for the service with this name, or for the whole run if there is no such service.
+    /// Returns the named service's injector, or the root injector if no such service exists.
     fn within(&self, name: &str) -> Injector {
         let root = self.root().clone();
         match root.testbed.service(name) {
@@ -89,7 +93,7 @@ impl Injector {
         }
     }
 
-    /// Returns the injector for the cluster in which an event happens: the one that it names, or else ours.
+    /// Returns the injector for the cluster that `awaited` names, or ours if it names none.
     pub(super) fn observing(&self, awaited: &Awaited) -> Injector {
         match &awaited.node {
             None | Some(Selector::Source) => self.clone(),
@@ -97,7 +101,7 @@ impl Injector {
         }
     }
 
-    /// Returns the processes that each name stands for. A service has names for its own processes too.
+    /// Maps each name to its processes. Within a service, this includes the service's own names.
     pub(super) fn names(&self) -> BTreeMap<String, Vec<NodeId>> {
         let mut names = self.root().testbed.named_processes();
         for (name, processes) in self.testbed.named_processes() {
@@ -128,8 +132,9 @@ impl Injector {
         let mut previous = None;
         for fault in plan.faults.iter().cloned() {
             let mut turn = Turn::default();
-            // Faults with a fixed time start in the order of the plan: each waits until the previous one
-            // has `passed` the turn on. A fault with a condition does not, as that may never hold.
+            // Faults with a fixed time start in plan order: each waits until the previous one has
+            // `passed` its turn. Conditional faults are left out, as their condition may never
+            // hold.
             if matches!(fault.start, Start::At(_)) {
                 turn.previous = previous.replace(turn.passed.subscribe());
             }
@@ -172,7 +177,7 @@ impl Injection {
 
     /// Returns a future that ends when every fault is healed, skipped or has failed.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
-        // Only the tasks have receivers.
+        // Only the tasks hold receivers, so the channel closes when the last task ends.
         let over = self.over.clone();
         async move { over.closed().await }
     }
@@ -183,12 +188,12 @@ impl Injection {
         async move { _ = failed.subscribe().wait_for(|failed| *failed).await }
     }
 
-    /// Heals all active faults, and returns a record for every fault that no earlier call has returned.
-    /// Failures of the target are part of the records. Further faults can be added afterwards.
+    /// Heals all active faults, and returns every fault record that no earlier call returned.
+    /// Target failures are part of the records. More faults can be added afterwards.
     ///
     /// The second value is an error if the environment prevented an injection or a heal.
     ///
-    /// If the future is dropped, the heals go on, and the next call returns their records.
+    /// If the future is dropped, the heals continue, and the next call returns their records.
     pub async fn heal_all(&mut self) -> (Vec<FaultRecord>, anyhow::Result<()>) {
         self.over.send_replace(true);
         while let Some(joined) = self.tasks.join_next().await {
@@ -211,11 +216,11 @@ impl Injection {
     }
 }
 
-/// State shared by the fault tasks of a run.
+/// State shared by a run's fault tasks.
 #[derive(Clone)]
 struct SharedState {
     injector: Injector,
-    /// The time from which the times of the plan count.
+    /// The moment that the plan's times are relative to.
     began: Micros,
     reservations: Arc<Reservations>,
     in_order: bool,
@@ -226,9 +231,9 @@ struct SharedState {
 }
 
 impl SharedState {
-    /// Returns the latest state of the cluster, from which a fault chooses its victims. `leader` and
-    /// `followers` are those of `group`, and empty without one. The caller fills in `faulted`, the nodes
-    /// under other faults, and `source`, the node at which the fault's trigger fired.
+    /// Returns the latest cluster state, from which a fault chooses its victims. `leader` and
+    /// `followers` refer to `group`, and are empty without a group. The caller fills in `faulted`
+    /// (the nodes under other faults) and `source` (the node where the trigger fired).
     fn view(&self, group: Option<GroupId>) -> ClusterView {
         let status = self.injector.status.borrow();
         let nodes: Vec<NodeId> = status.nodes().collect();
@@ -260,7 +265,7 @@ impl SharedState {
         }
     }
 
-    /// Converts a time of the plan to an instant.
+    /// Converts a time in the plan to an instant.
     fn instant_at(&self, time: Duration) -> Instant {
         let since_run_began = Micros(self.began.0 + micros(time).0);
         self.injector.clock.instant(since_run_began).into()
@@ -279,40 +284,40 @@ struct FaultTask {
     over: watch::Receiver<bool>,
     fault: PlannedFault,
     rng: Stream,
-    /// The group in which the victims are chosen by their role, once it is known.
+    /// The group that roles such as `leader` refer to, once we know it.
     group: Option<GroupId>,
-    /// The node at which the event happened that triggered the fault.
+    /// The node where the fault's trigger fired.
     source: Option<NodeId>,
     /// The client whose write triggered the fault. It waits until the fault is active.
     client: Option<HeldClient>,
-    /// The status of the nodes just before the injection.
+    /// The cluster status just before the injection.
     before: ClusterStatus,
     turn: Turn,
 }
 
-/// The place of a fault in the order in which faults start. By default it waits for no other fault.
+/// A fault's place in the start order. By default, a fault waits for no other.
 #[derive(Default)]
 struct Turn {
-    /// Becomes true, or is closed, when the previous fault of the plan allows this one to start.
+    /// Becomes true, or is closed, when the plan's previous fault lets this one start.
     previous: Option<watch::Receiver<bool>>,
-    /// Whether the next fault of the plan may start.
+    /// Whether the plan's next fault may start.
     passed: watch::Sender<bool>,
 }
 
 impl Turn {
-    /// Allows the next fault of the plan to start.
+    /// Lets the plan's next fault start.
     fn pass(&self) {
         self.passed.send_replace(true);
     }
 }
 
-/// The time at which a fault became active, and the writes acknowledged until then.
+/// When a fault became active, and how many writes were acknowledged by then.
 struct Activation {
     instant: Instant,
     baseline: WriteCounts,
 }
 
-/// The reason why an active period ended.
+/// Why an active period ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EndReason {
     /// It is time to heal, or the action has finished.
@@ -321,11 +326,10 @@ enum EndReason {
     LeaderChanged,
 }
 
-/// The reason why a fault was skipped.
 struct SkipReason(String);
 
 impl FaultTask {
-    /// Takes the fault from its wait to its heal. The result is an error only if the environment failed.
+    /// Runs the fault from start to finish. Returns an error only if the environment failed.
     async fn run(mut self) -> (FaultRecord, anyhow::Result<()>) {
         let mut record = self.initial_record();
         let fault = match self.wait_and_resolve(&mut record).await {
@@ -349,7 +353,7 @@ impl FaultTask {
         (record, result)
     }
 
-    /// Executes the fault, but gives up if it is not healed in time after the end of the load.
+    /// Executes the fault, but gives up if it isn't healed in time after the load ends.
     async fn execute_with_timeout(
         &mut self,
         fault: ResolvedFault,
@@ -373,7 +377,7 @@ impl FaultTask {
         }
     }
 
-    /// Records `error` if it is a failure of the target. Returns any other error, with the fault's name.
+    /// Records `error` if it is a target failure. Otherwise returns it, with the fault's name.
     fn record_target_failure(
         &self,
         error: anyhow::Error,
@@ -389,7 +393,7 @@ impl FaultTask {
         Ok(())
     }
 
-    /// Returns the record of the fault with everything that the plan says about it.
+    /// Creates the fault's record, filled in with everything we know from the plan.
     fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         let Injector { testbed, status, .. } = &self.shared.injector;
@@ -429,18 +433,17 @@ impl FaultTask {
         let mut injections = Vec::new();
         loop {
             let ended = self.inject_and_hold(&mut fault, record, &mut activation).await;
-            // After a change of leader the fault only moves on, so this heal is not recorded as its end.
+            // After a leader change the fault just moves on, so don't record this heal as its end.
             let has_leader_changed = matches!(ended, Ok(EndReason::LeaderChanged));
             if !has_leader_changed {
                 self.begin_heal(record);
             }
 
-            // Heal after an error too: the fault may be partly active on nodes that outlive the
-            // run.
+            // Heal even after an error: the fault may be partly active on nodes that outlive us.
             let (action, ctx) = fault.on(testbed);
             let healed = action.heal(&ctx).await;
 
-            // After an error of the environment, that error takes the place of the evidence.
+            // After an environment error, record that error instead of the evidence.
             if let Err(error) = &ended
                 && !error.is::<TargetFailure>()
             {
@@ -449,15 +452,14 @@ impl FaultTask {
             }
 
             let evidence = action.evidence(&ctx).await;
-            // If this fault paused its victims, others may have killed some. The evidence then says so.
+            // Other faults may have killed victims that we paused. If so, say it in the evidence.
             let kills = ctx.reservation.map(Reservation::kills).unwrap_or_default();
             effects.push(evidence.map(|seen| with_kills(seen, &kills)));
             record.killed_by.extend(kills);
             injections.push(fault);
 
             if !has_leader_changed || healed.is_err() {
-                // This was the last injection. A failure of the store is returned only after the evidence
-                // is recorded.
+                // This was the last injection. Record the evidence before returning a failure.
                 self.finish_record(record, effects, healed)?;
                 ended?;
                 break;
@@ -476,7 +478,7 @@ impl FaultTask {
         Ok(())
     }
 
-    /// Records that the injection begins, and allows the next fault of the plan to start.
+    /// Records that the injection is starting, and lets the plan's next fault start.
     fn begin_injection(&mut self, fault: &ResolvedFault, record: &mut FaultRecord) -> Activation {
         self.record_victims(fault, record);
         let injector = &self.shared.injector;
@@ -484,7 +486,7 @@ impl FaultTask {
         let baseline = WriteCounts::read(injector, &self.shared.nodes_of(&fault.victims));
 
         record.requested = Some(injector.clock.now());
-        // This stays in the record only if the task is given up before it has evidence.
+        // This stays in the record only if we give up on the task before it has evidence.
         record.effect = Effect::None("the run ended before it was healed".to_string());
         self.report(FaultStep::Requested {
             victims: record.victims.clone(),
@@ -513,8 +515,8 @@ impl FaultTask {
         Some(fault)
     }
 
-    /// Frees the nodes of a healed fault. If it has destroyed data, the cluster lacks a copy until the
-    /// victims have caught up, so the fault holds its nodes until then.
+    /// Releases a healed fault's nodes. If the fault destroyed data, the cluster is one copy short
+    /// until the victims catch up, so we keep the nodes reserved until then.
     fn release(&self, record: &FaultRecord) {
         let id = record.id;
         let reservations = self.shared.reservations.clone();
@@ -531,10 +533,9 @@ impl FaultTask {
         });
     }
 
-    /// Withdraws the evidence of a healed fault if that of one of its `injections` also appears without
-    /// the fault.
+    /// Runs each injection's control, and withdraws the evidence if it appears without the fault.
     async fn check_evidence(&self, injections: Vec<ResolvedFault>, record: &mut FaultRecord) {
-        // The controls run concurrently, because all must end within the time limit of one heal.
+        // Run the controls concurrently, because they must all finish within one heal timeout.
         let mut controls = Vec::new();
         for injection in injections {
             controls.push(run_control(injection, self.shared.injector.testbed.clone()));
@@ -547,18 +548,18 @@ impl FaultTask {
         }
     }
 
-    /// Measures for how long TCP still holds back what a healed network fault has made it repeat.
+    /// Measures how much longer TCP's retransmission backoff will delay traffic after a heal.
     fn backoff(&self, record: &FaultRecord) -> Option<Micros> {
         if record.links.is_empty() {
             return None;
         }
 
-        // A lasting error ends the run when the audit asks again.
+        // Ignore errors here. If the error persists, it ends the run when the audit asks again.
         let backoff = self.shared.injector.testbed.links().backoff().ok()?;
         (!backoff.is_zero()).then(|| micros(backoff))
     }
 
-    /// Records that the final heal of the fault begins.
+    /// Records that the fault's final heal is starting.
     fn begin_heal(&self, record: &mut FaultRecord) {
         record.heal_requested = Some(self.shared.injector.clock.now());
         self.shared.reservations.begin_heal(record.id);
@@ -580,8 +581,7 @@ impl FaultTask {
         action.inject(&ctx).await?;
         drop(client);
 
-        // If this fault only pauses its victims, other faults may now kill them without waiting for its
-        // heal.
+        // If we only paused the victims, other faults may now kill them without waiting for us.
         if let Some(reservation) = ctx.reservation
             && self.fault.fault.needs().resource() == Resource::Scheduling
         {
@@ -667,8 +667,7 @@ impl FaultTask {
         std::future::pending().await
     }
 
-    /// Waits until a node other than the victims leads. Never returns unless the fault has
-    /// `follow`.
+    /// Waits until a non-victim becomes the leader. Never returns unless the fault has `follow`.
     async fn await_other_leader(&self, victims: &[NodeId]) {
         let (Some(FollowRule::Leader), Some(group)) = (self.fault.follow, self.group) else {
             return std::future::pending().await;
@@ -683,8 +682,8 @@ impl FaultTask {
         }
     }
 
-    /// Completes the record of a fault with its evidence and, if it succeeded, its heal, which also
-    /// frees its nodes. Returns `healed`.
+    /// Adds the evidence to a fault's record. If the heal succeeded, also records the heal and
+    /// releases the fault's nodes. Returns `healed`.
     fn finish_record(
         &self,
         record: &mut FaultRecord,
@@ -719,7 +718,7 @@ impl FaultTask {
         self.shared.injector.events.emit(Event::Note(format!("fault {id} {kind} {what}")));
     }
 
-    /// Begins the wait for `until`, if the fault has one.
+    /// Starts waiting for the `until` condition, if the fault has one.
     fn end_wait(&self, victims: &[NodeId], activation: &Activation) -> Option<Wait<'_>> {
         let End::Until { condition, .. } = &self.fault.end else { return None };
         let needs = self.fault.fault.needs();
@@ -736,7 +735,7 @@ impl FaultTask {
         Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
     }
 
-    /// Returns a future that ends at `deadline`, at the time `before`, or with the load.
+    /// Returns a future that completes at `deadline`, at `before`, or when the load ends.
     fn time_up(&self, deadline: Instant) -> impl Future<Output = ()> + use<> {
         let deadline = self.limit().map_or(deadline, |limit| limit.min(deadline));
         let mut over = self.over.clone();
@@ -762,7 +761,7 @@ impl FaultTask {
     }
 }
 
-/// Checks that the evidence of a healed injection does not also appear without it.
+/// Checks that a healed injection's evidence doesn't also appear without the fault.
 async fn run_control(
     mut injection: ResolvedFault,
     testbed: Arc<dyn Testbed>,
@@ -776,7 +775,7 @@ fn first_line(error: &anyhow::Error) -> String {
     format!("{error:#}").lines().next().unwrap_or_default().to_string()
 }
 
-/// Adds to the evidence of a fault which of its victims other faults have killed.
+/// Appends a note to the evidence for each victim that another fault killed.
 fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
     for (node, by) in kills {
         seen.push_str(&format!("; then fault {} hit {node}", by.0));
@@ -784,7 +783,7 @@ fn with_kills(mut seen: String, kills: &[(NodeId, FaultId)]) -> String {
     seen
 }
 
-/// Waits until the whole condition is met or cannot be any more, or forever if there is none.
+/// Waits until the condition is met or can no longer be met. Without one, waits forever.
 async fn until_met(wait: Option<&mut Wait<'_>>) {
     let Some(wait) = wait else { return std::future::pending().await };
     if wait.event(|_| Ok(())).await.is_ok() {

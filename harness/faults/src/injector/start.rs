@@ -1,4 +1,7 @@
-//! The start of a fault: waits for its time or its condition, and chooses and reserves its victims.
+//! Starts a fault: waits for its time or condition, then chooses and reserves its victims.
+//!
+//! For example, if `kill: { node: leader }` is due during an election, there is no leader to kill
+//! yet. We retry until one appears, and skip the fault if that takes longer than `MAX_WAIT`.
 
 use std::time::Duration;
 
@@ -19,15 +22,15 @@ use crate::{ClusterView, MAX_WAIT, ResolvedFault, Skip};
 /// How often reservations are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The event on which a fault starts.
+/// The event that triggered a fault.
 struct StartEvent {
     occurrence: Occurrence,
-    /// The fault, if its victims were reserved at the moment of the event.
+    /// The resolved fault, if we reserved its victims as soon as the event happened.
     reserved: Option<ResolvedFault>,
 }
 
 impl FaultTask {
-    /// Waits for the start of the fault, and then chooses and reserves its victims.
+    /// Waits until the fault is due, then chooses and reserves its victims.
     pub(super) async fn wait_and_resolve(
         &mut self,
         record: &mut FaultRecord,
@@ -45,8 +48,7 @@ impl FaultTask {
         }
     }
 
-    /// Waits for the condition on which the fault starts, records how the wait ended, and chooses the
-    /// victims.
+    /// Waits for the fault's start condition, records how the wait ended, and chooses the victims.
     async fn resolve_when(
         &mut self,
         condition: &Condition,
@@ -66,7 +68,7 @@ impl FaultTask {
             return Err(SkipReason(why.to_string()));
         }
 
-        // A condition on the state alone has no event.
+        // A condition that only tests the cluster state has no event.
         let Some(StartEvent { occurrence, reserved }) = event else {
             return self.resolve().await;
         };
@@ -74,8 +76,8 @@ impl FaultTask {
             Some(fault) => fault,
             None => self.resolve().await?,
         };
-        // Keep the system call or the client that caused the event, so that it goes on waiting for the
-        // fault.
+        // Hold on to the system call or client that caused the event, so that it keeps waiting for
+        // the fault.
         fault.action.triggered(occurrence.call);
         self.client = occurrence.client;
         record.trigger = Some(occurrence.record);
@@ -97,7 +99,7 @@ impl FaultTask {
                 _ = self.unless_load_ends(wait.state()).await;
                 Some(StartEvent { occurrence, reserved })
             }
-            // The condition has no event, so only the state is awaited.
+            // The condition has no event, so we only wait for the state.
             Ok(None) => {
                 tokio::select! {
                     () = wait.state() => {}
@@ -109,8 +111,9 @@ impl FaultTask {
         }
     }
 
-    /// Takes an event as the start of the fault. For a held system call it reserves the victims at
-    /// once, or rejects the event: the call must not wait for another fault, whose heal may need it.
+    /// Decides whether an event starts the fault. For a held system call, we either reserve the
+    /// victims right away or reject the event. We can't keep the call waiting for another fault,
+    /// because that fault's heal may need the call to finish.
     fn accept(&mut self, event: &Occurrence) -> Result<Option<ResolvedFault>, String> {
         self.source = Some(event.record.node);
         if event.call.is_none() {
@@ -168,7 +171,7 @@ impl FaultTask {
         }
     }
 
-    /// Returns the rest of the period for which the workload has asked for no faults.
+    /// Returns the time left in the fault-free period that the workload asked for, if any.
     fn quiet_period(&self) -> Option<Duration> {
         let until = *self.shared.injector.testbed.quiet_until()?.borrow();
         until.checked_duration_since(std::time::Instant::now())
@@ -185,7 +188,7 @@ impl FaultTask {
         Ok(())
     }
 
-    /// Skips the fault if its time `before` has come.
+    /// Skips the fault if its `before` time has passed.
     fn skip_if_too_late(&self) -> Result<(), SkipReason> {
         if let Some(before) = self.fault.before
             && Instant::now() >= self.shared.instant_at(before.duration())
@@ -195,8 +198,9 @@ impl FaultTask {
         Ok(())
     }
 
-    /// Chooses the group to which the roles of the fault refer: the current owner of its key, or else
-    /// once a random group that owns a key. A fault without a role has none in a sharded store.
+    /// Chooses the group that the fault's roles refer to. If the selector names a key, that is the
+    /// key's current owner. Otherwise we pick a random group that owns a key, and stick with it. In
+    /// a sharded store, a fault without a role has no group.
     fn choose_group(&mut self) {
         let owners = self.shared.injector.status.borrow().owners();
         let Some(owners) = owners else {
@@ -227,15 +231,16 @@ impl FaultTask {
         })
     }
 
-    /// Sleeps until a time of the plan, unless the load ends first.
+    /// Sleeps until the plan time `at`, unless the load ends first.
     async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
         let instant = self.shared.instant_at(at);
         self.unless_load_ends(tokio::time::sleep_until(instant)).await
     }
 }
 
-/// Chooses the victims of a fault, given the nodes that other faults hold. The `faulted` nodes are under
-/// another fault. The `reserved` ones are those of them that this fault cannot share with the other.
+/// Chooses a fault's victims, avoiding the nodes that other faults hold. In `occupied`, the
+/// `faulted` nodes are under another fault, and the `reserved` nodes are the subset that this fault
+/// can't share.
 fn choose_victims(
     planned: &PlannedFault,
     view: ClusterView,
@@ -250,8 +255,8 @@ fn choose_victims(
     let avoiding_faulted = ClusterView { faulted: faulted.clone(), ..view.clone() };
     let mut attempt = planned.fault.resolve(&avoiding_faulted, rng);
 
-    // Instead of waiting, share a node with a compatible fault. Failing that, let the plan's `otherwise`
-    // node stand in for the selected role; in a replay, that is the recorded victim.
+    // Rather than wait, share a node with a compatible fault. Failing that, let the plan's
+    // `otherwise` node stand in for the selected role; in a replay, that is the recorded victim.
     let avoiding_reserved = ClusterView { faulted: reserved.clone(), ..view };
     if must_wait(&attempt) && faulted != reserved {
         attempt = planned.fault.resolve(&avoiding_reserved, rng);
@@ -263,7 +268,7 @@ fn choose_victims(
     }
     let resolved = attempt?;
 
-    // With `keep`, the fault waits as long as it would leave no majority of nodes without a fault.
+    // With `keep`, wait as long as this fault would leave no healthy majority.
     if planned.keep.is_some_and(|keep| !keep.allows(&avoiding_faulted, &resolved)) {
         return Err(Skip::wait(format!("faults on {} would leave no majority", faulted.len())));
     }

@@ -1,4 +1,4 @@
-//! Tests of the injector that need no processes.
+//! Injector tests that need no processes.
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -17,13 +17,13 @@ use splitbrain_testbed::{
 use super::*;
 use crate::AnyFault;
 
-/// A testbed with one task, whose step makes n2 the leader. After that step, the answer to `observe`
+/// A testbed with one task, whose step makes n2 the leader. After that step, the `observe` response
 /// changes once at n2, but keeps changing at n1.
 struct TaskTestbed {
     status: watch::Sender<ClusterStatus>,
-    /// The answer to `observe` of each node at which the step has run. The others answer 0.
+    /// The `observe` response for each node where the step has run. Other nodes return 0.
     answers: Mutex<BTreeMap<NodeId, u32>>,
-    /// The node of each request so far.
+    /// The node that each request so far was sent to.
     asked: Mutex<Vec<NodeId>>,
 }
 

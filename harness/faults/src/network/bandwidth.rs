@@ -1,4 +1,4 @@
-//! The `bandwidth` fault: the links of a node carry a limited number of bytes per second.
+//! The `bandwidth` fault: a node's links carry a limited number of bytes per second.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,14 +15,14 @@ use splitbrain_testbed::network::{DelayStats, LinkProfile};
 use crate::support::links::{Direction, LinkSelection, Scope};
 use crate::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
 
-/// Limits the bytes per second on the links of nodes.
+/// Limits the bytes per second on nodes' links.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bandwidth {
     /// The nodes whose links are limited.
     pub node: Option<Selector>,
-    /// Single directed links such as `n1->n2`, instead of `node`.
+    /// Individual directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The bytes per second on each link, shared by all its connections.

@@ -1,4 +1,4 @@
-//! The `delay` fault: all bytes on the links of a node arrive late.
+//! The `delay` fault: all traffic on a node's links arrives late.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,14 +15,14 @@ use crate::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selecto
 /// The longest delay. It already exceeds every client timeout.
 const DELAY_MAX: Time = Time::from_secs(60);
 
-/// Delays the bytes on the links of nodes.
+/// Delays the traffic on nodes' links.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Delay {
     /// The nodes whose links are delayed.
     pub node: Option<Selector>,
-    /// Single directed links such as `n1->n2`, instead of `node`.
+    /// Individual directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The one-way delay, 1ms to 60s.
@@ -30,7 +30,7 @@ pub struct Delay {
     /// The time over which the delay grows evenly from zero to `by`. By default it applies at once.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ramp: Time,
-    /// The random variation of the delay, up and down. At most `by`.
+    /// How much the delay varies at random, up and down. At most `by`.
     #[serde(default)]
     pub spread: Time,
     /// The direction to delay, as seen from the victims. Both by default.

@@ -20,14 +20,14 @@ use crate::{
     Skip,
 };
 
-/// Resets the connections of nodes at their own end only; the other ends do not notice.
+/// Resets nodes' connections at their own end only; the other end is not notified.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HalfOpen {
     /// The nodes that lose their connections.
     pub node: Option<Selector>,
-    /// Single links instead of `node`. With `n1->n2`, `n1` loses its connections with `n2`.
+    /// Individual links instead of `node`. With `n1->n2`, `n1` loses its connections with `n2`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The links whose connections are affected.

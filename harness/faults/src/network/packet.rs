@@ -21,7 +21,7 @@ use crate::{
     Selector, Skip,
 };
 
-/// The default of `hold`. It exceeds the usual intervals between heartbeats.
+/// The default for `hold`. It is longer than a typical heartbeat interval.
 const HOLD: Time = Time::from_millis(150);
 
 const HOLD_MAX: Time = Time::from_secs(10);
@@ -33,7 +33,7 @@ const HOLD_MAX: Time = Time::from_secs(10);
 pub struct Packet {
     /// The nodes whose links to other nodes are affected.
     pub node: Option<Selector>,
-    /// Single directed links such as `n1->n2`, instead of `node`.
+    /// Individual directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The direction to affect, as seen from the victims. Both by default.
@@ -44,7 +44,7 @@ pub struct Packet {
     pub duplicate: Option<Percent>,
     /// The percentage of packets that are held back, so that later ones overtake them.
     pub reorder: Option<Percent>,
-    /// How long those packets are held back, 1ms to 10s. Default: 150ms.
+    /// How long reordered packets are held back, 1ms to 10s. Default: 150ms.
     pub hold: Option<Time>,
 }
 
@@ -53,7 +53,7 @@ impl Packet {
         LinkSelection::new(&self.node, &self.links, self.direction, Scope::Peers)
     }
 
-    /// Returns the shares that are given, each with its key.
+    /// Returns the percentages that are set, each with its YAML key.
     fn shares(&self) -> impl Iterator<Item = (&'static str, Percent)> + use<> {
         let all = [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder)];
         all.into_iter().filter_map(|(key, share)| Some((key, share?)))
@@ -136,7 +136,7 @@ struct PacketAction {
 }
 
 impl PacketAction {
-    /// Returns the effects of this fault, each with the number of packets in `stats` that had it.
+    /// Returns each effect that this fault uses, with the number of packets in `stats` that it hit.
     fn effects(&self, stats: PacketStats) -> Vec<(&'static str, u64)> {
         let all = [
             (self.profile.loss, "dropped", stats.dropped),

@@ -19,14 +19,14 @@ use crate::{
 /// The shortest interval between resets that still lets a connection carry a request.
 const AGAIN_MIN: Time = Time::from_millis(10);
 
-/// Resets the established connections of nodes, once or repeatedly.
+/// Resets nodes' established connections, once or repeatedly.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Reset {
     /// The nodes whose connections are reset.
     pub node: Option<Selector>,
-    /// Single directed links such as `n1->n2`, instead of `node`.
+    /// Individual directed links such as `n1->n2`, instead of `node`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
     /// The links whose connections are reset.

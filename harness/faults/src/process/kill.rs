@@ -31,7 +31,7 @@ pub struct Kill {
 }
 
 impl Kill {
-    /// Creates a kill whose heal starts all victims.
+    /// Creates a kill that restarts all its victims when it is healed.
     pub fn new(node: Selector) -> Kill {
         Kill { node, order: Vec::new(), apart: Time::ZERO }
     }
@@ -96,12 +96,12 @@ impl Fault for Kill {
 struct KillAction {
     order: Vec<NodeId>,
     apart: Time,
-    /// The nodes of `order` that have been started.
+    /// The nodes in `order` that we already restarted.
     started: Vec<NodeId>,
     before: ProcessSnapshot,
-    /// Processes of the victims that survived the kill.
+    /// The victims' processes that survived the kill.
     survivors: Vec<(NodeId, u32)>,
-    /// The system call that waits until the victims are dead.
+    /// The triggering system call, which we hold until the victims are dead.
     call: Option<HeldCall>,
 }
 
@@ -118,7 +118,7 @@ impl Action for KillAction {
 
         for &node in ctx.victims {
             for process in ctx.processes(node).await {
-                // The supervisor of an external node may already have replaced its process.
+                // An external node's supervisor may already have replaced its process.
                 if !process.is_from_command() || self.before.has(&process) {
                     self.survivors.push((node, process.pid));
                 }
@@ -144,7 +144,7 @@ impl Action for KillAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        // Start all before waiting: a node may not become ready until a majority is running.
+        // Start all nodes before waiting: a node may not become ready until a majority is running.
         let mut down = ctx.victims.to_vec();
         down.retain(|node| !self.started.contains(node));
         ctx.change_all(&down, NodeChange::Start).await?;

@@ -1,4 +1,5 @@
-//! Faults that end, pause or replace processes.
+//! Faults that stop, pause or replace processes. For example, `kill` sends SIGKILL to a node, and
+//! its heal restarts the node on the same data.
 
 pub(crate) mod kill;
 pub(crate) mod pause;

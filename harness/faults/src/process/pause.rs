@@ -41,7 +41,7 @@ impl Fault for Pause {
 
 #[derive(Default)]
 struct PauseAction {
-    /// One for each victim after the pause, and then one for each before the resume.
+    /// One observation per victim after the pause, followed by one per victim before the resume.
     observations: Vec<Observation>,
     /// Whether a user's command made the observations.
     is_from_command: bool,
@@ -50,11 +50,11 @@ struct PauseAction {
 /// The state of a victim's processes at one moment.
 struct Observation {
     node: NodeId,
-    /// The moment, as the end of a sentence.
+    /// When we observed the victim, as a phrase that ends a message.
     when: &'static str,
-    /// The number of its processes.
+    /// How many processes the victim had.
     count: usize,
-    /// The number of those that were not stopped.
+    /// How many of the victim's processes were not stopped.
     running: usize,
 }
 

@@ -22,7 +22,7 @@ use crate::{
 pub struct RollingRestart {
     /// How long each node stays down.
     pub down: Time,
-    /// The wait between a restarted node's first response and the stop of the next node.
+    /// The wait between a restarted node's first response and stopping the next node.
     #[serde(default)]
     pub apart: Time,
     /// The nodes that are restarted first, in this order: names, `leader` or `follower`.
@@ -80,7 +80,7 @@ impl Fault for RollingRestart {
 struct RollingRestartAction {
     fault: RollingRestart,
     order: Vec<NodeId>,
-    /// The node that has exited, and has not been started again.
+    /// The node that has exited and isn't restarted yet, if any.
     down_node: Option<NodeId>,
     stopped_nodes: Vec<StoppedNode>,
 }
@@ -88,9 +88,9 @@ struct RollingRestartAction {
 /// A node that was sent SIGTERM.
 struct StoppedNode {
     node: NodeId,
-    /// Its old process.
+    /// The node's process before the restart.
     before: ProcessSnapshot,
-    /// The exit status of that process, if it has exited.
+    /// The old process's exit status, if it has exited.
     end: Option<ExitStatus>,
 }
 

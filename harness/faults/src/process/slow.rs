@@ -1,7 +1,8 @@
-//! The `slow` fault: alternating SIGSTOP and SIGCONT, so that a node stays alive but responds late.
+//! The `slow` fault: alternates SIGSTOP and SIGCONT, so that a node stays alive but responds late.
+//! For example, with `stopped: 60ms` and `running: 30ms`, the node runs a third of the time.
 //!
-//! If only some processes of a node are stopped, the others overtake them. That makes the window of a race
-//! between processes as long as a phase.
+//! With `processes`, we stop only some of a node's processes, and the others overtake them. This
+//! widens a race between processes to the length of a phase.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,14 +22,15 @@ use crate::{
     ResolvedFault, Resource, Selector, Skip, VictimKinds,
 };
 
-/// The shortest phase. Delivering a signal takes up to milliseconds on a busy machine, which would
-/// dominate a shorter one.
+/// The shortest phase. On a busy machine a signal can take milliseconds to arrive, which would
+/// dominate anything shorter.
 const PHASE_MIN: Time = Time::from_millis(5);
 
 /// The longest phase. Beyond it, `pause` is the better fault.
 const PHASE_MAX: Time = Time::from_secs(10);
 
-/// With `processes`, the number of phases in which the kernel must report a stopped process of each victim.
+/// With `processes`, the number of phases in which the kernel must report a stopped process for
+/// each victim.
 const STOPS_REQUIRED: u32 = 2;
 
 /// Slows nodes down by stopping and resuming them many times a second.
@@ -113,36 +115,35 @@ struct SlowAction {
     rng: Stream,
     stops: PhaseStats,
     runs: PhaseStats,
-    /// For each victim, the number of stopped phases at whose end any of its processes was stopped.
+    /// For each victim, how many stopped phases ended with at least one of its processes stopped.
     stops_seen: BTreeMap<NodeId, u32>,
 }
 
-/// One of the two alternating phases.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Stopped,
     Running,
 }
 
-/// Statistics of the stopped phases, or of the running phases.
+/// Statistics for either the stopped phases or the running phases.
 #[derive(Default)]
 struct PhaseStats {
     count: u32,
-    /// The number of phases at whose end every victim was in the expected state.
+    /// How many phases ended with every victim in the expected state.
     confirmed: u32,
-    /// The total duration of the phases.
+    /// The time spent in these phases.
     lasted: Duration,
 }
 
 impl SlowAction {
-    /// Returns the change that begins the next stopped phase.
+    /// Returns the change that starts the next stopped phase.
     fn next_pause(&mut self) -> NodeChange {
         let Some(probability) = self.fault.processes else { return NodeChange::Pause };
         NodeChange::PauseSome(ProcessSample { probability, seed: Seed(self.rng.random()) })
     }
 
-    /// The fault `slow` stops and resumes its victims in turn. Waits for the end of one such `phase`, and
-    /// adds it to the statistics for the evidence. Returns whether the fault is still active.
+    /// Waits until the current stopped or running `phase` ends, and adds it to the statistics for
+    /// the evidence. Returns whether the fault is still active.
     async fn await_phase(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -156,8 +157,8 @@ impl SlowAction {
         };
         let is_active = period.continues_after(length.duration()).await;
 
-        // The kernel confirms the phase if it shows the victims as stopped, or as running. Reading that
-        // takes time, so it is skipped where the evidence does not need it.
+        // Ask the kernel whether the victims really are stopped or running. That takes time, so
+        // skip it when the evidence doesn't need it.
         let mut is_confirmed = true;
         for &node in ctx.victims {
             if self.needs_state_of(node, phase) {
@@ -175,11 +176,11 @@ impl SlowAction {
         is_active
     }
 
-    /// Reads the state of a victim at the end of a phase, and returns whether it is the expected one.
+    /// Reads a victim's state when a phase ends, and returns whether it is the expected state.
     async fn observe(&mut self, ctx: &FaultContext<'_>, node: NodeId, phase: Phase) -> bool {
         let processes = ctx.processes(node).await;
         if ctx.is_killed(node) {
-            // Another fault has taken the node over, so it neither proves nor disproves anything.
+            // Another fault took over this node, so its state proves nothing either way.
             return true;
         }
 
@@ -194,8 +195,8 @@ impl SlowAction {
         }
     }
 
-    /// Reading the state of many processes takes longer than a short phase, so with `processes` it is read
-    /// only until the evidence is complete.
+    /// Returns whether we need to read `node`'s state in this phase. With many processes, that
+    /// takes longer than a short phase, so with `processes` we stop once we have enough evidence.
     fn needs_state_of(&self, node: NodeId, phase: Phase) -> bool {
         self.fault.processes.is_none()
             || (phase == Phase::Stopped && self.stops_seen_at(node) < STOPS_REQUIRED)
@@ -205,7 +206,8 @@ impl SlowAction {
         self.stops_seen.get(&node).copied().unwrap_or(0)
     }
 
-    /// A sample may be empty, so the stopped phases have no expected state.
+    /// Returns the evidence when `processes` is set. A random sample may be empty, so we can't
+    /// expect every stopped phase to stop something.
     fn evidence_of_samples(&self, victims: &[NodeId]) -> Evidence {
         let fewest = victims.iter().map(|node| self.stops_seen_at(*node)).min().unwrap_or(0);
         let phases = self.stops.count;

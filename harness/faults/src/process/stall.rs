@@ -1,7 +1,9 @@
-//! The `stall` fault: a pause that begins when a thread enters a function, and from which that thread returns late.
+//! The `stall` fault: pauses a process when one of its threads enters a function, and resumes that
+//! thread later than the rest. This widens a race between threads to the length of an election.
 //!
-//! The other threads meanwhile learn what has happened during the pause. The late one still acts on what it
-//! had checked before, which makes the window of a race between threads as long as an election.
+//! For example, a leader's thread checks that it still leads, and we stall it as it enters
+//! `append`. Another node is elected during the pause. The other threads resume first and learn
+//! about the new leader, but the stalled thread then appends based on its outdated check.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +21,17 @@ use crate::{
     Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
-/// The limit of `late` and `within`. Neither wait ends with the load.
+/// The maximum for `late` and `within`. We need a limit because neither wait is cut short when the
+/// load ends.
 const WAIT_MAX: Time = Time::from_secs(10);
 
-/// Stops a thread at the entry of a function, and freezes the rest of its process.
+/// Stops a thread as it enters a function, and freezes the rest of its process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stall {
     /// The nodes in which a thread is stalled.
     pub node: Selector,
-    /// The name of the function, or a part of it in which `*` stands for any text.
+    /// The function's name, or part of it, with `*` as a wildcard.
     pub function: FunctionPattern,
     /// How much later than the others the thread continues, up to 10s.
     #[serde(default = "Stall::default_late")]
@@ -89,7 +92,7 @@ impl Fault for Stall {
 
 struct StallAction {
     fault: Stall,
-    /// The latest observation of each victim in which a thread was stalled.
+    /// The latest observation for each victim that had a thread stalled.
     stalls: BTreeMap<NodeId, tracer::Stall>,
 }
 

@@ -98,7 +98,7 @@ pub(crate) async fn evidence_of_restarts(
     Ok(lines)
 }
 
-/// Verifies that a fault had the time to restart all of the `planned` number of nodes.
+/// Verifies that a fault had time to restart all `planned` nodes.
 pub(super) fn check_all_restarted(restarted: usize, planned: usize) -> Result<(), String> {
     if restarted < planned {
         return Err(format!(

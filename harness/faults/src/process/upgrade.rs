@@ -1,5 +1,9 @@
-//! The `upgrade` fault: nodes are restarted with another program on the same data, and optionally
-//! downgraded again.
+//! The `upgrade` fault: restarts nodes with another program on the same data, and optionally
+//! downgrades them again.
+//!
+//! For example, with `node: all`, we stop a follower with SIGTERM, start it with the new program,
+//! and move on to the next node, leaving the leader for last. The evidence is that each node then
+//! runs a different executable.
 
 use std::path::{Path, PathBuf};
 
@@ -20,8 +24,8 @@ use crate::{
     Needs, Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
-/// The limit on the total of `down` and `apart` during a downgrade. The injector bounds the whole
-/// heal, which also includes the time that nodes take to start.
+/// The maximum total of `down` and `apart` during a downgrade. The injector puts a timeout on the
+/// whole heal, which must also cover the nodes' startup time.
 const DOWNGRADE_MAX: Time = Time::from_secs(10);
 
 /// Restarts nodes with another program on the same data, one after the other, the leader last.
@@ -38,7 +42,7 @@ pub struct Upgrade {
     /// How long each node stays down.
     #[serde(default)]
     pub down: Time,
-    /// The wait between a restarted node's first response and the stop of the next node.
+    /// The wait between a restarted node's first response and stopping the next node.
     #[serde(default)]
     pub apart: Time,
 }
@@ -52,13 +56,13 @@ impl Upgrade {
         match self.to.as_str() {
             Replacement::COPY => Replacement::Copy,
             path if Path::new(path).exists() => Replacement::File(PathBuf::from(path)),
-            // The harness refuses a program that is missing before the run begins.
+            // If the program is missing, the harness rejects it before the run starts.
             name => Replacement::File(find_by_name(name).unwrap_or_else(|| PathBuf::from(name))),
         }
     }
 }
 
-/// Finds the server of an installed `NAME@VERSION`, or a program on `PATH`.
+/// Finds the server program for an installed `NAME@VERSION`, or a program on `PATH`.
 fn find_by_name(name: &str) -> Option<PathBuf> {
     let package = Package::parse(name);
     if package.version.is_some() { package.program() } else { find_program(name).ok() }
@@ -131,9 +135,9 @@ struct UpgradeAction {
 /// The upgrade of one node.
 struct NodeUpgrade {
     node: NodeId,
-    /// Its process before the upgrade.
+    /// The node's process before the upgrade.
     process: ProcessSnapshot,
-    /// The exit status of that process, if it has exited.
+    /// The old process's exit status, if it has exited.
     end: Option<ExitStatus>,
     /// The program that ran before the upgrade.
     original: Option<Program>,

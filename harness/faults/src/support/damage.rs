@@ -1,8 +1,11 @@
-//! The action of `disk-flip`, `disk-truncate` and `disk-rollback`: damage the data of a node while it is down.
+//! The action behind `disk-flip`, `disk-truncate` and `disk-rollback`: damages a node's data while
+//! it is down.
 //!
-//! The node can then refuse to start, repair itself from its peers, or serve wrong data. The action observes
-//! the first case, and the checkers tell the other two apart. The evidence is the difference between the data
-//! and a copy from just before the damage.
+//! For example, `disk-flip` kills n2, copies its data, flips a bit in the live data, and starts n2
+//! again. The evidence is the difference between the live data and the copy.
+//!
+//! The node can then refuse to start, repair itself from its peers, or serve wrong data. The action
+//! detects the first case, and the checkers tell the other two apart.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,10 +21,11 @@ use super::process_snapshot::ProcessSnapshot;
 use super::stored_byte::{BLOCK, ByteKind, StoredByte};
 use crate::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
 
-/// The fewest non-zero bytes in a file that is damaged. In a shorter log, even the first half may be unsynced.
+/// We only damage files with at least this many non-zero bytes. In a shorter log, even the first
+/// half may be unsynced.
 const BYTES_MIN: usize = 1024;
 
-/// The number of files that the evidence names.
+/// How many files the evidence lists by name.
 const FILES_SHOWN: usize = 2;
 
 /// The kind of damage.
@@ -35,7 +39,7 @@ pub(crate) enum Damage {
     Rollback(Duration),
 }
 
-/// Returns the needs of a fault that damages `files`.
+/// Returns what a fault that damages `files` needs.
 pub(crate) fn needs(files: Option<&Files>) -> Needs {
     let files = files.and_then(Files::role);
     Needs {
@@ -46,7 +50,7 @@ pub(crate) fn needs(files: Option<&Files>) -> Needs {
     }
 }
 
-/// Refuses a selector of several nodes: no store can survive damage on a majority of disks.
+/// Rejects a multi-node selector: no store can survive damage on a majority of disks.
 pub(crate) fn problems(node: &Selector) -> Vec<Problem> {
     let mut problems = Vec::new();
     if node.is_many() {
@@ -57,7 +61,7 @@ pub(crate) fn problems(node: &Selector) -> Vec<Problem> {
     problems
 }
 
-/// Describes the selected files, as the end of a phrase.
+/// Describes the selected files, as a suffix such as " in *.wal".
 pub(crate) fn in_files(files: Option<&Files>) -> String {
     match files {
         None => String::new(),
@@ -66,19 +70,19 @@ pub(crate) fn in_files(files: Option<&Files>) -> String {
     }
 }
 
-/// One injection of damage.
+/// The action that damages one node's data.
 pub(crate) struct DamageAction {
     node: NodeId,
     damage: Damage,
     files: Option<Files>,
-    /// The pattern for `files`, known from the injection on.
+    /// The pattern that `files` resolves to. Set during the injection.
     pattern: Option<FilePattern>,
     before: ProcessSnapshot,
     /// The damaged byte, unless the damage is a rollback.
     byte: Option<StoredByte>,
     /// The observed differences from the undamaged copy, one per file.
     differences: Vec<String>,
-    /// A description of how the node reacted; `None` if it neither exited nor answered.
+    /// Describes how the node reacted; `None` if it neither exited nor responded.
     reaction: Option<String>,
 }
 
@@ -100,7 +104,7 @@ impl DamageAction {
         ctx.change(self.node, NodeChange::Data(change)).await
     }
 
-    /// Returns the pattern of the files that may be damaged, or `None` for all files.
+    /// Returns the pattern that selects the files to damage, or `None` for all files.
     fn resolve_pattern(&self, ctx: &FaultContext<'_>) -> anyhow::Result<Option<FilePattern>> {
         match self.files.clone() {
             None => Ok(None),
@@ -112,8 +116,8 @@ impl DamageAction {
         }
     }
 
-    /// Makes the copy that a rollback restores. The node is paused, so that its files do not change
-    /// meanwhile.
+    /// Makes the copy that a rollback restores. We pause the node, so that its files don't change
+    /// while we copy them.
     async fn copy_for_rollback(&self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         ctx.change(self.node, NodeChange::Pause).await?;
         let copied = self.change_data(ctx, DataChange::Copy(DataDir::Older)).await;
@@ -121,7 +125,7 @@ impl DamageAction {
         copied
     }
 
-    /// Damages the data of the node, which must be down, and records the differences.
+    /// Damages the node's data and records the differences. The node must be down.
     async fn damage_data(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         self.change_data(ctx, DataChange::Copy(DataDir::Undamaged)).await?;
         if let Some(change) = self.choose_change(ctx).await? {
@@ -130,8 +134,8 @@ impl DamageAction {
         self.compare(ctx).await
     }
 
-    /// Returns the change to the node's files that does the planned damage, or `None` if there is too
-    /// little data. A flip and a truncation happen at a random byte, which is kept in `self.byte`.
+    /// Returns the file change that does the planned damage, or `None` if there is too little data.
+    /// Flips and truncations happen at a random byte, which we save in `self.byte`.
     async fn choose_change(
         &mut self,
         ctx: &FaultContext<'_>,
@@ -142,7 +146,7 @@ impl DamageAction {
             Damage::Rollback(_) => return Ok(Some(DataChange::Rollback(self.pattern.clone()))),
         };
         let min_bytes = match self.files.as_ref().and_then(Files::role) {
-            // These files are written as a whole, and may be small.
+            // These files are written in one piece, and may be small.
             Some(FileRole::Snapshot | FileRole::Metadata) => 1,
             _ => BYTES_MIN,
         };
@@ -164,7 +168,7 @@ impl DamageAction {
         }))
     }
 
-    /// Compares the live data with the undamaged copy. Without a copy, there is no difference.
+    /// Compares the live data with the undamaged copy. Records no differences if there is no copy.
     async fn compare(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(copy) = ctx.list_data(self.node, DataDir::Undamaged).await? else {
             return Ok(());
@@ -178,7 +182,8 @@ impl DamageAction {
         Ok(())
     }
 
-    /// Waits a bounded time until the node is ready or has exited. Returns whether it is ready.
+    /// Waits until the node is ready or exits, up to the start timeout. Returns whether it is
+    /// ready.
     async fn becomes_ready(&self, ctx: &FaultContext<'_>) -> bool {
         let deadline = tokio::time::Instant::now() + ctx.timeouts().start;
         while ctx.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
@@ -190,7 +195,7 @@ impl DamageAction {
         false
     }
 
-    /// Describes what a node that is ready has done about the damage.
+    /// Describes whether a node that started successfully has repaired the damage.
     async fn describe_start(&self, ctx: &FaultContext<'_>) -> String {
         let repair = match &self.byte {
             None => "",
@@ -289,7 +294,8 @@ impl Action for DamageAction {
     }
 }
 
-/// Describes how a file has changed, if it has. `None` stands for a missing file.
+/// Describes how a file changed, if it did. In `old` and `new`, `None` means that the file is
+/// missing.
 fn difference(name: &str, old: Option<&[u8]>, new: Option<&[u8]>) -> Option<String> {
     if old == new {
         return None;

@@ -1,5 +1,8 @@
-//! Evidence for disk faults: the change in the file layers' counters during the fault, and the exit
-//! status of nodes that did not survive it.
+//! Evidence for disk faults: how the file layers' counters changed during the fault, and how any
+//! nodes exited.
+//!
+//! For example, `disk-error` on syncs took effect if the victim's `failed_syncs` counter went from
+//! 0 to 3.
 
 use std::time::Duration;
 
@@ -12,12 +15,12 @@ use crate::FaultContext;
 /// How long to wait for a node to exit after an I/O error, before reporting that it kept running.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Replaces the orders of all victims' file layers.
+/// Sends new orders to every victim's file layer, replacing the previous ones.
 pub(crate) async fn order_disks(ctx: &FaultContext<'_>, orders: DiskControl) -> anyhow::Result<()> {
     ctx.change_victims(NodeChange::Disk(orders)).await
 }
 
-/// A snapshot of the counters of the victims' file layers.
+/// A snapshot of each victim's file layer counters.
 #[derive(Default)]
 pub(crate) struct DiskCounters {
     before: Vec<(NodeId, DiskReport)>,
@@ -35,7 +38,7 @@ impl DiskCounters {
         DiskCounters { before, ended: Vec::new() }
     }
 
-    /// Waits briefly for `nodes` to exit. They have hit an I/O error that is likely to be fatal.
+    /// Waits briefly for `nodes` to exit, after they hit an I/O error that is probably fatal.
     pub(crate) async fn await_exits(&self, ctx: &FaultContext<'_>, nodes: &[NodeId]) {
         let deadline = tokio::time::Instant::now() + EXIT_TIMEOUT;
         for node in nodes {
@@ -52,7 +55,7 @@ impl DiskCounters {
         }
     }
 
-    /// Returns the growth of a counter since the snapshot, for each victim.
+    /// Returns how much a counter grew since the snapshot, for each victim.
     async fn growth_by_node(
         &self,
         ctx: &FaultContext<'_>,
@@ -66,7 +69,7 @@ impl DiskCounters {
         growth.into_iter()
     }
 
-    /// Returns the growth of a counter since the snapshot, summed over all victims.
+    /// Returns how much a counter grew since the snapshot, summed over all victims.
     pub(crate) async fn total(
         &self,
         ctx: &FaultContext<'_>,
@@ -75,8 +78,8 @@ impl DiskCounters {
         self.growth_by_node(ctx, counter).await.map(|(_, growth)| growth).sum()
     }
 
-    /// Returns the growth of a counter for each victim, or the first victim whose counter did not
-    /// grow.
+    /// Returns how much a counter grew for each victim. Fails with the first victim whose counter
+    /// didn't grow.
     pub(crate) async fn growth_of_each(
         &self,
         ctx: &FaultContext<'_>,

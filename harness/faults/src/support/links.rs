@@ -1,4 +1,8 @@
-//! The keys with which network faults select links: `node`, `direction` and `scope`, or `links`.
+//! The keys that network faults use to select links: either `node`, `direction` and `scope`, or
+//! `links`.
+//!
+//! For example, in a three-node cluster, `node: n1` with `direction: inbound` selects the same
+//! links as `links: [n2->n1, n3->n1]`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -57,13 +61,13 @@ impl Scope {
     /// Returns the processes whose links to the victims can be affected.
     pub fn peers(self, view: &ClusterView) -> Vec<NodeId> {
         let services = if self == Scope::PeersAndServices { &view.services[..] } else { &[] };
-        // A service of one node has no peers of its own, so its links are those to its users.
+        // A single-node service has no peers of its own, so we use the links to its users.
         let neighbors =
             if view.nodes.len() == 1 && !self.has_clients() { &view.neighbors[..] } else { &[] };
         [&view.nodes, services, neighbors].concat()
     }
 
-    /// Returns the suffix that this scope adds to the description of a fault.
+    /// Returns the suffix that this scope adds to a fault's description.
     pub(crate) fn suffix(self) -> &'static str {
         match self {
             Scope::Peers => "",
@@ -74,7 +78,7 @@ impl Scope {
     }
 }
 
-/// The links of a fault: those of the selected nodes that match a direction and a scope, or a list.
+/// Selects a fault's links, either by node, direction and scope, or as an explicit list.
 pub(crate) struct LinkSelection<'a> {
     pub node: Option<&'a Selector>,
     pub links: &'a [Link],
@@ -111,8 +115,9 @@ impl<'a> LinkSelection<'a> {
         format!("{node}{}{}", direction.unwrap_or_default(), self.scope.suffix())
     }
 
-    /// Validates the keys with which a fault names its links, for a cluster of `nodes` nodes: either
-    /// `node`, with `direction` and `scope`, or a list in `links`. The value of `node` is not checked here.
+    /// Validates a fault's link keys for a cluster with `nodes` nodes. The fault must have either
+    /// `node` (optionally with `direction` and `scope`) or `links`. We don't check `node`'s value
+    /// here.
     pub(crate) fn problems(&self, nodes: u16) -> Vec<Problem> {
         let has_node = self.node.is_some();
         let has_list = !self.links.is_empty();
@@ -149,7 +154,8 @@ impl<'a> LinkSelection<'a> {
         problems
     }
 
-    /// Returns the victims and their links, both sorted. The victims of a list are its ends.
+    /// Returns the victims and their links, both sorted. For an explicit list, the victims are the
+    /// links' endpoints.
     pub(crate) fn resolve(
         &self,
         view: &ClusterView,
@@ -197,11 +203,11 @@ pub(crate) fn has_duplicates<T: PartialEq>(listed: &[T]) -> bool {
     (1..listed.len()).any(|index| listed[..index].contains(&listed[index]))
 }
 
-/// Returns the directed links on which a network fault acts, sorted and unique.
+/// Returns the directed links that a network fault acts on, sorted and unique.
 ///
-/// `scope` says which of two sorts count: the links between nodes for which `is_affected(from, to)` holds,
-/// and the links between the victims and their clients. A `direction` keeps only those that lead from a
-/// victim, or to one.
+/// `scope` chooses from two sets: the links between nodes for which `is_affected(from, to)` holds,
+/// and the links between the victims and their clients. `direction` then keeps only the victims'
+/// outbound or inbound links.
 pub(crate) fn select_links(
     nodes: &[NodeId],
     victims: &[NodeId],

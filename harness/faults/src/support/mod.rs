@@ -1,4 +1,5 @@
-//! Code that several faults share.
+//! Code that several faults share. For example, `delay` and `bandwidth` use the same action with
+//! different link profiles (`slow_links.rs`).
 
 pub(crate) mod damage;
 pub(crate) mod disk_counters;

@@ -1,12 +1,14 @@
-//! The action of `power-failure` and `disk-torn`: a simulated power failure.
+//! The action behind `power-failure` and `disk-torn`: a simulated power failure.
 //!
-//! A kill alone loses nothing, because written data survives in the page cache. The node's file
-//! layer therefore tracks unsynced changes, and undoes them at the next start.
+//! A kill alone loses nothing, because written data survives in the page cache. So the node's file
+//! layer tracks unsynced changes, and undoes them at the next start.
 //!
-//! A write is usually synced within a few milliseconds, so a cut at a random moment would rarely
-//! lose anything. Therefore syncs are stalled while the fault is active, and the power is cut at
-//! its end. Any write that the store acknowledged in between was not synced.
-//! A fault with a trigger has chosen its moment, and cuts the power at once.
+//! A write is usually synced within a few milliseconds, so a power failure at a random moment would
+//! rarely lose anything. We therefore stall syncs while the fault is active, and cut the power when
+//! it ends. For example, if the fault lasts from 3 s to 4 s, a write that arrives at 3.5 s can't be
+//! synced. If the node acknowledges it anyway, it loses an acknowledged write at 4 s.
+//!
+//! A fault with a trigger has already chosen its moment, so it cuts the power at once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,13 +23,13 @@ use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
 use crate::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
 
-/// The default of `down`: long enough for the other nodes to notice.
+/// The default for `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
 
-/// The limit on `down`, because the end of a run may have to wait that long.
+/// The maximum `down`. We need a limit because a run may have to wait that long before it can end.
 const DOWN_MAX: Time = Time::from_secs(10);
 
-/// The number of files that the evidence names.
+/// How many files the evidence lists by name.
 const FILES_NAMED: usize = 6;
 
 pub(crate) fn default_down() -> Time {
@@ -54,12 +56,12 @@ pub(crate) struct PowerCutAction {
     down: Duration,
     /// The seed that chooses the unsynced sectors that survive. With `None`, none survives.
     torn: Option<u64>,
-    /// Whether all names and lengths of files survive.
+    /// Whether all file names and lengths survive.
     pub only_contents: bool,
     before: ProcessSnapshot,
     counters: DiskCounters,
     is_triggered: bool,
-    /// The system call that waits until the victims are dead.
+    /// The triggering system call, which we hold until the victims are dead.
     call: Option<HeldCall>,
 }
 
@@ -76,7 +78,8 @@ impl PowerCutAction {
         }
     }
 
-    /// Kills the victims, and orders their file layers to lose the unsynced data at the next start.
+    /// Kills the victims, and tells their file layers to discard the unsynced data at the next
+    /// start.
     async fn cut(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         ctx.change_victims(NodeChange::Kill).await?;
         self.call = None;
@@ -95,9 +98,8 @@ impl PowerCutAction {
         Ok(())
     }
 
-    /// Returns phrases that describe the unsynced data that the victims have lost in the power cut. If
-    /// there was none, the fault had no effect, and the error says so, unless a trigger chose the moment of
-    /// the cut.
+    /// Describes the unsynced data that the victims lost in the power failure. If there was none,
+    /// the fault had no effect and we return an error, unless a trigger chose the moment.
     async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
         let names = self.counters.total(ctx, |now| now.lost_names).await;
@@ -108,7 +110,8 @@ impl PowerCutAction {
         let was_all_synced = bytes + names + kept == 0;
         if was_all_synced {
             let nothing = "all data had been synced, so nothing was lost".to_string();
-            // A trigger asks what a cut at that exact moment loses, and "nothing" is a valid result.
+            // A trigger asks what a power failure at that exact moment loses, and "nothing" is a
+            // valid result.
             if !self.is_triggered {
                 return Err(nothing);
             }
@@ -170,7 +173,8 @@ impl Action for PowerCutAction {
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let replaced = self.before.replacements(ctx).await;
         if let Err(node) = self.counters.growth_of_each(ctx, |now| now.power_cuts).await {
-            // The power failure is simulated at the next start, so a failed restart is the better reason.
+            // The power failure is simulated at the next start, so a failed restart is the better
+            // explanation.
             replaced?;
             return Err(format!(
                 "{node} was killed, but its file layer did not simulate a power failure"
@@ -184,7 +188,7 @@ impl Action for PowerCutAction {
     }
 }
 
-/// Names the files of the victims that lost bytes or their name.
+/// Lists the victims' files that lost bytes or their directory entry.
 async fn files_with_losses(ctx: &FaultContext<'_>) -> Option<String> {
     let mut files = BTreeSet::new();
     for node in ctx.victims {

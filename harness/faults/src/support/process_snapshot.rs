@@ -1,4 +1,5 @@
-//! Evidence that processes were replaced, for the faults that end a node and start it again.
+//! Evidence that processes were replaced, for faults that stop and restart a node. For example, a
+//! kill took effect if n1 was process 4711 before it and is process 4790 afterwards.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_testbed::ProcessInfo;
@@ -25,7 +26,7 @@ impl ProcessSnapshot {
         all.any(|old| (old.pid, old.started) == (process.pid, process.started))
     }
 
-    /// Verifies that every node now has another process. Returns one line of evidence per node.
+    /// Verifies that every node now has a new process. Returns one line of evidence per node.
     pub(crate) async fn replacements(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
@@ -50,13 +51,13 @@ impl ProcessSnapshot {
         Ok(lines.join(", "))
     }
 
-    /// Joins the lines of [`ProcessSnapshot::replacements`].
+    /// Returns the lines from [`ProcessSnapshot::replacements`], joined into one.
     pub(crate) async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         Ok(self.replacements(ctx).await?.join(", "))
     }
 }
 
-/// Verifies that `new` is another process than `old`.
+/// Verifies that `new` and `old` are different processes.
 fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> Evidence {
     if old.is_from_command() {
         if old.started == new.started {

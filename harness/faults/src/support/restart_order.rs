@@ -1,4 +1,4 @@
-//! The key `order`, with which a fault names the nodes that it starts first.
+//! The `order` key, which says which nodes a fault restarts first.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
@@ -11,14 +11,14 @@ pub(crate) fn needs_leader(order: &[Selector]) -> bool {
     order.iter().any(Selector::is_role)
 }
 
-/// Returns the suffix that `order` adds to the description of a fault.
+/// Returns the suffix that `order` adds to a fault's description.
 pub(crate) fn describe(order: &[Selector]) -> String {
     let names: Vec<String> = order.iter().map(Selector::to_string).collect();
     if names.is_empty() { String::new() } else { format!(", first {}", names.join(" ")) }
 }
 
-/// Validates the key `order`, such as `[follower, follower, leader]`, for a cluster of `nodes` nodes. It
-/// says which of its `victims` a fault restarts first.
+/// Validates an `order` such as `[follower, follower, leader]`, for a cluster with `nodes` nodes.
+/// `victims` is the fault's own selector.
 pub(crate) fn problems(order: &[Selector], victims: &Selector, nodes: u16) -> Vec<Problem> {
     let is_name = |entry: &Selector| matches!(entry, Selector::Node(_));
     let is_valid = |entry: &Selector| is_name(entry) || Selector::ROLES.contains(entry);
@@ -69,7 +69,7 @@ pub(crate) fn resolve(
         let mut candidates = victims.to_vec();
         candidates.retain(|node| !chosen.contains(node));
         if *entry == Selector::Follower {
-            // A node that `order` names is kept for its own entry.
+            // If `order` lists a node by name, save it for that entry.
             candidates.retain(|node| !order.contains(&Selector::Node(*node)));
         }
 

@@ -1,4 +1,4 @@
-//! The action of `delay` and `bandwidth`: a link profile is applied to some links.
+//! The action behind `delay` and `bandwidth`: applies a link profile to some links.
 
 use std::time::{Duration, Instant};
 
@@ -51,21 +51,22 @@ struct SlowLinksAction {
 /// The traffic during a fault, summed over all of its links.
 #[derive(Clone, Copy, Default)]
 struct TotalTraffic {
-    /// The statistics of the delayed chunks.
+    /// Statistics for the delayed chunks.
     slowed: DelayStats,
     /// The number of bytes that passed.
     passed: u64,
 }
 
-/// The bytes by which a link may exceed its bandwidth limit: the proxy may have read one buffer
-/// from each of a few connections before the fault started.
+/// How many bytes a link may carry beyond its bandwidth limit. The proxy may already have read one
+/// buffer from each of a few connections before the fault started.
 const IN_FLIGHT_BYTES: f64 = 256.0 * 1024.0;
 
-/// Judges the delay statistics of a fault that lasted for the given time. At least one chunk was delayed.
+/// Turns a fault's delay statistics and its duration into evidence. Only called if at least one
+/// chunk was delayed.
 pub(crate) type EvidenceFn = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 
 impl SlowLinksAction {
-    /// Sums up the traffic since the injection, and records the links on which some was delayed. Fails
+    /// Sums the traffic since the injection, and records the links that had delayed traffic. Fails
     /// if a link exceeded the bandwidth limit.
     fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<TotalTraffic, String> {
         let mut total = TotalTraffic::default();
@@ -83,7 +84,7 @@ impl SlowLinksAction {
         Ok(total)
     }
 
-    /// Returns whether `bytes` are more than one link may have carried during the fault.
+    /// Returns whether `bytes` is more than one link was allowed to carry during the fault.
     fn exceeds_limit(&self, bytes: u64) -> bool {
         let Some(limit) = self.profile.bytes_per_second else { return false };
         bytes as f64 > limit as f64 * self.lasted.as_secs_f64() + IN_FLIGHT_BYTES

@@ -1,8 +1,11 @@
-//! Chooses the byte of a node's data that `disk-flip` and `disk-truncate` damage.
+//! Chooses which byte in a node's data `disk-flip` and `disk-truncate` damage.
 //!
-//! The file formats are unknown. Zeros may be preallocated space, and the last bytes may be a torn write that
-//! a store is right to discard. So the byte comes from the first half of the non-zero bytes, in the file that
-//! has most of them.
+//! We don't know the file formats, but want to hit data that matters. Zeros may be preallocated
+//! space, and the last bytes may be a torn write that the store is right to discard. So we take the
+//! file with the most non-zero bytes, and pick from the first half of those bytes.
+//!
+//! For example, in a 64 MB log with 10 kB of entries followed by zeros, we pick a byte from roughly
+//! the first 5 kB.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,8 +16,8 @@ use tokio::task::spawn_blocking;
 
 use crate::FaultContext;
 
-/// The number of consecutive digits that are taken for a decimal number. Shorter runs occur randomly in
-/// lengths and checksums; three do so at one offset in fifteen thousand.
+/// How many consecutive digits we treat as a decimal number. Shorter runs occur by chance in
+/// lengths and checksums; three digits do so at only one offset in 15,000.
 const DIGITS: usize = 3;
 
 /// The number of bytes that are compared at once.
@@ -27,12 +30,13 @@ pub enum ByteKind {
     /// Any non-zero byte.
     #[default]
     Any,
-    /// A digit of a decimal number.
+    /// A digit in a decimal number.
     Digits,
 }
 
 impl ByteKind {
-    /// Picks the offset of such a byte from the first half of all that `contents` has.
+    /// Finds all bytes of this kind in `contents`, and returns a random offset from the first half
+    /// of them.
     fn pick(self, contents: &[u8], random: u64) -> Option<usize> {
         let mut offsets = Vec::new();
         match self {
@@ -54,7 +58,7 @@ impl ByteKind {
     }
 }
 
-/// A data file that has been read. Its methods take long, so they run on a blocking thread.
+/// A data file's contents in memory. Its methods are slow, so we run them on a blocking thread.
 struct DataFile {
     name: FileName,
     /// The contents, without blocks of zeros at the end.
@@ -64,7 +68,8 @@ struct DataFile {
 
 impl DataFile {
     fn new(name: FileName, mut contents: Vec<u8>) -> DataFile {
-        // Stores preallocate many megabytes. Skip them by blocks, which is fast in any build.
+        // Stores preallocate many megabytes. Skip them a block at a time, which is fast even in
+        // debug builds.
         while contents.ends_with(&[0; BLOCK]) {
             contents.truncate(contents.len() - BLOCK);
         }
@@ -78,7 +83,7 @@ impl DataFile {
     }
 }
 
-/// A byte of a data file, with its original value.
+/// A byte in a data file, with its original value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredByte {
     pub file: FileName,
@@ -87,9 +92,10 @@ pub(crate) struct StoredByte {
 }
 
 impl StoredByte {
-    /// Chooses a byte of this `kind` in the data of `node`, for a fault to damage. Of the files that match
-    /// `pattern` it takes the one with the most non-zero bytes, since stores preallocate files with zeros.
-    /// Returns `None` if that file has fewer than `minimum` non-zero bytes, or no byte of this kind.
+    /// Chooses a byte of this `kind` in `node`'s data, for a fault to damage. Among the files that
+    /// match `pattern`, we take the one with the most non-zero bytes, since stores preallocate
+    /// files with zeros. Returns `None` if that file has fewer than `minimum` non-zero bytes, or no
+    /// byte of this kind.
     pub(crate) async fn choose(
         ctx: &FaultContext<'_>,
         node: NodeId,
@@ -102,7 +108,8 @@ impl StoredByte {
 
         let mut fullest: Option<DataFile> = None;
         for name in names.into_iter().filter(|name| name.matches(pattern)) {
-            // The node was killed for the damage. If it still runs, it may have deleted the file by now.
+            // We killed the node for this fault, but if it is still running, it may have deleted
+            // the file.
             let Some(contents) = ctx.read_data(node, DataDir::Live, &name).await? else {
                 continue;
             };

@@ -1,4 +1,6 @@
-//! Evidence for network faults: the change in the traffic counters during the fault.
+//! Evidence for network faults: how the traffic counters changed during the fault. For example, a
+//! partition that also cuts off n1's clients must have affected both n1's peer traffic and its
+//! client traffic.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use splitbrain_testbed::network::LinkEvidence;
 
 use crate::FaultContext;
 
-/// A snapshot of the counters of some links.
+/// A snapshot of some links' counters.
 #[derive(Default)]
 pub(crate) struct LinkCounters(BTreeMap<Link, Option<LinkEvidence>>);
 
@@ -18,7 +20,7 @@ impl LinkCounters {
         LinkCounters(links.iter().map(|link| (*link, ctx.links().traffic(*link))).collect())
     }
 
-    /// Reads the bytes that have passed again, and keeps the other counters.
+    /// Rereads the `passed` counters, and leaves the other counters as they are.
     pub(crate) fn update_passed(&mut self, ctx: &FaultContext<'_>) {
         for (link, before) in &mut self.0 {
             let both = before.zip(ctx.links().traffic(*link));
@@ -26,7 +28,7 @@ impl LinkCounters {
         }
     }
 
-    /// Returns the growth of each link's counters since the snapshot.
+    /// Returns how much each link's counters grew since the snapshot.
     pub(crate) fn since(
         &self,
         ctx: &FaultContext<'_>,
@@ -42,16 +44,16 @@ impl LinkCounters {
     }
 }
 
-/// Verifies that a fault affected traffic in each of its parts: between nodes, and for each victim
-/// on its links to nodes and on its links to clients. `was_hit` returns whether traffic on a link
-/// was affected. `nothing` starts the error message, such as "no connection was reset".
+/// Verifies that every part of a fault hit some traffic. The parts are all links between nodes,
+/// each victim's peer links, and each victim's client links. `was_hit` returns whether traffic on a
+/// link was affected. `nothing` starts the error message, such as "no connection was reset".
 pub(crate) fn check_every_part(
     ctx: &FaultContext<'_>,
     links: &[Link],
     was_hit: impl Fn(Link) -> bool,
     nothing: &str,
 ) -> Result<(), String> {
-    // A part is missed if it has links, and traffic was affected on none of them.
+    // We missed a part if it has links, but none of them had traffic affected.
     let is_missed = |part: &[Link]| !part.is_empty() && !part.iter().any(|link| was_hit(*link));
 
     let (peer_links, client_links): (Vec<Link>, Vec<Link>) =
@@ -71,14 +73,15 @@ pub(crate) fn check_every_part(
     Ok(())
 }
 
-/// Returns those of `links` that begin or end at `node`.
+/// Returns the links in `links` that start or end at `node`.
 fn links_of(node: NodeId, links: &[Link]) -> Vec<Link> {
     let party = Party::Node(node);
     links.iter().copied().filter(|link| link.from == party || link.to == party).collect()
 }
 
-/// Returns whether `node` uses a link to a node on its own side of the fault. A follower
-/// that is cut off together with its leader has no reason to contact the other side.
+/// Returns whether `node` talks to another node on its own side of the fault. If so, its cut links
+/// may be idle: a follower that is cut off together with its leader has no reason to contact the
+/// other side.
 fn uses_spared_link(ctx: &FaultContext<'_>, links: &[Link], node: NodeId) -> bool {
     // Nodes are numbered from one, so the first link without counters ends the search.
     for other in 1.. {
@@ -101,8 +104,8 @@ pub(crate) fn has_carried(ctx: &FaultContext<'_>, link: Link) -> bool {
     ctx.links().traffic(link).is_some_and(|seen| seen.passed > 0)
 }
 
-/// Sums a per-link count of connections. A connection counts on both of its links, but only once in
-/// the sum.
+/// Sums a per-link connection count. A connection shows up on both of its directed links, but we
+/// count it only once.
 pub(crate) fn connections(
     seen: &BTreeMap<Link, LinkEvidence>,
     count: impl Fn(&LinkEvidence) -> u64,

@@ -1,4 +1,4 @@
-//! The attributes of stat(2), and extended attributes.
+//! File attributes, as in stat(2), and extended attributes.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,7 +16,7 @@ use super::Layer;
 use crate::inodes::path_to;
 use crate::recording::{Change, Inode};
 
-/// The changes of one `setattr` request.
+/// The changes in one `setattr` request.
 pub(crate) struct AttributeChanges {
     pub mode: Option<u32>,
     pub uid: Option<u32>,
@@ -42,7 +42,8 @@ impl Layer {
             return Err(Errno::NOENT.into());
         }
 
-        // The journal's directory adds a link, on the file systems that count subdirectories.
+        // Hide the extra link that the journal's directory adds on file systems that count
+        // subdirectories.
         if attributes.nlink > 2 {
             attributes.nlink -= 1;
         }
@@ -88,8 +89,8 @@ impl Layer {
         })
     }
 
-    /// Reads an extended attribute, or with `None` the list of their names. Returns the length, which is all
-    /// that an empty `buffer` asks for.
+    /// Reads an extended attribute, or lists all attribute names if `name` is `None`. Returns the
+    /// length; callers pass an empty `buffer` if they only want the length.
     pub(crate) fn read_xattr(
         &self,
         inode: INodeNo,
@@ -133,7 +134,8 @@ impl Layer {
     }
 }
 
-/// Clears the set-user-ID and set-group-ID bits, as a change by an unprivileged process does (chmod(2)).
+/// Clears the set-user-ID and set-group-ID bits, as happens when an unprivileged process modifies a
+/// file (chmod(2)).
 pub(super) fn clear_set_id(file: &File) -> io::Result<()> {
     let mode = Mode::from_raw_mode(file.metadata()?.mode());
     let bits = if mode.contains(Mode::XGRP) { Mode::SUID | Mode::SGID } else { Mode::SUID };

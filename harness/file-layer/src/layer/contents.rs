@@ -1,4 +1,4 @@
-//! The operations on open files.
+//! Operations on open files.
 
 use std::fs::File;
 use std::io;
@@ -17,22 +17,25 @@ use crate::ioctl;
 use crate::recording::{Change, Inode};
 
 impl Layer {
-    /// Opens a file or a directory. The kernel implements all `flags` but the access mode.
+    /// Opens a file or a directory. We only handle the access mode; the kernel implements all other
+    /// `flags`.
     pub(crate) fn open(&self, inode: INodeNo, flags: i32) -> io::Result<(FileHandle, FopenFlags)> {
-        // The journal reads the old bytes before a write.
+        // Always open for reading, because the journal reads the old bytes before a write.
         let known = self.inode(inode)?;
         let file = File::options()
             .read(true)
             .write(flags & O_ACCMODE != O_RDONLY)
             .open(path_to(&known))?;
 
-        // The first open drops the page cache, because a process outside the mount may have changed the file.
-        // A later one must not: a reader could then cache the old contents of a write that is in flight.
+        // The first open drops the page cache, because a process outside the mount may have changed
+        // the file. Later opens must keep it, or a reader could cache the old contents while a
+        // write is in flight.
         let (handle, was_open) = self.inodes.lock().open(inode, file)?;
         Ok((handle, if was_open { FopenFlags::FOPEN_KEEP_CACHE } else { FopenFlags::empty() }))
     }
 
-    /// Reads `size` bytes. The kernel takes a shorter result for the end of the file.
+    /// Reads `size` bytes. We must fill the buffer, because the kernel treats a short read as
+    /// end-of-file.
     pub(crate) fn read(&self, handle: FileHandle, offset: u64, size: u32) -> io::Result<Vec<u8>> {
         let file = self.opened(handle)?;
         let mut bytes = vec![0; size as usize];
@@ -81,14 +84,14 @@ impl Layer {
         )
     }
 
-    /// Syncs a file or a directory for the thread `caller`.
+    /// Syncs a file or a directory on behalf of the thread `caller`.
     pub(crate) fn sync(&self, handle: FileHandle, caller: u32) -> io::Result<()> {
         let file = self.opened(handle)?;
         let sync = || self.disk.sync_journal(&file, || is_killed(caller));
         self.recorder.change_file(&file, sync, |file| Change::Sync { file })
     }
 
-    /// Finds the next data or the next hole. The kernel handles the other values of `whence`.
+    /// Handles `SEEK_DATA` and `SEEK_HOLE`. The kernel handles the other `whence` values.
     pub(crate) fn seek(&self, handle: FileHandle, offset: u64, whence: i32) -> io::Result<u64> {
         let target =
             if whence == SEEK_DATA { SeekFrom::Data(offset) } else { SeekFrom::Hole(offset) };

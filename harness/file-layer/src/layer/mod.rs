@@ -1,4 +1,9 @@
-//! The operations of the file system, on inodes. The kernel has checked permissions and file types before.
+//! The file system operations, in terms of inodes. The kernel has already checked permissions and
+//! file types.
+//!
+//! For example, for a write we look up the real file by its handle, and write to it through
+//! `FaultyDisk`, which saves the old bytes in the undo journal. If we are recording, we then append
+//! the write to the recording.
 
 mod attributes;
 mod contents;
@@ -29,7 +34,8 @@ pub(crate) struct Layer {
     pub root: Root,
     pub recorder: Recorder,
     pub inodes: Mutex<Inodes>,
-    /// Held during a directory change, so that no rename outdates the paths that go into the journal.
+    /// Held during a directory change, so that a concurrent rename can't invalidate the paths that
+    /// go into the journal.
     changing_names: Mutex<()>,
     sockets: Sockets,
     orders: PathBuf,
@@ -61,17 +67,19 @@ impl Layer {
         self.inodes.lock().opened(handle)
     }
 
-    /// Records a call that a real file system might support, and returns the error for it.
+    /// Records that we rejected a call that a real file system might support, and returns the error
+    /// to give the program.
     fn unsupported(&self, call: &str, error: Errno) -> io::Error {
         record_unsupported(&self.orders, call);
         error.into()
     }
 
-    /// Converts an error for the kernel.
+    /// Converts an error to an errno for the kernel.
     ///
     /// # Panics
     ///
-    /// If the error is the layer's own, because the store would be blamed for its consequences.
+    /// If the layer itself caused the error. Passing it on would get the store blamed for the
+    /// consequences.
     pub(crate) fn errno(&self, error: io::Error) -> fuser::Errno {
         match Errno::from_io_error(&error) {
             Some(Errno::MFILE) => {
@@ -88,7 +96,8 @@ pub(crate) fn open_path(path: &Path) -> io::Result<File> {
     Ok(rustix::fs::open(path, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.into())
 }
 
-/// Returns whether a process has SIGKILL pending. It cannot exit until the file system has replied.
+/// Returns whether a process has SIGKILL pending. A stalled sync must check this, because the
+/// process cannot exit until we reply.
 pub(crate) fn is_killed(pid: u32) -> bool {
     let status = procfs::process::Process::new(pid as i32).and_then(|process| process.status());
     status.map_or(true, |status| (status.sigpnd | status.shdpnd) >> (SIGKILL - 1) & 1 == 1)

@@ -38,7 +38,7 @@ pub(crate) enum NewFile<'a> {
     Symlink {
         target: &'a Path,
     },
-    /// Any other type, as for mknod(2).
+    /// Any other file type, as in mknod(2).
     Node {
         mode: u32,
         device: u32,
@@ -54,14 +54,14 @@ impl Layer {
         self.remember(openat(self.inode(entry.0)?, entry.1, flags, Mode::empty())?.into())
     }
 
-    /// Registers the `O_PATH` descriptor of a file that the reply will name.
+    /// Registers the `O_PATH` descriptor for a file that we are about to tell the kernel about.
     fn remember(&self, file: File) -> io::Result<FileAttr> {
         let attributes = self.stat(&file)?;
         self.inodes.lock().remember(attributes.ino, file, attributes.kind == FileType::Directory);
         Ok(attributes)
     }
 
-    /// Returns the real path of an entry. It stays valid while `changing_names` is held.
+    /// Returns an entry's real path. The path stays valid while `changing_names` is held.
     fn path(&self, entry: Entry<'_>) -> io::Result<PathBuf> {
         if entry.is_hidden() {
             return Err(
@@ -197,8 +197,8 @@ impl Layer {
         })
     }
 
-    /// Fills `reply` with the entries after `offset`. The offsets are the real directory's, so a listing
-    /// misses no entry when others are removed meanwhile.
+    /// Fills `reply` with the entries after `offset`. We use the real directory's offsets, so that
+    /// a listing doesn't skip entries when others are removed concurrently.
     pub(crate) fn list(
         &self,
         inode: INodeNo,
@@ -231,7 +231,8 @@ impl Layer {
     }
 }
 
-/// Gives a new file to its creator. The server may run as root, and the program as another user.
+/// Makes the creator own a new file. We need this because the server may run as root, and the
+/// program as another user.
 fn give_to(owner: Owner, file: &File, directory: &File) -> io::Result<()> {
     let created = file.metadata()?;
     let inherits_group = directory.metadata()?.mode() & S_ISGID != 0;
@@ -240,7 +241,7 @@ fn give_to(owner: Owner, file: &File, directory: &File) -> io::Result<()> {
         return Ok(());
     }
 
-    // chown(2) clears these two bits.
+    // chown(2) clears the set-user-ID and set-group-ID bits, so we restore them.
     chown(path_to(file), Some(owner.uid), Some(group))?;
     if created.mode() & (S_ISUID | S_ISGID) != 0 {
         fs::set_permissions(path_to(file), created.permissions())?;

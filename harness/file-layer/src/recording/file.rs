@@ -1,11 +1,11 @@
-//! The format of a recording.
+//! The recording file format.
 //!
 //! ```text
 //!  0  "SPLITREC"   8  version u32 little-endian
-//! 12  frames: length u32 of the entry, length u32 of the bytes; the entry in postcard; the bytes
+//! 12  frames: entry length u32, data length u32; the entry in postcard; the data
 //! ```
 //!
-//! A write of zeros has no bytes, because many stores fill a new log with them.
+//! We omit the data if a write is all zeros, because many stores fill a new log with zeros.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _};
@@ -15,10 +15,11 @@ use super::{Change, Entry};
 
 pub(super) const HEADER: &[u8; 12] = b"SPLITREC\x01\0\0\0";
 
-/// More than the kernel passes to FUSE in one write, or an entry takes.
+/// The maximum length of an entry or its data. No entry is this large, and neither is a single FUSE
+/// write.
 const PART_MAX: u32 = 32 << 20;
 
-/// Encodes an entry, and the bytes of a write.
+/// Encodes an entry as a frame. `bytes` is the data, if the entry is a write.
 pub(super) fn encode(entry: &Entry, bytes: &[u8]) -> Vec<u8> {
     let entry = postcard::to_allocvec(entry).expect("plain data encodes");
     let bytes = if bytes.iter().all(|byte| *byte == 0) { &[] } else { bytes };
@@ -29,12 +30,12 @@ pub(super) fn encode(entry: &Entry, bytes: &[u8]) -> Vec<u8> {
 /// Reads a recording from its start, in constant memory.
 pub struct Reader {
     file: BufReader<File>,
-    /// The bytes of the latest entry that have not been read.
+    /// How many data bytes in the latest frame we haven't read yet.
     unread: u32,
 }
 
 impl Reader {
-    /// Opens a recording. Fails with `InvalidData` if it has another format.
+    /// Opens a recording. Fails with `InvalidData` if the file is in a different format.
     pub fn open(path: &Path) -> io::Result<Reader> {
         let mut file = BufReader::with_capacity(64 << 10, File::open(path)?);
         let mut header = [0; HEADER.len()];
@@ -58,7 +59,8 @@ impl Reader {
         postcard::from_bytes(&entry).map(Some).map_err(|_| invalid("an entry is damaged"))
     }
 
-    /// Returns the bytes of `change`, which must be the latest one. Only a write has any.
+    /// Returns the data for `change`, which must be the change that we just read. Only writes have
+    /// data.
     pub(super) fn bytes(&mut self, change: &Change) -> io::Result<Vec<u8>> {
         let Change::Write { length, .. } = change else { return Ok(Vec::new()) };
         let mut bytes = vec![0; *length as usize];

@@ -1,12 +1,17 @@
-//! A recording: every change that a program has made to its directory, in order and with the bytes.
+//! A recording lists every change that a program made to its directory, in order and including the
+//! data. From it we can rebuild the directory as any kind of crash would have left it, at any
+//! moment.
 //!
 //! ```text
-//! layer --> Recorder --> file --> Reader --> replay --> the directory at any moment, after any kind of crash
+//! layer --> Recorder --> file --> Reader --> replay --> the directory after a crash
 //! ```
 //!
-//! The method is that of ALICE (Pillai et al., OSDI 2014). A change is timed after it has been made and before its
-//! system call returns, by a clock that all processes share. So cutting the recordings of several programs at
-//! one time never keeps an effect without its cause.
+//! The method comes from ALICE (Pillai et al., OSDI 2014). We timestamp each change after making it
+//! but before its system call returns, using a clock that all processes share. So cutting several
+//! programs' recordings at the same time never keeps an effect without its cause.
+//!
+//! For example, if n1 writes an entry and then sends it to n2, n1's write has an earlier timestamp
+//! than n2's. No cut can include n2's write but not n1's.
 
 mod file;
 mod recorder;
@@ -27,33 +32,35 @@ pub(crate) use self::recorder::Recorder;
 pub use self::replay::{Loss, replay};
 pub use self::verify::verify;
 
-/// Returns the time by `CLOCK_MONOTONIC`, the clock of all recordings.
+/// Returns the current `CLOCK_MONOTONIC` time. All recordings use this clock.
 pub fn now() -> Duration {
     clock_gettime(ClockId::CLOCK_MONOTONIC).expect("Linux has this clock").into()
 }
 
-/// A file's inode number. A new file can reuse that of a deleted one.
+/// A file's inode number. A new file can reuse a deleted file's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Inode(pub u64);
 
-/// A change with its time.
+/// A timestamped change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The time by [`now`].
+    /// When the change was made, according to [`now`].
     pub at: Duration,
     /// The change.
     pub change: Change,
 }
 
-/// One step of a recording. Paths are relative to the directory, whose own path is empty.
+/// One step in a recording. Paths are relative to the recorded directory, whose own path is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the fields are the arguments of the system calls")]
 pub enum Change {
-    /// The program starts. The changes before its first start recreate the files that it found.
+    /// The program starts. Any changes before the first `Start` recreate the files that already
+    /// existed.
     Start,
-    /// Creates a file of any type. `target` is that of a symbolic link, and an `O_TMPFILE` has no `path`.
+    /// Creates a file of any type. Only symbolic links have a `target`, and an `O_TMPFILE` has no
+    /// `path`.
     Create { file: Inode, path: Option<OsString>, owner: Owner, target: Option<OsString> },
-    /// Gives a file a further name.
+    /// Adds a hard link to a file.
     Link { file: Inode, path: OsString },
     /// Removes a name.
     Remove { path: OsString },
@@ -62,10 +69,10 @@ pub enum Change {
     /// Swaps two names.
     Exchange { from: OsString, to: OsString },
 
-    /// Writes bytes, which follow the entry. If it `is_mapped`, the program made the change in shared memory at
-    /// some earlier time, and the kernel is only now passing it on.
+    /// Writes the bytes that follow the entry. If `is_mapped` is set, the program made the change
+    /// earlier in mapped memory, and the kernel is only now passing it on.
     Write { file: Inode, at: u64, length: u32, is_mapped: bool },
-    /// Truncates or extends a file, also at an open with `O_TRUNC`.
+    /// Truncates or extends a file. This includes opening it with `O_TRUNC`.
     SetLength { file: Inode, length: u64 },
     /// fallocate(2).
     Allocate { file: Inode, mode: u32, range: Range<u64> },
@@ -80,14 +87,14 @@ pub enum Change {
     SyncAll,
     /// The kernel's periodic writeback.
     WriteBack,
-    /// The recording has reached its size limit, and lacks all later changes.
+    /// The recording reached its size limit, so all later changes are missing.
     Overflow,
 }
 
 /// A file's type, permissions and owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
-    /// `st_mode` of inode(7).
+    /// The `st_mode` field; see inode(7).
     pub mode: u32,
     /// The user ID.
     pub user: u32,

@@ -12,20 +12,21 @@ use super::file::{HEADER, encode};
 use super::{Change, Entry, Inode, Owner, now};
 use crate::belongs_to_layer;
 
-/// The size at which a recording is given up.
+/// The size at which we stop recording.
 const SIZE_MAX: u64 = 1 << 30;
 
-/// The number of bytes in each write of a file that the program found.
+/// We record a pre-existing file as a series of writes with this many bytes each.
 const CHUNK: usize = 1 << 20;
 
-/// The writer of a recording. The default one records nothing.
+/// Writes a recording. The default recorder records nothing.
 #[derive(Default)]
 pub(crate) struct Recorder {
     root: PathBuf,
     output: Option<Mutex<Output>>,
 }
 
-/// A recording that is locked, so that its order is that of the changes.
+/// The open recording. We hold its lock while making a change, so that changes are recorded in the
+/// order they happen.
 pub(crate) struct Output {
     root: PathBuf,
     file: File,
@@ -33,8 +34,9 @@ pub(crate) struct Output {
 }
 
 impl Recorder {
-    /// Continues the recording at `path` with a start of the program. A new recording begins with the files in
-    /// `root`, if that `exists` for the program.
+    /// Opens the recording at `path`, and records that the program is starting. If the recording is
+    /// new and the program sees `root` (`exists`), we first record the files that are already
+    /// there.
     pub(crate) fn start(path: &Path, root: &Path, exists: bool) -> io::Result<Recorder> {
         let mut file = File::options().append(true).create(true).open(path)?;
         let size = file.metadata()?.len();
@@ -55,7 +57,8 @@ impl Recorder {
     ///
     /// # Panics
     ///
-    /// If the recording cannot be written. That is our problem, so the program must not see it as an error.
+    /// If we can't write the recording. That is our problem, so the program must not see it as an
+    /// error.
     pub(crate) fn change<T>(
         &self,
         make: impl FnOnce() -> io::Result<T>,
@@ -97,7 +100,7 @@ impl Output {
         self.append(Change::Write { file, at, length: bytes.len() as u32, is_mapped }, bytes)
     }
 
-    /// Adds the creation of the file at `path`.
+    /// Records that the file at `path` was created.
     pub(crate) fn add_new(&mut self, path: &Path) -> io::Result<()> {
         let metadata = fs::symlink_metadata(path)?;
         let target = if metadata.is_symlink() { Some(fs::read_link(path)?.into()) } else { None };
@@ -110,12 +113,13 @@ impl Output {
         })
     }
 
-    /// Returns a real path as the recording has it.
+    /// Converts a real path to the relative form that the recording uses.
     pub(crate) fn relative(&self, path: &Path) -> std::ffi::OsString {
         path.strip_prefix(&self.root).unwrap_or(path).into()
     }
 
-    /// Adds the changes that recreate `path` and all that is below it. `seen` has the files so far.
+    /// Records the changes that recreate `path` and everything below it. `seen` holds the inodes
+    /// recorded so far, to detect hard links.
     fn add_existing(&mut self, path: &Path, seen: &mut HashSet<Inode>) -> io::Result<()> {
         let metadata = fs::symlink_metadata(path)?;
         let file = Inode(metadata.ino());

@@ -1,7 +1,11 @@
 //! Rebuilds a directory from its recording, as a crash at some moment would have left it.
 //!
-//! The changes that may not be durable go through a [`FaultyDisk`], which then loses power. So a crash image and a
-//! live power failure follow one model.
+//! Changes that may not be durable go through a [`FaultyDisk`], which then loses power. This way,
+//! crash images and live power failures follow the same model.
+//!
+//! For example, a program writes A to its log, syncs it, writes B, and then we cut. With
+//! `Loss::Nothing` the log has A and B, with `Loss::Unsynced` only A, and with `Loss::Torn` A and a
+//! random subset of B's sectors.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -26,18 +30,19 @@ use crate::write_back::WriteBack;
 /// What a crash loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// Nothing, because only the program has died.
+    /// Nothing, because only the program crashed.
     Nothing,
-    /// All that is not durable on ext4 or XFS.
+    /// Everything that ext4 or XFS wouldn't have made durable yet.
     Unsynced,
-    /// A part of that, which this seed selects.
+    /// A random part of what `Unsynced` loses, chosen by this seed.
     Torn(u64),
-    /// All that is not durable by POSIX, where a name needs a sync of its own directory.
+    /// Everything that POSIX doesn't guarantee to be durable. Under POSIX, a name is only durable
+    /// once its own directory is synced.
     UnsyncedByPosix,
 }
 
-/// Creates `directory` with the changes of `recording` that were made before the time `cut`, less the `loss`. It is
-/// not created if the program had not done so yet.
+/// Creates `directory` by replaying the changes in `recording` from before the time `cut`, minus
+/// what `loss` discards. If the program hadn't created its directory by then, neither do we.
 ///
 /// Needs a file descriptor for each of the program's files.
 pub fn replay(recording: &Path, cut: Duration, loss: Loss, directory: &Path) -> Result<()> {
@@ -68,8 +73,9 @@ pub fn replay(recording: &Path, cut: Duration, loss: Loss, directory: &Path) -> 
     replay.finish().with_context(context)
 }
 
-/// The indexes of the oldest changes that a crash may lose. Earlier ones need no undo journal, which makes a replay
-/// several times faster. An index that is too low only costs time.
+/// The index of the oldest change that a crash may lose, both per file and for directory changes.
+/// Earlier changes need no undo journal, which makes a replay several times faster. An index that
+/// is too low only costs time.
 #[derive(Default)]
 struct AtRisk {
     contents: HashMap<Inode, usize>,
@@ -87,7 +93,7 @@ impl AtRisk {
         let mut index = 0;
         while let Some(entry) = reader.next_entry()?.filter(|entry| entry.at < cut) {
             match entry.change {
-                // The directory itself is a name in another one, which is not ours to lose.
+                // The root's own name lives in its parent directory, which we don't simulate.
                 Change::Create { path: Some(path), .. } if path.is_empty() => {}
                 Change::Create { .. }
                 | Change::Link { .. }
@@ -116,7 +122,7 @@ impl AtRisk {
 struct Replay {
     root: PathBuf,
     loss: Loss,
-    /// The regular files and the directories.
+    /// The open regular files and directories.
     files: HashMap<Inode, File>,
     /// `None` while all changes are certain to survive.
     disk: Option<FaultyDisk>,
@@ -125,7 +131,7 @@ struct Replay {
 
 impl Replay {
     fn begin_journal(&mut self) -> Result<()> {
-        // The parent has no file with orders, so this disk has no other faults.
+        // The parent directory has no orders file, so this disk injects no other faults.
         self.disk = Some(FaultyDisk::open(splitbrain_disk::parent(&self.root), &self.root)?);
         Ok(())
     }
@@ -160,7 +166,7 @@ impl Replay {
                 let disk = self.disk.as_ref().filter(|_| is_at_risk(*file));
                 Self::change_contents(self.file(*file)?, change, bytes, disk)
             }
-            // We keep no socket or symbolic link open, and their permissions do not matter.
+            // We don't keep sockets or symbolic links open, and their permissions don't matter.
             Change::SetOwner { file, owner } => {
                 self.files.get(file).map_or(Ok(()), |file| give(file, *owner))
             }
@@ -268,7 +274,8 @@ impl Replay {
     }
 }
 
-/// Creates a file of the type in `owner`. Returns it if it is a regular file or a directory.
+/// Creates a file with the type given in `owner`. Returns the open file if it is a regular file or
+/// a directory.
 fn make_file(path: &Path, owner: Owner, target: Option<&OsStr>) -> io::Result<Option<File>> {
     match (FileType::from_raw_mode(owner.mode), target) {
         (FileType::RegularFile, _) => return File::create_new(path).map(Some),

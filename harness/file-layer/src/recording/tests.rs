@@ -10,7 +10,8 @@ use super::*;
 
 const ROOT: Inode = Inode(1);
 
-/// Replaces the file `state` without syncing its directory. Entry N has the time of N seconds.
+/// Records a program that replaces the file `state` without syncing its directory. Entry N is
+/// timestamped at N seconds.
 fn record(directory: &Path) -> std::path::PathBuf {
     let metadata = directory.metadata().unwrap();
     let create = |number, path: &str, mode| Change::Create {
@@ -44,7 +45,7 @@ fn record(directory: &Path) -> std::path::PathBuf {
     path
 }
 
-/// Returns the files of the image just before an entry, as `NAME=CONTENTS`.
+/// Returns the files in the crash image taken just before entry `before`, as `NAME=CONTENTS`.
 fn image(before: u64, loss: Loss) -> String {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");

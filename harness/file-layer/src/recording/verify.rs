@@ -1,4 +1,5 @@
-//! Checks that a recording is complete. An image from an incomplete one would blame a correct store.
+//! Checks that a recording is complete. A crash image built from an incomplete recording could make
+//! a correct store look broken.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -12,12 +13,12 @@ use anyhow::{Result, bail};
 use super::{Loss, Owner, replay};
 use crate::belongs_to_layer;
 
-/// Replays a whole recording into the new directory `scratch`, and compares that byte for byte with the `real` one.
-/// Removes `scratch` again.
+/// Replays a whole recording into the new directory `scratch`, and compares it byte for byte with
+/// the `real` directory. Removes `scratch` afterwards.
 ///
 /// # Errors
 ///
-/// If they differ, which means that a process outside the layer has changed a file.
+/// If they differ, which means that a process outside the layer changed a file.
 pub fn verify(recording: &Path, real: &Path, scratch: &Path) -> Result<()> {
     let compared = replay(recording, Duration::MAX, Loss::Nothing, scratch)
         .and_then(|()| compare_directories(real, scratch, Path::new("")));

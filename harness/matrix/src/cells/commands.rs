@@ -1,4 +1,5 @@
-//! The user's own workload: against flawed stores, with flawed commands, and under faults on the commands.
+//! Cells that use the user's own commands as the workload. They cover flawed stores, flawed
+//! commands, and faults that hit the commands.
 
 use std::path::Path;
 
@@ -13,10 +14,10 @@ const FAIL: i32 = 1;
 const UNDECIDED: i32 = 3;
 const SETUP_ERROR: i32 = 4;
 
-/// The directory with the scripts. They read the name of their row from `ROW`.
+/// The directory with the scripts, which read their row name from `ROW`.
 const TEMPLATE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/template");
 
-/// Returns all cells. `program` is the one that runs the store and its client.
+/// Returns all cells. `program` is the binary that runs the store and its client.
 pub fn cells(program: &Path) -> Vec<Cell> {
     let on_all = |kind: &str| json!({ kind: { "node": "all", "at": "1s", "for": "200ms" } });
     let mut cells = Vec::new();
@@ -51,7 +52,8 @@ pub fn cells(program: &Path) -> Vec<Cell> {
     cells
 }
 
-/// A node fails an assertion and is killed at once. Its restart truncates the file, as older SDKs do.
+/// Returns a cell in which a node fails an assertion and is killed right away. On restart, the node
+/// truncates its assertion file, as older SDKs do.
 fn assertion_before_kill(program: &Path) -> Cell {
     let trigger = json!({ "event": "log-line", "match": "has asserted" });
     let fault =

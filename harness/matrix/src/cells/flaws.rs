@@ -1,4 +1,5 @@
-//! Every workload and replication model against every flaw, and against none.
+//! Cells that test every workload and replication model against every flaw, and against the correct
+//! store.
 
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
@@ -28,12 +29,13 @@ pub fn cells() -> Vec<Cell> {
     cells
 }
 
-/// Returns the correct store, as the control, and then each flaw.
+/// Returns the columns: first the correct store (`None`) as a control, then each flaw.
 pub fn columns() -> impl Iterator<Item = Option<Flaw>> {
     [None].into_iter().chain(Flaw::value_variants().iter().copied().map(Some))
 }
 
-/// Returns every built-in workload with its defaults, and the forms that other checkers judge.
+/// Returns every built-in workload with its defaults, plus the workload options that use a
+/// different checker.
 pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
     let defaults = WORKLOADS.map(|(name, _)| (name, json!({ name: {} })));
     let forms = [
@@ -47,7 +49,7 @@ pub fn workloads() -> Vec<(&'static str, WorkloadSpec)> {
     defaults.into_iter().filter(|(name, _)| *name != "commands").chain(forms).map(parse).collect()
 }
 
-/// Returns the guarantee of a model; `None` for the strongest level.
+/// Returns the consistency level that a model guarantees, or `None` for the strongest level.
 pub fn level(model: Model) -> Option<Level> {
     let name = match model {
         Model::SingleLeader | Model::Sharded => return None,
@@ -57,9 +59,9 @@ pub fn level(model: Model) -> Option<Level> {
     Some(name.parse().expect("the level exists"))
 }
 
-/// Returns the workload, adapted to a replication model of the test store and to a flaw, a bug planted in
-/// that store. The error says why this cell of the matrix is excluded: the model cannot run the workload,
-/// or the flaw breaks no guarantee that is tested.
+/// Adapts a workload to the test store's replication model and to a flaw (a bug planted in that
+/// store). The error says why this cell is excluded from the matrix: either the model can't run the
+/// workload, or the flaw breaks no guarantee that the workload tests.
 pub fn applicable(
     workload: &WorkloadSpec,
     model: Model,
@@ -101,7 +103,7 @@ pub fn applicable(
     }
 }
 
-/// Returns why a flaw breaks no guarantee of a model, if that is so.
+/// Returns why a flaw breaks none of a model's guarantees, or `None` if it does break one.
 fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
     match (model, flaw) {
         (Model::MultiLeader | Model::Leaderless, Flaw::SplitBrain) => {
@@ -114,12 +116,12 @@ fn harmless_in(model: Model, flaw: Flaw) -> Option<Exclusion> {
 
 const STALE_IS_ALLOWED: Exclusion = "the guarantee allows stale reads";
 
-/// Returns why a flaw, a bug planted in the test store, breaks no guarantee that a workload tests; `None` if
-/// the workload must find it.
+/// Returns why a flaw (a bug planted in the test store) breaks no guarantee that a workload tests,
+/// or `None` if the workload must find the flaw.
 ///
-/// Four flaws can be harmless. After a restart, a node executes each write again (`AppliesTwice`), refuses
-/// to change the keys of its last entry (`KeyStaysOut`), does not apply the entries that it has missed
-/// (`SkipsEntries`), or answers reads with old data (`StaleReads`).
+/// Four flaws can be harmless. After a restart, a node executes each write again (`AppliesTwice`),
+/// refuses to change the keys in its last entry (`KeyStaysOut`), doesn't apply the entries that it
+/// missed (`SkipsEntries`), or serves reads from old data (`StaleReads`).
 fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     use Flaw::{AppliesTwice, KeyStaysOut, SkipsEntries, StaleReads};
     use WorkloadSpec::*;
@@ -150,8 +152,8 @@ fn harmless_for(workload: &WorkloadSpec, flaw: Flaw) -> Option<Exclusion> {
     harmless.iter().find(|(harmless, _)| *harmless == flaw).map(|(_, why)| *why)
 }
 
-/// Returns the run of one cell of the matrix, with the fault that brings out its flaw, a bug planted in the
-/// test store. The error says why the cell is excluded.
+/// Returns the test for one cell, including the fault that exposes its flaw (a bug planted in the
+/// test store). The error says why the cell is excluded.
 fn run_with_fault(
     workload: &WorkloadSpec,
     model: Model,
@@ -159,9 +161,10 @@ fn run_with_fault(
 ) -> Result<Json, Exclusion> {
     let workload = applicable(workload, model, flaw)?;
 
-    // Each fault ends long before the load, so the harness must find damage that later writes could hide.
+    // Each fault ends long before the workload does, so the harness must find damage that later
+    // writes could hide.
     let fault = match flaw {
-        // Only one node restarts, and the others go on meanwhile.
+        // Only one node restarts, while the others keep running.
         Some(Flaw::SkipsEntries | Flaw::NodeStaysOut) => {
             json!({ "kill": { "node": "n3", "at": "1s", "for": "1s" } })
         }

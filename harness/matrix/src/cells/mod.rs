@@ -1,7 +1,12 @@
-//! The cells of the matrix, each a suite with one run.
+//! The matrix cells. Each cell is a suite with a single test and an expected exit code.
 //!
-//! [`flaws`] matches on the enum of workloads without a wildcard, and the table of [`variants`] has the
-//! length of the registry of faults. So a new workload or fault does not compile until it has its cells.
+//! For example, `register.sharded.forgets-tail` runs the `register` workload on the sharded test
+//! store, which loses its last entries on restart. All nodes are killed at 1 s, and the harness
+//! must not pass the run.
+//!
+//! [`flaws`] matches on the workload enum without a wildcard, and the table in [`variants`] must be
+//! as long as the fault registry. So a new workload or fault doesn't compile until it has its
+//! cells.
 
 pub mod commands;
 pub mod flaws;
@@ -26,11 +31,11 @@ pub struct Cell {
     pub row: Vec<String>,
     /// A flaw or a variant.
     pub column: String,
-    /// The store.
+    /// How the test store is configured.
     pub settings: Settings,
-    /// The right exit code. A run may also be undecided now and then.
+    /// The expected exit code. A run may also be undecided now and then.
     pub exit_code: i32,
-    /// The run, as in a suite.
+    /// The test as it would appear in a suite, or the reason why the cell is excluded.
     pub run: Result<Json, Exclusion>,
 }
 
@@ -40,12 +45,13 @@ impl Cell {
         format!("{}.{}", self.row.join("."), self.column)
     }
 
-    /// Returns the parts of the name: those of the row, and the column.
+    /// Returns the labels that make up the name: first the row's, then the column's.
     fn labels(&self) -> impl Iterator<Item = &String> {
         self.row.iter().chain([&self.column])
     }
 
-    /// Returns the suite, if the cell applies. `program` is the one that runs the store.
+    /// Returns the cell's suite, unless the cell is excluded. `program` is the binary that runs the
+    /// store.
     pub fn suite(&self, program: &Path) -> Result<Json, Exclusion> {
         Ok(json!({
             "suite": "matrix",
@@ -56,7 +62,8 @@ impl Cell {
     }
 }
 
-/// Returns few cells that together have every workload, model, fault and column that applies anywhere.
+/// Picks a small set of cells that together cover every workload, model, fault and column that
+/// applies anywhere.
 pub fn covering(mut cells: Vec<Cell>) -> Vec<Cell> {
     cells.retain(|cell| cell.run.is_ok());
     let mut uses = BTreeMap::<String, usize>::new();
@@ -78,18 +85,18 @@ pub fn covering(mut cells: Vec<Cell>) -> Vec<Cell> {
     chosen
 }
 
-/// How much a cell adds to those chosen so far. Of the cells that add the most, the one with the
-/// rarest labels spreads the rows over the columns.
+/// How much a cell adds to the cells chosen so far. We break ties in favor of the cell with the
+/// rarest labels, which spreads the rows across the columns.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Merit {
-    /// The number of its labels that no chosen cell has.
+    /// How many of the cell's labels are not covered yet.
     new_labels: usize,
-    /// How often the chosen cells have its labels. Less is better.
+    /// How often the chosen cells already use this cell's labels. Lower is better.
     earlier_uses: Reverse<usize>,
 }
 
 impl Merit {
-    /// `uses` counts the labels of the chosen cells.
+    /// Rates a cell. `uses` says how often each label occurs in the chosen cells.
     fn measure(cell: &Cell, uses: &BTreeMap<String, usize>) -> Merit {
         Merit {
             new_labels: cell.labels().filter(|label| !uses.contains_key(*label)).count(),
@@ -115,7 +122,7 @@ fn capabilities(model: Model) -> Vec<Capability> {
     capabilities
 }
 
-/// Returns the description of the store for the `target` of a suite.
+/// Returns the test store's target description, for a suite's `target` key.
 fn description(settings: Settings, program: &Path) -> Json {
     let mut description = match settings.model {
         Model::SingleLeader => json!({
@@ -145,8 +152,9 @@ fn description(settings: Settings, program: &Path) -> Json {
         "observe": { "driver": "status", "value": "/tasks" },
     });
 
-    // The harness must find a flaw from the data and the answers alone, so the invariants of the status are
-    // off. A flaw never goes away by itself, so a long wait for the cluster to settle is useless.
+    // The harness must find a flaw from the data and the responses alone, so we turn off the status
+    // invariants. A flaw never goes away by itself, so there is no point in waiting long for the
+    // cluster to settle.
     if settings.flaw.is_some() {
         description["invariants"] = json!([]);
         description["timeouts"] = json!({ "settle": "3s" });

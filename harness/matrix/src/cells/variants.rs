@@ -1,4 +1,4 @@
-//! Every fault against every harmless variant.
+//! Cells that test every fault against every harmless variant.
 
 use clap::ValueEnum as _;
 use serde_json::{Value as Json, json};
@@ -30,9 +30,9 @@ pub fn cells() -> Vec<Cell> {
     cells
 }
 
-/// Returns the run of a cell: a load of registers, and the fault once.
+/// Returns the test for one cell: the `register` workload with a single fault.
 fn run_with_fault(fault: FaultKind, variant: Variant) -> Result<Json, Exclusion> {
-    // A rolling restart must have the time to reach every node, and the load must outlast a stop.
+    // A rolling restart needs time to reach every node, and the workload must outlast a slow stop.
     let seconds = match (fault, variant) {
         (FaultKind::RollingRestart, Variant::SlowStart | Variant::SlowStop) => 42,
         (FaultKind::RollingRestart | FaultKind::Task, _) => 6,
@@ -55,8 +55,8 @@ fn run_with_fault(fault: FaultKind, variant: Variant) -> Result<Json, Exclusion>
     }))
 }
 
-/// Returns parameters under which a correct store loses nothing. Only the leader has data that no other
-/// node can replace, so damage hits a follower.
+/// Returns fault parameters under which a correct store loses nothing. Only the leader has data
+/// that no other node can replace, so we damage a follower.
 fn parameters(fault: FaultKind) -> Result<Json, Exclusion> {
     const FIXED: Exclusion = "the test store has fixed leaders and members";
 

@@ -1,4 +1,4 @@
-//! A client of the test store, for the scripts in `template/`.
+//! A test store client for the scripts in `template/`.
 
 use std::env;
 use std::io::{self, Write as _};
@@ -9,7 +9,7 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reply, Value};
 
 use super::protocol::{Connections, NodeRequest};
 
-/// Writes ten new keys, and prints those that were acknowledged.
+/// Writes ten new keys, and prints the keys whose writes were acknowledged.
 pub fn write() -> anyhow::Result<ExitCode> {
     let connections = Connections::default();
     for number in 0..10 {
@@ -24,7 +24,8 @@ pub fn write() -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads the keys on standard input. Exits with 1 if one is missing, and with 2 if it cannot be read.
+/// Reads each key listed on standard input. Exits with 1 if a key is missing, and with 2 if a key
+/// cannot be read.
 pub fn verify() -> anyhow::Result<ExitCode> {
     let connections = Connections::default();
     for key in io::stdin().lines() {

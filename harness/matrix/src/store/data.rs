@@ -1,4 +1,8 @@
-//! The data of a node, and what each operation does with it.
+//! A node's data, and how each operation reads or changes it.
+//!
+//! We keep every change to a key, ordered by time, and replay the changes to get the key's value.
+//! For example, if n1 adds 2 to a counter while n2 adds 3, both nodes read 5 once they have
+//! exchanged changes. To serve a stale read, we simply stop replaying at an earlier time.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +15,18 @@ use splitbrain_history::operation::{
 /// Microseconds on the wall clock, which all nodes share.
 pub(super) type Time = u64;
 
-/// The content of a key: no value if it is absent, one for a register, and any number for a list.
+/// A key's content: no value if the key is absent, one value for a register, and any number for a
+/// list.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Row {
     pub values: Vec<Value>,
-    /// The fencing token of a lock, or the highest one that a resource has seen.
+    /// A lock's fencing token, or the highest token that a resource has seen.
     token: u64,
-    /// The holder of a lock, its time to live in milliseconds, and when that began.
+    /// A lock's holder, its time to live in milliseconds, and the time when the lease started.
     lease: Option<(ClientId, u32, Time)>,
 }
 
-/// A change of one key. All but `Put` merge with the concurrent changes of other nodes.
+/// A change to one key. All kinds except `Put` merge with concurrent changes from other nodes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Change {
     Put(Row),
@@ -38,8 +43,8 @@ impl Row {
         self.values.first().copied()
     }
 
-    /// Returns the holder of a lock and its time to live in milliseconds; `None` if the lock is free, or
-    /// if its lease has expired by `now`.
+    /// Returns a lock's holder and its time to live in milliseconds, or `None` if the lock is free
+    /// or its lease has expired by `now`.
     fn live_lease(&self, now: Time) -> Option<(ClientId, u32)> {
         let (holder, ttl_ms, began) = self.lease?;
         let expiry = began + u64::from(ttl_ms) * 1000;
@@ -58,24 +63,24 @@ impl Row {
     }
 }
 
-/// The changes of each key, in the order of their times and nodes.
+/// Each key's changes, ordered by time and then by node.
 pub(super) type Data = BTreeMap<Key, BTreeMap<(Time, usize), Change>>;
 
 /// One operation in progress. It sees the data as of the time `at`, and its own changes.
 pub(super) struct Execution<'a> {
     pub data: &'a Data,
     pub at: Time,
-    /// Whether changes are replicated as such, instead of their results.
+    /// Whether we replicate the changes themselves rather than the resulting rows.
     pub merges: bool,
     pub changes: BTreeMap<Key, Change>,
 }
 
 impl Execution<'_> {
-    /// Executes any operation but a watch. An operation on a queue must already be encoded as a
-    /// transaction.
+    /// Executes any operation except a watch. Queue operations must already be encoded as
+    /// transactions.
     pub(super) fn execute(&mut self, op: &Op) -> Reply {
-        // A row is the content of one key: no value if it is absent, one for a register, and any number for
-        // a list or a log.
+        // A row is one key's content: no value if the key is absent, one value for a register, and
+        // any number for a list or a log.
         let key = op.key();
         let row = self.row(key);
 
@@ -101,8 +106,9 @@ impl Execution<'_> {
             }
             Op::Transaction(transaction) => self.transact(transaction),
             Op::Once { request, op } => {
-                // A key of its own records that this request was executed, so that a retry changes nothing.
-                // The reply is fixed, because workloads send only appends in this way.
+                // A separate marker key records that we executed this request, so a retry changes
+                // nothing. The reply is always the same, because workloads only send appends this
+                // way.
                 let marker = Key::new(format!("request-{request}"));
                 if self.row(&marker).values.is_empty() {
                     self.change(&marker, Change::Add(1));
@@ -180,7 +186,8 @@ impl Execution<'_> {
         keys.flat_map(|key| self.row(key).values).collect()
     }
 
-    /// Returns the content of a key after its changes up to `at`, and after this execution's own.
+    /// Returns a key's content after applying its changes up to `at`, plus this execution's own
+    /// changes.
     fn row(&self, key: &Key) -> Row {
         let stored = self.data.get(key).into_iter().flatten();
         let visible = stored.filter(|((time, _), _)| *time <= self.at).map(|(_, change)| change);
@@ -192,7 +199,7 @@ impl Execution<'_> {
         row
     }
 
-    /// Records a change: as such if changes merge, else as the row that results from it.
+    /// Records a change. If changes don't merge, we record the resulting row instead.
     fn change(&mut self, key: &Key, change: Change) {
         let mut row = self.row(key);
         row.apply(&change);
@@ -200,8 +207,8 @@ impl Execution<'_> {
     }
 }
 
-/// Returns the change that a write makes to a key whose content is `row`, and its reply. The change is
-/// `None` if the write is refused.
+/// Returns the change that a write makes to a key whose content is `row`, along with the reply. The
+/// change is `None` if the write is refused.
 fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
     match *write {
         Op::Write { value, .. } => (Some(put(Some(value))), Reply::Written),
@@ -216,14 +223,14 @@ fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
             let sum = row.value().map_or(0, |sum| sum.0) + by;
             (Some(Change::Add(by)), Reply::Incremented(Value(sum)))
         }
-        // `Append` is for a list, and `Send` for a log, which also returns the offset of the value.
+        // `Append` is for a list. `Send` is for a log, and also returns the value's offset.
         Op::Append { value, .. } => (Some(append(value)), Reply::Appended),
         Op::Send { value, .. } => {
             (Some(append(value)), Reply::Sent { offset: row.values.len() as u64 })
         }
         Op::WriteSiblings { value, ref seen, .. } => {
-            // The context lists the values that the client has read, which this write replaces. That of a
-            // blind write is empty and does not parse, so it replaces none.
+            // The context lists the values that the client read, which this write replaces. A blind
+            // write has an empty context, which doesn't parse, so it replaces nothing.
             let replaces = serde_json::from_str(&seen.context).unwrap_or_default();
             (Some(Change::Append { value, replaces }), Reply::Written)
         }

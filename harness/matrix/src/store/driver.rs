@@ -1,4 +1,4 @@
-//! The driver of the test store. `docs/guides/drivers.md` defines its requests and answers.
+//! The test store's driver. `docs/guides/drivers.md` defines its requests and responses.
 
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
@@ -13,22 +13,22 @@ use splitbrain_history::operation::{Op, Outcome, Reply, Siblings, StepReply};
 
 use super::protocol::{Connections, NodeRequest};
 
-/// One line of the standard input.
+/// One line from standard input.
 #[derive(Deserialize)]
 struct DriverRequest {
     id: u64,
     node: SocketAddr,
     timeout_ms: u64,
-    /// The name of the operation, and its parameters.
+    /// The operation's name and parameters.
     #[serde(flatten)]
     operation: Map<String, Json>,
 }
 
-/// Answers requests until the standard input ends.
+/// Serves requests until standard input is closed.
 ///
 /// # Errors
 ///
-/// A request is not understood.
+/// Fails if a request cannot be parsed.
 pub fn main() -> anyhow::Result<ExitCode> {
     let connections: &Connections = Box::leak(Box::default());
 
@@ -48,7 +48,7 @@ pub fn main() -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Translates an operation of the driver protocol into the request for a node.
+/// Translates a driver protocol operation into a node request.
 fn parse(name: &str, mut parameters: Json) -> anyhow::Result<NodeRequest> {
     let is_final = parameters.as_object_mut().and_then(|fields| fields.remove("final")).is_some();
 
@@ -69,7 +69,8 @@ fn parse(name: &str, mut parameters: Json) -> anyhow::Result<NodeRequest> {
     Ok(NodeRequest::Execute { op, is_final })
 }
 
-/// Sends a request to a node, and translates its answer into that of the driver, without the id.
+/// Sends a request to a node, and translates the node's response into a driver response, without
+/// the id.
 fn ask(
     connections: &Connections,
     node: SocketAddr,
@@ -89,7 +90,7 @@ fn ask(
     Ok(answer)
 }
 
-/// Returns the fields of the driver's answer to an operation that succeeded.
+/// Returns the driver response fields for a successful operation.
 fn fields(reply: Reply) -> Json {
     match reply {
         Reply::Read(value) => json!({ "value": value }),

@@ -1,4 +1,4 @@
-//! The file in which a node saves its entries: one line of JSON each, after its checksum.
+//! The file where a node saves its log. Each line holds a checksum followed by one entry as JSON.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -12,9 +12,10 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    /// Opens the file in a directory, and returns its entries; `None` if it is new.
+    /// Opens the log file in `directory`, and returns it with its entries, or with `None` if the
+    /// file is new.
     ///
-    /// A damaged line ends the log. That is safe at a follower, which copies the rest again.
+    /// A damaged line ends the log. That is safe on a follower, which fetches the rest again.
     pub(super) fn open(directory: &Path, syncs: bool) -> io::Result<(LogFile, Option<Vec<Entry>>)> {
         fs::create_dir_all(directory)?;
         let path = directory.join("log");

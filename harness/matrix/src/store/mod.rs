@@ -1,8 +1,11 @@
-//! The test store: three nodes that execute every operation of every workload.
+//! The test store: three nodes that support every operation in every workload.
 //!
-//! Each node appends its own writes to a log, and copies the logs of the others. Leaders are fixed, so
-//! there is no election. A leader replicates whole values, which is the hardest case for the harness: any
-//! later write repairs a damaged key.
+//! Each node appends its own writes to a log, and copies the other nodes' logs. Leaders are fixed,
+//! so there are no elections. For example, in the single-leader model, n2 forwards a client's write
+//! to n1. n1 executes the write and logs it, and n2 and n3 fetch the entry the next time they poll.
+//!
+//! A leader replicates whole values. This is the hardest case for the harness, because any later
+//! write repairs a damaged key.
 
 pub mod client;
 mod data;
@@ -41,7 +44,7 @@ impl Model {
         }
     }
 
-    /// Returns the number of nodes that accept writes, which are the first ones.
+    /// Returns how many nodes accept writes. The writers are always the lowest-numbered nodes.
     fn writers(self) -> usize {
         if self.groups() == 0 { NODES } else { self.groups() }
     }
@@ -52,22 +55,22 @@ impl Model {
     }
 }
 
-/// A bug that the harness must notice. None shows in the status of a node.
+/// A bug that the harness must notice. No flaw is visible in a node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Flaw {
     /// A restarted node has no data.
     ForgetsEverything,
     /// A restarted node lacks the effects of its last entries.
     ForgetsTail,
-    /// A restarted node counts the entries that it has missed, but does not apply them.
+    /// A restarted node counts the entries that it missed, but does not apply them.
     SkipsEntries,
     /// After a restart, each write is executed once more a little later.
     AppliesTwice,
     /// After a restart, reads return old data. Final reads do not.
     StaleReads,
-    /// A restarted node replicates, but refuses its clients.
+    /// A restarted node replicates, but rejects client requests.
     NodeStaysOut,
-    /// A restarted node refuses to change the keys of its last entry.
+    /// A restarted node refuses to change the keys in its last entry.
     KeyStaysOut,
     /// A follower that is cut off executes operations itself, and drops them afterwards.
     SplitBrain,
@@ -75,14 +78,14 @@ pub enum Flaw {
     NeverSyncs,
 }
 
-/// A habit of a correct store, for which the harness must not blame it.
+/// A harmless quirk in a correct store. The harness must not report it as a bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Variant {
     /// A restart takes 12 s.
     SlowStart,
     /// A node exits 12 s after SIGTERM.
     SlowStop,
-    /// The status takes 600 ms.
+    /// A status request takes 600 ms.
     SlowStatus,
     /// The node is a child of `sh -c`.
     BehindShell,
@@ -94,7 +97,7 @@ pub enum Variant {
     DelayedVisibility,
 }
 
-/// Returns the name of a model, flaw or variant on the command line.
+/// Returns the command-line name for a model, flaw or variant.
 pub fn name(value: impl ValueEnum) -> String {
     value.to_possible_value().expect("no value is hidden").get_name().to_string()
 }

@@ -1,4 +1,4 @@
-//! The requests that a node answers, as lines of JSON over TCP.
+//! The requests that a node serves, sent as JSON lines over TCP.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -12,22 +12,23 @@ use splitbrain_history::operation::{Key, Op};
 
 use super::replica::Version;
 
-/// A request of the driver or of another node.
+/// A request from the driver or from another node.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum NodeRequest {
-    /// Answered with an `Outcome`.
+    /// Executes an operation. The response is an `Outcome`.
     Execute {
         op: Op,
         is_final: bool,
     },
-    /// Answered with the entries after this version.
+    /// Asks for the entries after this version.
     Entries(Version),
-    /// Makes the node copy the entries of this other node. Answered with whether it did.
+    /// Makes the node copy the given node's entries. The response says whether that worked.
     CopyFrom(usize),
-    /// The following are answered with the fields of the driver's answer.
+    /// Asks for the node's status. For this request and the ones below, the node responds with the
+    /// driver response fields.
     Status,
     Owner(Key),
-    /// An operator's task, which only increases a number in the status.
+    /// An operator task, which only increments a counter in the status.
     Maintain,
 }
 
@@ -36,7 +37,7 @@ pub(super) enum NodeRequest {
 pub(super) struct Connections(Mutex<BTreeMap<SocketAddr, Vec<TcpStream>>>);
 
 impl Connections {
-    /// Sends a request once. After an error it may or may not have arrived.
+    /// Sends a request without retrying. After an error, the request may or may not have arrived.
     pub(super) fn call<T: DeserializeOwned>(
         &self,
         address: SocketAddr,
@@ -54,7 +55,7 @@ impl Connections {
         let answer = send(&stream, request).and_then(|()| receive(&stream));
         match answer {
             Ok(_) => idle().entry(address).or_default().push(stream),
-            // The other connections to a restarted node are dead too.
+            // If the node restarted, our other connections to it are dead too.
             Err(_) => drop(idle().remove(&address)),
         }
         answer
@@ -65,7 +66,8 @@ pub(super) fn send(mut stream: &TcpStream, message: &impl Serialize) -> io::Resu
     stream.write_all((serde_json::to_string(message)? + "\n").as_bytes())
 }
 
-/// Reads one message. A connection has only one on its way, so no buffer outlives the call.
+/// Reads one message. A connection never has more than one message in flight, so we can safely drop
+/// the buffer afterwards.
 pub(super) fn receive<T: DeserializeOwned>(stream: &TcpStream) -> io::Result<T> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;

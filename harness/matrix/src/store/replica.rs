@@ -1,4 +1,8 @@
-//! One node of the test store, without I/O. All flaws but `never-syncs` are here.
+//! One test store node, without any I/O. All flaws except `never-syncs` are implemented here.
+//!
+//! Most flaws only take effect after a restart. For example, with `forgets-tail`, a restarted node
+//! keeps its last ten log entries but drops their changes. Its status still looks up to date, so
+//! only a client's read can reveal the loss.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,47 +19,48 @@ const TAIL: usize = 10;
 /// The number of writes after which `applies-twice` repeats one.
 const REPEAT_AFTER: usize = 12;
 
-/// The age of the data under `stale-reads`, and under `delayed-visibility`.
+/// How old the data is that reads see under `stale-reads`, and (next constant) under
+/// `delayed-visibility`.
 const STALENESS: Time = 1_500_000;
 const VISIBILITY_DELAY: Time = 700_000;
 
-/// The changes of one operation.
+/// A log entry, which holds one operation's changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// The node that executed it.
+    /// The node that executed the operation.
     origin: usize,
-    /// Its index in the log of that node.
+    /// The entry's index in the origin's log.
     index: usize,
     time: Time,
     changes: BTreeMap<Key, Change>,
 }
 
-/// The number of entries that a node has of each node's log.
+/// How many entries a node has from each node's log.
 pub type Version = [usize; NODES];
 
-/// What a node is, and how it deviates from a plain correct one.
+/// A node's replication model, and how the node deviates from plain correct behavior.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Settings {
     /// The replication model.
     #[arg(long)]
     pub model: Model,
-    /// The bug.
+    /// The planted bug, if any.
     #[arg(long)]
     pub flaw: Option<Flaw>,
-    /// The harmless habit.
+    /// The harmless quirk, if any.
     #[arg(long)]
     pub variant: Option<Variant>,
 }
 
-/// The logs and the data of one node. All times are microseconds on a clock that the nodes share.
+/// One node's logs and data. All times are microseconds on a clock that the nodes share.
 pub struct Replica {
     id: usize,
     settings: Settings,
     logs: [Vec<Entry>; NODES],
     data: Data,
-    /// The latest time of an entry. New ones are later, whatever the clock says.
+    /// The newest entry's timestamp. New entries get a later one, whatever the clock says.
     latest: Time,
-    /// `None` in the node's first life.
+    /// When the node restarted, or `None` if it never did.
     restarted_at: Option<Time>,
     is_cut_off: bool,
     /// The keys that `key-stays-out` refuses to change.
@@ -80,7 +85,7 @@ impl Replica {
         }
     }
 
-    /// Creates a node from the entries that it had saved.
+    /// Recreates a node from its saved entries.
     pub fn restart(id: usize, settings: Settings, mut saved: Vec<Entry>, now: Time) -> Replica {
         let mut replica = Replica::new(id, settings);
         saved.sort_by_key(|entry| entry.time);
@@ -101,7 +106,7 @@ impl Replica {
         replica
     }
 
-    /// Returns the node that must execute an operation which a client has sent to this one.
+    /// Returns the node that must execute an operation that a client sent to this node.
     pub fn executor(&self, op: &Op) -> usize {
         let leads_too = self.settings.flaw == Some(Flaw::SplitBrain) && self.is_cut_off;
         if op.is_local() || leads_too || self.shows(Flaw::NodeStaysOut) {
@@ -110,7 +115,8 @@ impl Replica {
         self.settings.model.leader_of(op.key()).unwrap_or(self.id)
     }
 
-    /// Executes an operation. A watch returns at once, and one on a queue must be encoded.
+    /// Executes an operation. A watch returns immediately. Queue operations must already be encoded
+    /// as transactions.
     pub fn execute(&mut self, op: &Op, is_final: bool, now: Time) -> Outcome {
         if self.shows(Flaw::NodeStaysOut) && !op.is_local() && !is_final {
             return Outcome::Fail(Reason::new("not-ready"));
@@ -136,7 +142,7 @@ impl Replica {
 
     /// Returns the entries that a node with this version lacks.
     pub fn entries_after(&self, version: Version) -> Vec<Entry> {
-        // The writes of a second leader are never replicated.
+        // A second leader's writes are never replicated.
         let logs = self.logs.iter().take(self.settings.model.writers());
         logs.zip(version).flat_map(|(log, known)| log.iter().skip(known)).cloned().collect()
     }
@@ -162,7 +168,7 @@ impl Replica {
         }
     }
 
-    /// Tells the last node, which never leads a group, whether it reaches the first.
+    /// Tells the last node, which never leads a group, whether it is cut off from the first node.
     pub fn set_cut_off(&mut self, is_cut_off: bool) {
         if self.settings.flaw == Some(Flaw::SplitBrain) && self.is_cut_off && !is_cut_off {
             for changes in self.data.values_mut() {
@@ -172,7 +178,7 @@ impl Replica {
         self.is_cut_off = is_cut_off;
     }
 
-    /// Returns whether the node has this flaw, and was restarted.
+    /// Returns whether this flaw is in effect, which means that the node has it and has restarted.
     fn shows(&self, flaw: Flaw) -> bool {
         self.settings.flaw == Some(flaw) && self.restarted_at.is_some()
     }
@@ -205,9 +211,10 @@ impl Replica {
         Outcome::Ok(reply)
     }
 
-    /// Queues `write` for its repetition, and repeats the oldest write if enough have followed it.
+    /// Queues `write` to be repeated later, and repeats the oldest queued write once enough others
+    /// have followed it.
     fn repeat_earlier_write(&mut self, write: &Op, now: Time) {
-        // With its idempotency key, the repetition would have no effect.
+        // Strip the idempotency key, or repeating the write would have no effect.
         self.to_repeat.push_back(match write {
             Op::Once { op, .. } => (**op).clone(),
             other => other.clone(),
@@ -220,7 +227,8 @@ impl Replica {
         }
     }
 
-    /// Brings a pending repetition forward if `op` has just overwritten it, so that it does harm.
+    /// If `op` just overwrote a queued write, repeats that write right away, so that it does
+    /// visible damage.
     fn repeat_overwritten(&mut self, op: &Op) {
         let is_overwritten = |earlier: &Op| earlier != op && earlier.key() == op.key();
         if matches!(op, Op::Write { .. } | Op::Delete { .. })
@@ -231,7 +239,7 @@ impl Replica {
         }
     }
 
-    /// The revision of a change is its position in the log of the only leader.
+    /// Serves a watch. A change's revision is its position in the single leader's log.
     fn watch(&self, prefix: &Key, from: u64) -> Reply {
         let mut events = Vec::new();
         for (revision, entry) in (1..).zip(&self.logs[0]).skip(from.saturating_sub(1) as usize) {

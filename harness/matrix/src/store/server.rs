@@ -1,4 +1,4 @@
-//! A node of the test store as a process, with one thread for each connection and each peer.
+//! Runs a test store node as a process, with one thread per connection and one per peer.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
@@ -19,28 +19,28 @@ use super::protocol::{self, Connections, NodeRequest};
 use super::replica::{Entry, Replica, Settings};
 use super::{Flaw, Model, NODES, Variant};
 
-/// The delay of a slow start or stop, and that of a slow status.
+/// How long a slow start or stop takes, and (next constant) a slow status request.
 const SLOW_PROCESS: Duration = Duration::from_secs(12);
 const SLOW_STATUS: Duration = Duration::from_millis(600);
 
-/// The pause between two requests for a peer's entries, and between two looks of an open watch.
+/// How long we wait between polls, both for a peer's entries and for an open watch.
 const POLL_PAUSE: Duration = Duration::from_millis(50);
 
 const PEER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The arguments of a node.
+/// A node's arguments.
 #[derive(clap::Args)]
 pub struct Args {
     #[command(flatten)]
     settings: Settings,
-    /// Whether a supervisor has started this process.
+    /// Whether a supervisor started this process.
     #[arg(long)]
     worker: bool,
     node: NodeId,
     data: PathBuf,
     client: SocketAddr,
     peer: SocketAddr,
-    /// The addresses of the other nodes, in their order.
+    /// The other nodes' addresses, in node order.
     others: Vec<SocketAddr>,
 }
 
@@ -52,18 +52,18 @@ struct Server {
     tasks: AtomicU64,
 }
 
-/// A replica and the file of its entries, which change under one lock.
+/// A replica and its log file, which we update under one lock.
 struct DurableReplica {
     replica: Replica,
     file: LogFile,
 }
 
-/// Runs a node of the test store until SIGTERM. Its *variant* is a harmless habit, for which the harness
-/// must not blame it.
+/// Runs a test store node until SIGTERM. The node's *variant* is a harmless quirk that the harness
+/// must not report as a bug.
 ///
 /// # Errors
 ///
-/// Its data cannot be read, or an address is in use.
+/// Fails if the node's data cannot be read, or an address is in use.
 pub fn main(args: Args) -> anyhow::Result<ExitCode> {
     // Block these signals before any thread starts, so that only `wait` receives them. SIGCHLD is for
     // `supervise`.
@@ -84,7 +84,7 @@ pub fn main(args: Args) -> anyhow::Result<ExitCode> {
             }
         });
     }
-    // Replication: keep fetching the entries of each other node that accepts writes.
+    // Replicate by polling every other writable node for its entries.
     for peer in server.other_writers() {
         thread::spawn(move || server.follow(peer));
     }
@@ -96,7 +96,7 @@ pub fn main(args: Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs the node as a child, and starts it again whenever it fails.
+/// Runs the node as a child process, and restarts it whenever it fails.
 fn supervise(signals: SigSet) -> anyhow::Result<ExitCode> {
     loop {
         let mut worker =
@@ -133,7 +133,7 @@ impl Server {
         Ok(Server { id, args, state, peers: Connections::default(), tasks: AtomicU64::new(0) })
     }
 
-    /// Answers the requests on one connection, until it fails or is closed.
+    /// Serves requests on one connection until it fails or is closed.
     fn serve(&self, stream: &TcpStream) -> io::Result<()> {
         loop {
             let answer = match protocol::receive(stream)? {
@@ -152,8 +152,8 @@ impl Server {
         }
     }
 
-    /// Executes an operation here, or forwards it to the node that must execute it. `is_final` marks a
-    /// final read, which some of the deliberate flaws of this store do not affect.
+    /// Executes an operation here, or forwards it to the responsible node. `is_final` marks a final
+    /// read, which some of this store's deliberate flaws don't affect.
     fn execute(&self, op: Op, is_final: bool) -> Outcome {
         let executor = self.state().replica.executor(&op);
         if executor != self.id {
@@ -166,8 +166,8 @@ impl Server {
             return forwarded.unwrap_or_else(|_| Outcome::Info(Reason::new("no-leader")));
         }
 
-        // Of three nodes, this one and any other are a quorum. So a read first fetches the entries of one
-        // peer, and a write is then copied to one peer.
+        // With three nodes, this node plus any other make a quorum. So before a read we fetch one
+        // peer's entries, and after a write we copy it to one peer.
         let needs_quorum = self.args.settings.model == Model::Leaderless && !op.is_local();
         if needs_quorum && op.is_read() {
             let has_fetched = self.other_writers().any(|peer| self.copy_from(peer));
@@ -180,14 +180,14 @@ impl Server {
         if needs_quorum && op.is_acknowledged_write(&outcome) {
             let is_replicated = self.other_writers().any(|peer| self.copy_to(peer));
             if !is_replicated {
-                // This node keeps the write, so its outcome is unknown and not a failure.
+                // This node keeps the write, so the outcome is unknown rather than a failure.
                 return Outcome::Info(Reason::new("no-quorum"));
             }
         }
         outcome
     }
 
-    /// Keeps a watch open until it has an event.
+    /// Executes an operation on this node. A watch stays open until it has an event or times out.
     fn execute_here(&self, op: &Op, is_final: bool) -> Outcome {
         let began = Instant::now();
         loop {
@@ -199,7 +199,8 @@ impl Server {
         }
     }
 
-    /// Copies the entries of a peer for ever. The last node also notes when it loses the first.
+    /// Copies a peer's entries forever. The last node also tracks whether it has lost contact with
+    /// the first node.
     fn follow(&self, peer: usize) {
         let mut was_reached = false;
         loop {
@@ -212,7 +213,7 @@ impl Server {
         }
     }
 
-    /// Fetches and applies the entries that this node lacks. Returns whether the peer answered.
+    /// Fetches and applies the entries that this node lacks. Returns whether the peer responded.
     fn copy_from(&self, peer: usize) -> bool {
         let request = NodeRequest::Entries(self.state().replica.version());
         let answer = self.peers.call::<Vec<Entry>>(self.address(peer), &request, PEER_TIMEOUT);
@@ -222,7 +223,7 @@ impl Server {
         true
     }
 
-    /// Makes a peer copy the entries of this node. Returns whether it did.
+    /// Asks a peer to copy this node's entries. Returns whether it did.
     fn copy_to(&self, peer: usize) -> bool {
         self.peers
             .call(self.address(peer), &NodeRequest::CopyFrom(self.id), PEER_TIMEOUT)
@@ -262,7 +263,7 @@ impl Server {
 
         json!({
             "replicas": replicas,
-            // A fault of the wall clock has an effect only in a node that reads it.
+            // A wall clock fault only has an effect if the node reads the clock.
             "time": Utc::now().to_rfc3339(),
             "tasks": self.tasks.load(Ordering::Relaxed),
         })
@@ -274,7 +275,7 @@ impl Server {
     }
 
     fn address(&self, peer: usize) -> SocketAddr {
-        // The list leaves out this node, so later nodes are one place earlier.
+        // The list omits this node, so later nodes are shifted down by one.
         self.args.others[peer - usize::from(peer > self.id)]
     }
 

@@ -1,8 +1,8 @@
-//! Tests a backup: the store is backed up under load, and a copy is restored and read.
+//! Tests backups: we back up the store under load, then restore a copy and read it.
 //!
-//! In the history this is a read of all data that begins before the backup. The checkers thereby
-//! verify that the copy has every write that was acknowledged before, and that the store was once
-//! in that state.
+//! The history records this as a read of all data that starts before the backup. For example, if
+//! `r0 = 7` was acknowledged before the backup started, the copy must have 7 or a later value. The
+//! checkers also verify that the store was once in the copy's state.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,16 +23,17 @@ use crate::run::load::drive::await_writes;
 /// The time limit for a backup and its restore, which take seconds even for an empty store.
 const BOUND: Duration = Duration::from_secs(60);
 
-/// The node on which the backup command runs.
+/// The node that runs the backup command.
 const OPERATOR: NodeId = NodeId(1);
 
-/// Makes the planned backup at its time, if there is one, and records the result. The run continues
-/// after a failed backup, because it may still prove a violation.
+/// Takes the planned backup, if any, at its scheduled time and records the result. We continue
+/// after a failed backup, because the run may still prove a violation.
 pub(super) async fn back_up_under_load(workload: &Workload<'_>) {
     let Some(at) = workload.plan.backup else { return };
     tokio::time::sleep(at.duration()).await;
 
-    // Without a write there is no backup under load, and the evidence says so.
+    // With no writes, it wouldn't be a backup under load. We skip it, and the evidence reports
+    // that.
     let rest_of_load = workload.plan.duration.duration().saturating_sub(at.duration());
     if tokio::time::timeout(rest_of_load, await_writes(&workload.clients, 1)).await.is_err() {
         return;
@@ -45,12 +46,12 @@ pub(super) async fn back_up_under_load(workload: &Workload<'_>) {
     workload.events.emit_own(Event::Backup(backup));
 }
 
-/// Backs up the store and records the reads of the restored copy. Returns its number of keys.
+/// Backs up the store and records reads of the restored copy. Returns how many keys the copy has.
 async fn back_up_and_restore(workload: &Workload<'_>) -> anyhow::Result<u64> {
     let recorder = &workload.clients.recorder;
     let all_data = workload.plan.workload.final_reads(&recorder.written_keys(), Default::default());
 
-    // Each read needs its own client id, because all are open at the same time.
+    // Each read needs its own client ID, because they're all in flight at once.
     let reads: Vec<(ClientId, Op)> =
         all_data.into_iter().map(|read| (workload.clients.next_id(), read)).collect();
     for (client, read) in &reads {
@@ -67,7 +68,7 @@ async fn back_up_and_restore(workload: &Workload<'_>) -> anyhow::Result<u64> {
     Ok(copy.len() as u64)
 }
 
-/// Runs the backup command, and parses the content of the restored copy from its output.
+/// Runs the backup command, and parses the restored copy's contents from its output.
 async fn restore(target: &Target, cluster: &Cluster) -> anyhow::Result<BTreeMap<Key, Value>> {
     let line = target.description().admin.backup.as_deref();
     let line = line.context("the target has no `backup`")?;
@@ -83,7 +84,7 @@ async fn restore(target: &Target, cluster: &Cluster) -> anyhow::Result<BTreeMap<
     Ok(copy.iter().filter_map(|(key, value)| Some((prefix.remove(key)?, *value))).collect())
 }
 
-/// Parses the output of the backup command, which has a key and its value in each line.
+/// Parses the backup command's output, which has one key and value per line.
 fn parse_copy(output: &str) -> anyhow::Result<BTreeMap<Key, Value>> {
     let mut copy = BTreeMap::new();
     for line in output.lines() {

@@ -11,11 +11,12 @@ use splitbrain_testbed::process::TimedOut;
 use crate::run::Workload;
 use crate::suite::checks::{Check, CheckSpec};
 
-/// The number of lines of output that an event keeps, and of characters in each.
+/// How many output lines an event keeps, and how many characters per line.
 const LINES_MAX: usize = 20;
 const LINE_LENGTH_MAX: usize = 300;
 
-/// Completes the history, and runs the checks one after the other. No operation may follow.
+/// Finalizes the history, then runs the checks one at a time. No operations may be recorded after
+/// this.
 pub(super) async fn run_checks(workload: &Workload<'_>) -> anyhow::Result<()> {
     if workload.plan.checks.is_empty() {
         return Ok(());
@@ -55,7 +56,7 @@ async fn run_check(target: &Target, cluster: &Cluster, check: &Check) -> (CheckE
     }
 }
 
-/// Runs the command of a check, and returns its exit code and output.
+/// Runs a check's command, and returns its exit code and output.
 async fn run_command_of(
     target: &Target,
     cluster: &Cluster,
@@ -80,7 +81,7 @@ async fn run_command_of(
     commands.run(&argv, check.timeout.duration()).await
 }
 
-/// Returns the end of a command's output, without characters that would control a terminal.
+/// Returns a command's last output lines, without terminal control characters.
 pub(super) fn last_lines(output: &str) -> Vec<String> {
     let line = |line: &str| logs::printable(line, LINE_LENGTH_MAX);
     let mut lines: Vec<String> = output.lines().rev().take(LINES_MAX).map(line).collect();

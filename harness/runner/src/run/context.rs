@@ -1,6 +1,8 @@
-//! What the phases of a run work on: the running cluster, and each workload's clients and files.
+//! The state that a run's phases work on: the running cluster, and each workload's clients and
+//! files.
 //!
-//! These are plain data. A phase is a function that takes a [`Run`], a [`Workload`], or just the parts it needs.
+//! These types are plain data. A phase is a function that takes a [`Run`], a [`Workload`], or just
+//! the parts it needs.
 
 use std::sync::Arc;
 
@@ -33,9 +35,9 @@ pub(super) struct Run<'a> {
     /// Becomes true when the run must end early.
     pub(super) interrupt: watch::Receiver<bool>,
     pub(super) cluster: Arc<Cluster>,
-    /// The test's `workload`, and then those `alongside` it. Never empty.
+    /// The test's `workload`, followed by any `alongside` workloads. Never empty.
     pub(super) workloads: Vec<Workload<'a>>,
-    /// `Some` if the user types operations at a prompt instead.
+    /// `Some` if the user types operations at a prompt, instead of us generating a load.
     pub(super) by_hand: Option<ByHand>,
     /// Keeps other runs from using the cluster's fixed ports.
     pub(super) _ports: Vec<PortLock>,
@@ -62,7 +64,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// One workload on the cluster. It has its own plan, clients, events and directory, and is judged by itself.
+/// One workload on the cluster. It has its own plan, clients, events and directory, and is judged
+/// separately.
 pub(super) struct Workload<'a> {
     pub(super) plan: &'a PlannedRun,
     pub(super) target: Arc<Target>,
@@ -109,14 +112,14 @@ impl<'a> Workload<'a> {
     }
 }
 
-/// The state that must be wound up if an error cancels the phases.
+/// The state that we must clean up if an error cancels the phases.
 #[derive(Default)]
 pub(super) struct CleanupState {
-    /// The faults of the first start or of the load, until they are healed.
+    /// The current faults, from either the first start or the load. Set until they're healed.
     pub(super) injection: Option<Injection>,
-    /// The faults of the first start that have ended. They are recorded only once it is known whether the
-    /// cluster serves after them.
+    /// The first-start faults that have ended. We only record them once we know whether the cluster
+    /// serves requests afterwards.
     pub(super) ended_faults: Vec<FaultRecord>,
-    /// Whether the load has begun, and its end is not yet recorded.
+    /// Whether the load has started and we haven't recorded its end yet.
     pub(super) is_under_load: bool,
 }

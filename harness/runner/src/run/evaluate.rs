@@ -1,4 +1,4 @@
-//! Reads the files of a run and hands them to the judge.
+//! Reads a run's files and hands them to the judge.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -11,10 +11,10 @@ use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, j
 use splitbrain_results::directory::{RunDirectory, write};
 use splitbrain_results::{compressed, secret};
 
-/// Judges a run that has just ended, and writes the minimal history of a violation.
+/// Judges a run that just ended, and writes a minimal history if there's a violation.
 ///
-/// `executed` is the return value of [`execute`](super::execute). After an error the files are judged
-/// as far as they go, because they may still prove a violation.
+/// `executed` is the result from [`execute`](super::execute). After an error, we still judge
+/// whatever was recorded, because it may prove a violation.
 pub fn evaluate(
     setup: &RunSetup,
     directory: &RunDirectory,
@@ -27,8 +27,8 @@ pub fn evaluate(
     judge::with_workloads(judge(directory), others.collect())
 }
 
-/// Judges the workload whose files are in `directory`, which is `run` or a subdirectory of it. `setup` stands
-/// in for events that cannot be read.
+/// Judges the workload whose files are in `directory`, which is `run` or one of its subdirectories.
+/// If the events are unreadable, we fall back on `setup`.
 fn evaluate_workload(
     setup: &RunSetup,
     directory: &RunDirectory,
@@ -53,8 +53,8 @@ fn evaluate_workload(
     record
 }
 
-/// Reads the history and the events of one workload, and judges them. An `error` of the execution
-/// becomes the last event.
+/// Reads and judges one workload's history and events. If the run failed with `error`, we append it
+/// as the last event.
 fn judge_files(
     setup: &RunSetup,
     directory: &RunDirectory,
@@ -77,7 +77,8 @@ fn judge_files(
     Ok(judge::evaluate(&events, &history)?)
 }
 
-/// Returns the events of a run that was aborted under load, to stand in for those that cannot be read.
+/// Returns stand-in events for when the real ones are unreadable. They describe a run that was
+/// aborted under load.
 fn events_of_aborted_run(setup: &RunSetup, why: String) -> Vec<EventRecord> {
     let events =
         [Event::Setup(setup.clone().into()), Event::Phase(Phase::Load), Event::Aborted(why)];

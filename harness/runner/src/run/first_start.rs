@@ -1,7 +1,9 @@
-//! Starts a cluster whose first start is observed: faults hit it.
+//! Starts a cluster while injecting faults into its very first start.
 //!
-//! These faults have their own injector, which ends before the load. A cluster that does not become ready
-//! after one of them counts against the store, not against the environment.
+//! For example, a test may kill n1 at its first fsync, while it's still creating its data files. We
+//! set the breakpoint before launching the nodes, and heal the fault before the load. If the
+//! cluster then never becomes ready, we blame the store rather than the environment. These faults
+//! have their own injector, separate from the load's.
 
 use std::time::Duration;
 
@@ -22,7 +24,7 @@ use crate::run::preflight::preflight;
 use crate::run::ready::await_ready;
 use crate::suite::plan::PlannedRun;
 
-/// How long a ready cluster may take to reach the call that a trigger still waits for.
+/// Once the cluster is ready, how long we wait for a system call that a trigger still needs.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// Returns whether the nodes must not start before [`start_observed`].
@@ -30,27 +32,26 @@ pub(super) fn is_observed(plan: &PlannedRun) -> bool {
     plan.faults.iter().any(|fault| fault.start.is_in_first_start())
 }
 
-/// What the launch of the cluster knows about the faults that run beside it.
+/// Tells the cluster launch how the concurrent faults are doing.
 #[derive(Default)]
 struct FaultProgress {
     /// Becomes true when all faults are over.
     have_ended: watch::Sender<bool>,
-    /// Becomes true at the same time, if the store has failed in one of them or the heal has failed.
+    /// Becomes true when all faults are over, if the store failed during one or a heal failed.
     have_failed: watch::Sender<bool>,
 }
 
-/// How the launch of the cluster and the faults beside it have ended.
+/// The outcome of launching the cluster under faults.
 struct Launch {
     /// An error if a fault could not be injected or healed.
     healed: anyhow::Result<()>,
-    /// Whether the cluster became ready after the last of these faults, or why it did not start.
+    /// Whether the cluster became ready after the last fault, or why it didn't start.
     readiness: anyhow::Result<bool>,
 }
 
-/// Starts the nodes while faults hit their first start, and waits
-/// until they serve. Returns `false` if there can be no load, because of an interrupt or a failure of
-/// the store; both are recorded. The faults stay in `unfinished` until they are recorded, because this
-/// future may be dropped at any `await`.
+/// Starts the nodes under the first-start faults, and waits until they serve requests. Returns
+/// `false` if an interrupt or a store failure prevents the load; we record either cause. The faults
+/// stay in `unfinished` until they're recorded, because this future may be dropped at any `await`.
 pub(super) async fn start_observed(
     run: &Run<'_>,
     unfinished: &mut CleanupState,
@@ -61,7 +62,7 @@ pub(super) async fn start_observed(
     let faults = &mut unfinished.ended_faults;
 
     let serve = async {
-        // False if the launch has not seen the cluster ready since the last fault ended.
+        // False if the launch hasn't seen the cluster ready since the last fault ended.
         let is_ready = readiness?;
         if !is_ready {
             await_ready(run.main_workload()).await?;
@@ -71,9 +72,10 @@ pub(super) async fn start_observed(
     let mut is_serving =
         if has_failure(faults) { Ok(false) } else { unless_interrupted(run, serve).await };
 
-    // A cluster that does not serve is normally an error of the environment. If a fault has hit it, the
-    // store has failed to recover, which is recorded with the last such fault. But a `before` command gets
-    // only one try, so one that copies the victim's data fails with any store.
+    // Normally, a cluster that doesn't serve requests is an environment error. But if a fault hit
+    // it, the store failed to recover, and we record that on the last injected fault. The exception
+    // is a failed `before` command: it only gets one try, so if it copies the victim's data, it
+    // would fail with any store.
     if let Err(error) = &is_serving
         && !error.is::<BeforeFailed>()
         && let Some(fault) = faults.iter_mut().rfind(|fault| fault.in_force.is_some())
@@ -82,7 +84,7 @@ pub(super) async fn start_observed(
         is_serving = Ok(false);
     }
 
-    // Without a load, the faults of the load never begin, so they are recorded as pending.
+    // Without a load, the load's faults never start, so we record them as pending.
     if !matches!(is_serving, Ok(true)) {
         faults.extend(pending_faults(run.plan));
     }
@@ -90,8 +92,8 @@ pub(super) async fn start_observed(
     is_serving
 }
 
-/// Launches the cluster, and at the same time runs the faults that are planned for its first start.
-/// Leaves their records in `unfinished`.
+/// Launches the cluster while running the faults planned for its first start. Leaves their records
+/// in `unfinished`.
 async fn launch_under_faults(run: &Run<'_>, unfinished: &mut CleanupState) -> Launch {
     let injection = arm_faults(run, &mut unfinished.injection).await;
     let ended_faults = &mut unfinished.ended_faults;
@@ -103,8 +105,9 @@ async fn launch_under_faults(run: &Run<'_>, unfinished: &mut CleanupState) -> La
         let _guard = launch_guard;
         launch_until_ready(run, &progress).await
     };
-    // The faults are healed when they are over, or at the latest when the launch ends. `progress` tells
-    // a launch that is still running about that, so that it can give up after a failure.
+    // Heal the faults when they're over or when the launch ends, whichever comes first. If the
+    // launch is still running, we notify it through `progress`, so that it can give up after a
+    // failure.
     let end_faults = async {
         tokio::select! {
             () = injection.ended() => {}
@@ -122,8 +125,8 @@ async fn launch_under_faults(run: &Run<'_>, unfinished: &mut CleanupState) -> La
     Launch { healed, readiness }
 }
 
-/// Starts the injector of the first start, and waits until each fault has set its breakpoint, so that
-/// it misses no system call of a node. The injection is kept in `slot`.
+/// Starts the first-start injector, and waits until every fault has set its breakpoint, so that we
+/// don't miss any system calls. Stores the injection in `slot`.
 async fn arm_faults<'s>(run: &Run<'_>, slot: &'s mut Option<Injection>) -> &'s mut Injection {
     let plan = first_start_plan(run);
     let breakpoints = run.cluster.breakpoints();
@@ -136,8 +139,8 @@ async fn arm_faults<'s>(run: &Run<'_>, slot: &'s mut Option<Injection>) -> &'s m
     injection
 }
 
-/// Launches the nodes, and waits until they are ready. Returns whether that was after the end of all
-/// faults, so that it still holds.
+/// Launches the nodes, and waits until they're ready. Returns whether all faults had ended by then,
+/// in which case the nodes are still ready.
 async fn launch_until_ready(run: &Run<'_>, progress: &FaultProgress) -> anyhow::Result<bool> {
     run.cluster.launch(given_up(&run.interrupt, progress)).await?;
     tokio::select! {
@@ -152,8 +155,8 @@ async fn launch_until_ready(run: &Run<'_>, progress: &FaultProgress) -> anyhow::
     Ok(have_faults_ended)
 }
 
-/// Gives the faults that still wait for their system call a last chance, by writing to the store.
-/// Some stores create their files at the first write.
+/// Writes to the store, to give faults that are still waiting for their system call one last
+/// chance. Some stores only create their files on the first write.
 async fn provoke_remaining_faults(run: &Run<'_>, progress: &FaultProgress) {
     let mut have_ended = progress.have_ended.subscribe();
     let last_chance = async {
@@ -169,7 +172,8 @@ async fn provoke_remaining_faults(run: &Run<'_>, progress: &FaultProgress) {
     }
 }
 
-/// Waits until the launch is pointless, because of an interrupt or a failure in a fault.
+/// Waits until there's no point in continuing the launch, because of an interrupt or a failure
+/// during a fault.
 async fn given_up(interrupt: &watch::Receiver<bool>, progress: &FaultProgress) {
     let mut have_failed = progress.have_failed.subscribe();
     tokio::select! {
@@ -182,7 +186,8 @@ fn first_start_plan(run: &Run<'_>) -> FaultPlan {
     let mut plan = run.plan.fault_plan();
     plan.faults.retain(|fault| fault.start.is_in_first_start());
     for fault in &mut plan.faults {
-        // The wait ends with the start, whose length has its own limits.
+        // The trigger needs no timeout, because we stop waiting when startup ends, and startup has
+        // its own limits.
         if let Start::When { at_most, .. } = &mut fault.start {
             *at_most = Time::MAX;
         }
@@ -190,12 +195,12 @@ fn first_start_plan(run: &Run<'_>) -> FaultPlan {
     plan
 }
 
-/// Returns whether the store has failed in one of these faults.
+/// Returns whether the store failed during any of these faults.
 fn has_failure(faults: &[FaultRecord]) -> bool {
     faults.iter().any(|fault| fault.failure.is_some())
 }
 
-/// Turns the error of a start into a failure of the store. Its first line becomes the summary.
+/// Turns a startup error into a store failure, using the error's first line as the summary.
 fn never_served(error: &anyhow::Error) -> TargetFailure {
     let text = secret::masked(&format!("{error:#}"));
     let (first, details) = text.split_at(text.find('\n').unwrap_or(text.len()));

@@ -1,5 +1,5 @@
-//! Keeps two runs on one machine from using the same fixed port at localhost. The nodes of one would
-//! fail to bind it, or join the cluster of the other.
+//! Prevents two runs on one machine from using the same fixed localhost port. Otherwise, one run's
+//! nodes would fail to bind the port, or would join the other run's cluster.
 
 use std::io::ErrorKind;
 use std::os::linux::net::SocketAddrExt as _;
@@ -14,11 +14,12 @@ use tokio::sync::watch;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Waits until no other run uses a fixed port of the description. The ascending order prevents a deadlock.
+/// Locks the target's fixed ports, waiting for any other run that's using them. We lock in
+/// ascending order to avoid deadlocks.
 ///
 /// # Errors
 ///
-/// If the run is interrupted first, or no socket can be created.
+/// If the run is interrupted first, or we can't create a socket.
 pub(super) async fn lock(
     description: &Description,
     hosts: &[HostName],
@@ -33,8 +34,8 @@ pub(super) async fn lock(
     Ok(locks)
 }
 
-/// A lock on one port, across all users. It is a name in the abstract namespace of unix(7), which has
-/// the same scope as the port, and which the kernel frees however the process ends.
+/// A lock on one port, across all users. It's a socket name in the unix(7) abstract namespace,
+/// which has the same scope as the port. The kernel releases it no matter how the process ends.
 pub(super) struct PortLock {
     _socket: UnixDatagram,
 }

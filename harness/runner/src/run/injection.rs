@@ -11,14 +11,14 @@ use crate::run::by_hand::ByHand;
 use crate::run::{CleanupState, Run};
 use crate::suite::plan::PlannedRun;
 
-/// Starts to inject the faults of the load.
+/// Starts injecting the load's faults.
 pub(super) fn inject(run: &Run<'_>) -> Injection {
     let mut plan = run.plan.fault_plan();
     plan.faults.retain(|fault| !fault.start.is_in_first_start());
     inject_plan(run, &plan)
 }
 
-/// Starts to inject the faults of `plan`, whose times count from now.
+/// Starts injecting the faults in `plan`, whose times are relative to now.
 pub(super) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
     let clients = &run.observed().clients;
     let recorder = clients.recorder.clone();
@@ -53,14 +53,14 @@ pub(super) fn record_ended_faults(events: &EventLog, faults: Vec<FaultRecord>) {
     }
 }
 
-/// Returns the records of the load's faults, for a load that never begins.
+/// Returns pending records for the load's faults, for when the load never starts.
 pub(super) fn pending_faults(plan: &PlannedRun) -> Vec<FaultRecord> {
     let of_load = plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
     of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
 }
 
-/// Ends the load and heals the faults, if the phases did not get that far. After an error, a
-/// violation that is already proven still needs its faults in the report.
+/// Ends the load and heals the faults, if the phases didn't get that far. Even after an error, the
+/// report needs the faults to explain any violation that's already proven.
 pub(super) async fn wind_up(events: &EventLog, unfinished: CleanupState) {
     if unfinished.is_under_load {
         events.emit(Event::LoadEnded { shed: 0, background_cpu: None });

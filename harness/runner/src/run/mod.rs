@@ -1,12 +1,13 @@
-//! Executes runs: one cluster and one plan of faults each, and usually one workload.
+//! Executes runs. Each run has one cluster, one fault plan, and usually one workload.
 //!
 //! ```text
 //! start -> ready -> load (clients, faults, live check) -> heal -> final audit -> user's checks
 //! ```
 //!
-//! [`execute`] goes through the phases and writes the history and the events; it decides nothing.
-//! [`evaluate`] then hands these files to the judge, so a run that ended early is judged like any other.
-//! Each further workload has its own clients, history, events and audit.
+//! [`execute`] goes through the phases and writes the history and events, but decides nothing.
+//! [`evaluate`] then hands those files to the judge. For example, if the disk fills up during the
+//! load, we record the abort as an event, and the judge still checks the partial history for
+//! violations. Each additional workload has its own clients, history, events and audit.
 
 mod audit;
 pub(crate) mod backup;
@@ -60,19 +61,19 @@ use splitbrain_testbed::process::Processes;
 
 use crate::suite::plan::PlannedRun;
 
-/// The resources of a run.
+/// The resources that a run needs.
 pub struct RunContext {
     /// The system under test.
     pub target: Arc<Target>,
-    /// The supervisor of its processes.
+    /// Supervises the run's processes.
     pub processes: Arc<Processes>,
-    /// The directory for its files.
+    /// The directory for the run's files.
     pub directory: RunDirectory,
     /// The progress callback.
     pub listener: Listener,
     /// Becomes true when the run must end early.
     pub interrupt: watch::Receiver<bool>,
-    /// The commands that take the place of the load, with `cluster up`.
+    /// With `cluster up`, the user's commands, which replace the load.
     pub prompt: Option<Prompt>,
 }
 
@@ -80,21 +81,21 @@ pub struct RunContext {
 ///
 /// # Errors
 ///
-/// Only if the files of the run cannot be written. Any other error is recorded as [`Event::Aborted`].
+/// Only if the run's files can't be written. Any other error is recorded as [`Event::Aborted`].
 pub async fn execute(
     plan: &PlannedRun,
     setup: RunSetup,
     context: RunContext,
 ) -> anyhow::Result<()> {
     let interrupt = context.interrupt.clone();
-    // Only the panics from now on are recorded in this run.
+    // Ignore panics that happened before this run.
     let earlier_panics = panics::count();
     let plans = plan.by_workload();
 
     let (recording, started) = begin(&plans, Some(setup), context).await?;
     let result = match started {
         Ok(run) => run_and_stop(&run).await,
-        // An interrupt makes the start fail, which is no error of the cluster.
+        // An interrupt makes startup fail, but that's not a cluster error.
         Err(_) if *interrupt.borrow() => {
             recording.events.emit(Event::Interrupted);
             Ok(())
@@ -112,11 +113,11 @@ pub async fn execute(
     recording.finish().await
 }
 
-/// Creates the files of a run, then starts its cluster. `plans` has one plan for each workload, and `setup`
-/// is `None` if the run is not to be judged.
+/// Creates a run's files, then starts its cluster. `plans` has one plan per workload, and `setup`
+/// is `None` if the run won't be judged.
 ///
-/// Fails if the files cannot be created. An error of the cluster is returned beside the recording instead,
-/// so that the caller can record it.
+/// Fails if the files can't be created. Cluster errors are instead returned along with the
+/// recording, so that the caller can record them.
 async fn begin<'a>(
     plans: &'a [PlannedRun],
     setup: Option<RunSetup>,
@@ -124,7 +125,8 @@ async fn begin<'a>(
 ) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
     let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
     let (plan, further_plans) = plans.split_first().expect("a run has a workload");
-    // If faults hit the first start, or the nodes start from a crash image, they are launched only later.
+    // If faults hit the first start, or the nodes start from a crash image, we launch the nodes
+    // later.
     let is_observed = setup.is_some() && (first_start::is_observed(plan) || plan.image().is_some());
     let clock = plan.image().map_or_else(Clock::start, |image| Clock::resume(image.at));
 
@@ -186,7 +188,7 @@ async fn begin<'a>(
     Ok((recording, Ok(run)))
 }
 
-/// Creates the directory of a run, with a copy of the target's program if a fault needs one.
+/// Creates the run directory, and copies the target's program into it if a fault needs that.
 fn prepare_directory(
     directory: &RunDirectory,
     plan: &PlannedRun,
@@ -211,8 +213,8 @@ fn prepare_directory(
     Ok(())
 }
 
-/// Adds the files of the further workloads to `recording`, and emits the setup of each workload.
-/// `first_setup` is that of the first one.
+/// Adds the additional workloads' files to `recording`, and emits each workload's setup.
+/// `first_setup` is the main workload's setup.
 fn record_setups(
     recording: &mut Recording,
     first_setup: RunSetup,
@@ -230,8 +232,8 @@ fn record_setups(
     Ok(())
 }
 
-/// Locks the fixed ports, and starts the cluster. If its first start `is_observed`, the cluster is only
-/// created, and [`first_start::start_observed`] launches the nodes.
+/// Locks the fixed ports, and starts the cluster. With `is_observed`, we only create the cluster,
+/// and [`first_start::start_observed`] launches the nodes.
 async fn start_cluster(
     plan: &PlannedRun,
     target: &Arc<Target>,
@@ -241,7 +243,7 @@ async fn start_cluster(
     is_observed: bool,
 ) -> anyhow::Result<(Arc<Cluster>, Vec<PortLock>)> {
     let spec = plan.cluster_spec();
-    // The time makes the token unique, because process ids are reused.
+    // Include the time to make the token unique, since process IDs get reused.
     let now = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{now}", std::process::id());
 
@@ -266,7 +268,7 @@ fn empty_history(plan: &PlannedRun, target: &Target) -> History {
     }
 }
 
-/// Returns the first line of a workload's history.
+/// Returns the header line for a workload's history.
 fn header(plan: &PlannedRun, target: &Target) -> Header {
     let without_clients = target.kinds().filter(|(_, kind)| !kind.clients);
     Header {

@@ -1,4 +1,4 @@
-//! The moments at which a run waits for the owners of keys in a sharded store.
+//! Waits for key owners to become known in a sharded store, at the points where a run needs them.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,15 @@ use splitbrain_testbed::status::ClusterStatus;
 
 use crate::suite::plan::PlannedRun;
 
-/// The number of the workload's keys whose owners must be known before the load.
+/// We need to know the owners for this many workload keys before the load starts.
 const FIRST_KEYS: usize = 64;
 
 const HELP: &str = "docs/reference/targets.md explains `group`, `replicas` and `owner`";
 
-/// In a sharded store, each key has an owner: the group of replicas that holds it. A store may create
-/// its groups some time after its nodes answer. So this waits until the first keys of the workload and
-/// the keys that faults name, as in `leader of KEY`, have owners, and those are ready.
+/// Waits until the workload's first keys, and any keys that faults refer to (as in `leader of
+/// KEY`), have owners that are ready. In a sharded store, a key's owner is the replica group that
+/// holds it. We have to wait because a store may create its groups some time after its nodes start
+/// responding.
 pub(super) async fn await_owners(
     plan: &PlannedRun,
     target: &Target,
@@ -41,8 +42,8 @@ pub(super) async fn await_owners(
     let mut status = cluster.status();
     tokio::time::timeout(bound, status.wait_for(is_ready)).await.ok();
 
-    // The timeout itself is no error. An owner that no node reports is one, probably of the
-    // description.
+    // The timeout itself isn't an error. But an owner that no node reports is, and it's probably a
+    // mistake in the target.
     let hosted = status.borrow().groups();
     let unknown: BTreeSet<GroupId> = &owners.groups() - &hosted;
     if !unknown.is_empty() {
@@ -56,8 +57,8 @@ pub(super) async fn await_owners(
     Ok(())
 }
 
-/// Updates the owners of the keys of these operations. If the store does not answer, the last
-/// known owners remain.
+/// Refreshes the owners for these operations' keys. If the store doesn't respond, we keep the last
+/// known owners.
 pub(super) async fn refresh_owners(target: &Target, cluster: &Cluster, operations: &[Op]) {
     let Some(owners) = cluster.status().borrow().owners() else { return };
     let keys: Vec<&Key> = operations.iter().flat_map(Op::keys).collect();

@@ -1,4 +1,9 @@
-//! A run's phases in order, from the cluster that `begin` in `mod.rs` has started to a stopped one.
+//! A run's phases in order. We take over the cluster that `begin` in `mod.rs` started, and stop it
+//! at the end.
+//!
+//! For example, in a test that kills the leader, we first wait for the cluster to become ready and
+//! run the preflight. We then run the load while the injector kills the leader. Afterwards, we
+//! close the clients, heal any remaining faults, audit the data, and run the user's checks.
 
 use std::time::{Duration, Instant};
 
@@ -65,7 +70,7 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
     locate_writes(run, places).await;
     record_logged_crashes(&run.cluster, &run.events, &run.directory).await;
 
-    // An error of the testbed comes first, because it explains errors of the phases.
+    // Report testbed errors first, because they explain any errors from the phases.
     stopped.and(fetched).and(result).and(finished).and(monitored)
 }
 
@@ -76,7 +81,7 @@ async fn run_phases(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Res
         return unless_interrupted(run, recover_from(run, image, unfinished)).await.map(drop);
     }
 
-    // Get ready. Each step that returns `false` has recorded why there can be no load.
+    // Get ready. If a step returns `false`, it already recorded why the load can't start.
     if !await_serving(run, unfinished).await? || !run_first_command(run).await? {
         return Ok(());
     }
@@ -97,11 +102,11 @@ async fn run_phases(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Res
         run_load(run, &live_check, unfinished).await?;
     }
 
-    // Close the clients, so that no request that a fault has held back can arrive during the audit.
+    // Close the clients, so that a request delayed by a fault can't arrive during the audit.
     run.events.emit(Event::Phase(Phase::CloseClients));
     close_connections(run).await?;
 
-    // Heal the faults, unless the load ran to its end and has done that already.
+    // Heal the faults, unless the load ran to completion and already did.
     begin_heal(&run.events);
     heal(&run.events, unfinished.injection.as_mut().expect("the load started it")).await?;
     unfinished.injection = None;
@@ -111,7 +116,7 @@ async fn run_phases(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Res
     unless_interrupted(run, examination).await.map(drop)
 }
 
-/// Does the slow work that faults depend on, so that none of them has to wait for it.
+/// Does any slow preparation up front, so that it doesn't delay the faults.
 async fn prepare_faults(plan: &PlannedRun, cluster: &Cluster) -> anyhow::Result<()> {
     if plan.sync_before_load {
         sync_disks(cluster).await?;
@@ -122,7 +127,7 @@ async fn prepare_faults(plan: &PlannedRun, cluster: &Cluster) -> anyhow::Result<
     Ok(())
 }
 
-/// Starts to check the growing history, so that a run can stop at its first anomaly.
+/// Starts checking the growing history, so that a run can stop at its first anomaly.
 fn start_live_check(run: &Run<'_>) -> LiveCheck {
     // The check reports only the first anomaly, which may be a known bug that must not end the run.
     let wanted = run.plan.stop.trigger(&run.plan.expect).filter(|trigger| {
@@ -132,7 +137,7 @@ fn start_live_check(run: &Run<'_>) -> LiveCheck {
     LiveCheck::start(observed.directory.history(), wanted, observed.events.clone())
 }
 
-/// Resets the connections of all clients.
+/// Resets all client connections.
 pub(super) async fn close_connections(run: &Run<'_>) -> anyhow::Result<()> {
     for workload in run.workloads() {
         workload.clients.close_connections().await?;
@@ -140,8 +145,8 @@ pub(super) async fn close_connections(run: &Run<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until the cluster is ready and has passed the preflight. Returns `false` if there can be no
-/// load, for a reason that has been recorded.
+/// Waits until the cluster is ready and has passed the preflight. Returns `false` if the load can't
+/// start, after recording why.
 async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<bool> {
     if first_start::is_observed(run.plan) {
         return start_observed(run, unfinished).await;
@@ -154,13 +159,14 @@ async fn await_serving(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::
     unless_interrupted(run, prepare).await
 }
 
-/// Runs the final audit of every workload, and then the user's checks.
+/// Runs the final audit for every workload, and then the user's checks.
 async fn examine_healed_cluster(
     run: &Run<'_>,
     before_load: &ClusterStatus,
     load: Duration,
 ) -> anyhow::Result<()> {
-    // The time limits of the audit are for the store, which cannot make TCP send earlier.
+    // Wait out TCP's retransmission backoff. The store can't speed it up, so it shouldn't count
+    // against the audit's time limits.
     if uses_links(run) {
         tokio::time::sleep(run.cluster.links().backoff()?).await;
     }
@@ -171,7 +177,8 @@ async fn examine_healed_cluster(
     run_checks(run.main_workload()).await
 }
 
-/// Makes the files of all nodes durable. Only a file layer keeps track of unsynced data.
+/// Makes all nodes' files durable. This only applies to nodes with a file layer, since nothing else
+/// tracks unsynced data.
 async fn sync_disks(cluster: &Cluster) -> anyhow::Result<()> {
     for node in cluster.nodes_with_file_layer() {
         let orders = DiskControl { sync_all: true, ..DiskControl::default() };

@@ -13,11 +13,11 @@ use splitbrain_testbed::status::ClusterStatus;
 
 use crate::run::Workload;
 
-/// The time for which a status must persist to count as stable: several polls of every node.
+/// How long a status must hold to count as stable. This covers several polls of every node.
 const STABLE_FOR: Duration = Duration::from_millis(300);
 
-/// Waits until all nodes answer and, if the store has one leader, follow it. Fails at once if a
-/// process exits, because nothing would restart it.
+/// Waits until all nodes respond and, in a single-leader store, agree on the leader. Fails
+/// immediately if a process exits, because nothing would restart it.
 pub(super) async fn await_ready(workload: &Workload<'_>) -> anyhow::Result<()> {
     let bound = workload.target.description().timeouts().start;
     let stable = tokio::select! {
@@ -65,7 +65,8 @@ async fn explain_not_ready(target: &Target, cluster: &Cluster, bound: Duration) 
     anyhow::anyhow!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs())
 }
 
-/// Waits until `wanted` has held for [`STABLE_FOR`]. Returns when it began to hold, or `None` at the deadline.
+/// Waits until `wanted` has held for [`STABLE_FOR`]. Returns when it started to hold, or `None` if
+/// the deadline passes.
 pub(super) async fn await_stable(
     cluster: &Cluster,
     clock: Clock,
@@ -95,7 +96,7 @@ pub(super) async fn await_stable(
     }
 }
 
-/// Returns a note on the leaders of a cluster that did not become ready, and the next step.
+/// For a cluster that never became ready, describes its leaders and suggests what to try next.
 fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
     let unready = status.groups().into_iter().find(|group| !status.is_group_ready(*group));
     let group = unready.unwrap_or(GroupId::DEFAULT);
@@ -121,7 +122,8 @@ fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
     )
 }
 
-/// Like [`describe_leaders`], for one group of a sharded store: says whom each replica follows.
+/// Like [`describe_leaders`], but for one group in a sharded store. Says which leader each replica
+/// follows.
 fn describe_leaders_of_shard(status: &ClusterStatus, group: GroupId) -> Diagnostic {
     let mut views = Vec::new();
     for (node, replica) in status.replicas(group) {

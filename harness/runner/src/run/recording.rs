@@ -1,4 +1,4 @@
-//! The two files that a run writes, and the subscriber that feeds the progress display.
+//! Writes a run's history and event files, and feeds the progress display.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,21 +18,22 @@ use super::load::recorder::Recorder;
 /// operations that have succeeded.
 pub type Listener = Box<dyn Fn(Micros, Option<&Event>, u64) + Send + Sync>;
 
-/// The time between two periodic calls of the listener.
+/// How often we call the listener with a periodic tick.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The history and the event stream of a run in progress.
+/// The history and event stream for a run in progress.
 pub(super) struct Recording {
     pub(super) recorder: Arc<Recorder>,
     pub(super) events: Arc<EventLog>,
     pub(super) directory: RunDirectory,
-    /// The recordings of the further workloads.
+    /// The recordings for any additional workloads.
     pub(super) alongside: Vec<Recording>,
     progress: JoinHandle<()>,
 }
 
 impl Recording {
-    /// Creates both files, and subscribes `listener` to the events. The history continues `past`.
+    /// Creates both files, and subscribes `listener` to the events. The history continues from
+    /// `past`.
     pub(super) fn start(
         directory: &RunDirectory,
         past: &History,
@@ -59,7 +60,7 @@ impl Recording {
         })
     }
 
-    /// Creates the directory and the files of a further workload.
+    /// Creates the directory and files for an additional workload.
     pub(super) fn add_workload(
         &mut self,
         directory: &RunDirectory,

@@ -1,4 +1,4 @@
-//! Builds the first event of a run from its plan and its target.
+//! Builds a run's first event from its plan and target.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,13 @@ use splitbrain_workloads::WorkloadSpec;
 use super::audit;
 use crate::suite::plan::PlannedRun;
 
-/// Returns the name of the directory for the files of a further workload.
+/// Returns the directory name for an additional workload's files.
 pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
     format!("alongside-{}", workload.name())
 }
 
-/// Returns the content of the first event of a run that begins now: what is tested, and by which criteria.
-/// If the run has several workloads, the clients and the rate are the share of the first.
+/// Returns the setup event for a run that starts now, describing what's tested and by which
+/// criteria. If the run has several workloads, the clients and rate are the first workload's share.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let mut record = record;
     record.sidecars.extend(process_names(plan, target));
@@ -33,7 +33,7 @@ pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSet
     }
 }
 
-/// Returns the name of each process that is not one of the target's nodes. The user's commands come last.
+/// Returns names for all processes other than the target's nodes. The user's commands come last.
 pub(super) fn process_names(plan: &PlannedRun, target: &Target) -> BTreeMap<NodeId, String> {
     let mut names = target.process_names();
     if target.description().runs_commands() {
@@ -44,13 +44,14 @@ pub(super) fn process_names(plan: &PlannedRun, target: &Target) -> BTreeMap<Node
     names
 }
 
-/// Returns the checks that a plan and a description rule out. The store need not be installed.
+/// Returns the checks that don't apply to this plan and target. The store doesn't have to be
+/// installed.
 pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check> {
     let record = TargetRecord { nodes: plan.target.nodes, ..TargetRecord::default() };
     judge::not_applicable(&described_setup(plan, description, record))
 }
 
-/// Returns the part of the setup that is known without opening the target.
+/// Returns the part of the setup that we know without opening the target.
 fn described_setup(plan: &PlannedRun, description: &Description, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
     let first_workload = plan.by_workload().remove(0);

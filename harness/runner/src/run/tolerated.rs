@@ -1,7 +1,8 @@
-//! Keeps a run going after a crash that does not fail it, such as a known bug.
+//! Keeps a run going after a crash that doesn't fail it, such as a known bug.
 //!
-//! The judge says which crashes those are. We restart such a node once, as a service manager would. If it
-//! crashes again, the rest of the cluster must carry on without it.
+//! The judge decides which crashes are tolerated. For example, if n2 crashes with a log message
+//! that the suite lists under `known`, we restart it once, as a service manager would. If it
+//! crashes again, the other nodes must carry on without it.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use splitbrain_testbed::{NodeChange, Testbed as _};
 
 use crate::suite::plan::PlannedRun;
 
-/// Records which nodes have logged the `log` of a known bug.
+/// Records which nodes logged a known bug's `log` text.
 pub(super) async fn record_known_bugs(
     plan: &PlannedRun,
     cluster: &Cluster,
@@ -47,7 +48,7 @@ pub(super) async fn restart_tolerated_nodes(
 ) -> anyhow::Result<()> {
     record_known_bugs(plan, cluster, events).await?;
     for node in ongoing::tolerably_down(&events.records()) {
-        // If the node crashes again, that is an event like any other crash.
+        // If the node crashes again, we record it like any other crash.
         if let Err(error) = cluster.change(node, NodeChange::Restart).await
             && !error.is::<TargetFailure>()
         {
@@ -57,12 +58,12 @@ pub(super) async fn restart_tolerated_nodes(
     Ok(())
 }
 
-/// Returns the nodes that the rest of the run goes on without.
+/// Returns the nodes that we've given up on, and continue the run without.
 pub(super) fn retired_nodes(events: &EventLog) -> BTreeSet<NodeId> {
     ongoing::retired_nodes(&events.records())
 }
 
-/// Returns the members that are down, although the run needs them.
+/// Returns the members that are down even though the run needs them.
 pub(super) async fn missing_nodes(cluster: &Cluster, events: &EventLog) -> Vec<NodeId> {
     let mut exited = cluster.exited_nodes().await;
     if !exited.is_empty() {

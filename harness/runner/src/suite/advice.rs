@@ -1,11 +1,14 @@
-//! Advice on the errors that are typical of suites. It refines the general advice of `config`.
+//! Advice for common mistakes in suites. This refines the generic advice from `config`.
+//!
+//! For example, `- kill: leader` gives a word where a map belongs. The generic advice would only
+//! say that a map was expected, but we show how to write the fault with `node: leader` in it.
 
 use splitbrain_config::{Advice, ErrorKind, Expected, Failure, Path, Repair, Step};
 use splitbrain_faults::KINDS;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::Metric;
 
-/// Help for a missing key, by that key.
+/// Help text for missing keys, by key.
 #[rustfmt::skip]
 const MISSING: [(&str, &str); 5] = [
     ("node", "for example, add `node: leader`; the choices are `leader`, `follower`, `random`, \
@@ -16,7 +19,7 @@ const MISSING: [(&str, &str); 5] = [
     ("tests", "add `tests:` and below it `- name: first`, `workload: register`, and its `faults`"),
 ];
 
-/// Help for a value of the wrong type, by its key.
+/// Help text for values of the wrong type, by key.
 #[rustfmt::skip]
 const WRONG_TYPE: [(&str, &str); 5] = [
     ("", "start with `suite: failover`; `splitbrain init` writes a first suite"),
@@ -26,36 +29,39 @@ const WRONG_TYPE: [(&str, &str); 5] = [
     ("known", "say which bug it is: `known: { symptoms: lost-write, issue: https://example.org/1 }`"),
 ];
 
-/// Help for a key that a fault does not have: the key that it has instead, the wrong key, the help.
+/// Help text for commonly confused fault keys. Each entry has the right key, the wrong key and the
+/// help.
 #[rustfmt::skip]
 const WRONG_KEY: [(&str, &str, &str); 2] = [
     ("isolate", "node", "say how it is cut off: `isolate: leader` separates it from all others"),
     ("halves", "nodes", "name the nodes on one side: `halves: [n1, n2]` separates them from the others"),
 ];
 
-/// Help for a key that has moved into another.
+/// Help text for keys that have moved under another key.
 const MOVED: [(&str, &str); 2] = [
     ("start-timeout", "write `timeouts: { start: 30s }`"),
     ("convergence-timeout", "write `timeouts: { settle: 30s }`"),
 ];
 
-/// Replaces the general advice on an error in a suite by more specific advice, if there is any for this kind
-/// of error at this path.
+/// Replaces the generic advice for a suite error, if we have something more specific for this error
+/// kind and path.
 pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
     let key = failure.key();
-    // `None` keeps the general help.
+    // `None` keeps the generic help.
     let help = match (failure.kind, &failure.path[..]) {
         (ErrorKind::UnknownKey(word, known) | ErrorKind::UnknownVariant(word, known), _) => {
             unknown(failure, word, known, advice)
         }
         (ErrorKind::MissingKey(missing), _) => missing_key(failure, missing),
-        // One item of a list has two names, as when the `- ` before the second fault is missing.
+        // A list item has two names, for example because the `- ` before the second fault is
+        // missing.
         (ErrorKind::SecondKey(second), _) => {
             is_fault(second).then(|| format!("write `- {second}` for another fault"))
         }
-        // As in `expect: fail`. Only names under `expect` and `stop` need a value, which is an anomaly.
+        // As in `expect: fail`. The only names that need a value are under `expect` and `stop`, and
+        // they need an anomaly.
         (ErrorKind::MissingValue(name), _) => Some(missing_anomaly(key, name, advice)),
-        // The pattern leaves out the empty path, the whole suite, for which `WRONG_TYPE` has the help.
+        // This pattern excludes the empty path (the whole suite), which `WRONG_TYPE` covers.
         (ErrorKind::WrongType(Expected::Map), [_, ..]) => not_a_map(failure, advice),
         (ErrorKind::WrongType(Expected::List), _) => None,
         (ErrorKind::WrongType(_), [.., Step::Index(_)]) if key == "faults" => {
@@ -63,7 +69,8 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
         }
         (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
         (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
-            // Parse on with an example in place of the invalid rule, so that the gate is still validated.
+            // Replace the invalid rule with an example and keep parsing, so that the gate still
+            // gets validated.
             let example = key.parse().map(Metric::example);
             advice.repair = example.ok().map(|rule| Repair::Replace(rule.to_string()));
             None
@@ -80,7 +87,7 @@ fn lookup(table: &[(&str, &str)], key: &str) -> Option<String> {
     table.iter().find(|(known, _)| *known == key).map(|(_, help)| help.to_string())
 }
 
-/// Returns help for a key that is missing.
+/// Returns help for a missing key.
 fn missing_key(failure: &Failure<'_>, missing: &str) -> Option<String> {
     if let Some(help) = lookup(&MISSING, missing) {
         return Some(help);
@@ -89,7 +96,7 @@ fn missing_key(failure: &Failure<'_>, missing: &str) -> Option<String> {
     Some(format!("`splitbrain explain {kind}` shows an example"))
 }
 
-/// Rewords the error that the value `name` of `key` names no anomaly, and returns help for it.
+/// Rewords the error for when `key: name` is missing its anomaly, and returns help for it.
 fn missing_anomaly(key: &str, name: &str, advice: &mut Advice) -> String {
     advice.problem.message = format!("`{name}` needs an anomaly");
     advice.problem.label(format!("expected a map such as `{{ {name}: stale-read }}`"));
@@ -103,7 +110,7 @@ fn is_fault(name: &str) -> bool {
     KINDS.iter().any(|kind| kind.name == name)
 }
 
-/// Returns the kind of the fault that a path leads into.
+/// If the path leads into a fault, returns the fault's kind.
 fn fault_at(path: &Path) -> Option<&str> {
     path.windows(3).find_map(|steps| match steps {
         [Step::Key(list), Step::Index(_), Step::Key(kind)] if list == "faults" => Some(&**kind),
@@ -111,13 +118,13 @@ fn fault_at(path: &Path) -> Option<&str> {
     })
 }
 
-/// Returns help for a value that should be a map: the parameters of a fault, a workload or a target. It may
-/// also change the label in `advice`. Returns `None` for any other map.
+/// Returns help for a fault, workload or target whose parameters aren't a map, and may also change
+/// the label in `advice`. Returns `None` for any other map.
 fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
     let key = failure.key();
     let parent = failure.path.keys().rev().nth(1).unwrap_or_default();
 
-    // As in `- kill: leader`. The example uses the key with which this fault names its victim.
+    // As in `- kill: leader`. The example uses this fault's own key for naming its victim.
     let valid_keys = failure.schema.at(failure.path).keys();
     let victim_key = ["node", "isolate"].into_iter().find(|name| valid_keys.contains(name));
     if parent == "faults"
@@ -129,8 +136,8 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
         ));
     }
 
-    // As in `target: { nodes: 3 }`: a setting stands where the name of a target belongs, so the schema does
-    // not know the path.
+    // As in `target: { nodes: 3 }`. There's a setting where the target's name belongs, so the
+    // schema doesn't know the path.
     let holds_target = |key: &str| key == "target" || key == "control";
     if let Some(value) = failure.node().text()
         && holds_target(parent)
@@ -140,15 +147,15 @@ fn not_a_map(failure: &Failure<'_>, advice: &mut Advice) -> Option<String> {
         return Some(format!("name the target first: `{{ store: {{ {key}: {value} }} }}`"));
     }
 
-    // Only a workload or a fault of a run gets the hint to `splitbrain explain`.
+    // Only suggest `splitbrain explain` for a test's workload or faults.
     let is_inside_target = failure.path.keys().any(holds_target);
     let is_workload_or_fault = ["workload", "faults"].contains(&parent) && !is_inside_target;
     is_workload_or_fault.then(|| format!("`splitbrain explain {key}` shows its keys"))
 }
 
-/// Returns help for the unknown key or name `word`; `None` to keep the general help that `advice` already
-/// has. `known` are the names that are valid in its place. For a fault or a gate, it also rewords the
-/// message in `advice`.
+/// Returns help for the unknown key or name `word`, or `None` to keep the generic help in `advice`.
+/// `known` lists the names that are valid here. For a fault or gate, we also reword the message in
+/// `advice`.
 fn unknown(
     failure: &Failure<'_>,
     word: &str,
@@ -173,8 +180,8 @@ fn unknown(
         return Some(help);
     }
 
-    // The general help corrects a likely typo. It stays, except at the top of a suite, where a key that is
-    // valid elsewhere is more likely misplaced than misspelled.
+    // Keep the generic help if it corrects a likely typo. The exception is the suite's top level,
+    // where a key that's valid elsewhere is more likely misplaced than misspelled.
     let is_likely_typo = advice.repair.is_some();
     if is_likely_typo {
         let is_at_top = failure.path.len() == 1;
@@ -194,11 +201,11 @@ fn unknown(
     Some(format!("`splitbrain explain {kind}` shows its keys"))
 }
 
-/// Returns help that names the first place in a suite at which a misplaced key would be valid; `None` if it
-/// finds none.
+/// Returns help that names the first place in a suite where a misplaced key would be valid, or
+/// `None` if there isn't one.
 fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
-    // The paths are looked up in the schema. There, index 0 stands for any item of a list, and the target
-    // `store` and the fault `kill` serve as typical ones.
+    // We look these paths up in the schema. Index 0 stands for any list item, and we use `store`
+    // and `kill` as a typical target and fault.
     let allows_key = |path: &Path| failure.schema.at(path).keys().contains(&key);
     let run = Path::from_keys(&["tests"]).index(0);
     let fault = run.key("faults").index(0);
@@ -223,7 +230,8 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
         return Some(format!("`{key}` belongs {place}"));
     }
 
-    // Last, look for any fault that has the key. That is no help if the error is inside another fault.
+    // Finally, look for any fault that has this key. That wouldn't help if the error is already
+    // inside another fault.
     if fault_at(failure.path).is_some() {
         return None;
     }
@@ -231,7 +239,7 @@ fn proper_place(failure: &Failure<'_>, key: &str) -> Option<String> {
     Some(format!("`{key}` is a key of the fault `{kind}`: `{kind}: {{ {key}: ... }}`"))
 }
 
-/// Returns the workload of the run that has the error, if it is written as a plain name.
+/// Returns the workload for the test containing the error, if it's written as a plain name.
 fn workload_at<'a>(failure: &Failure<'a>) -> Option<&'a str> {
     let run = failure.root.follow(failure.path.get(..2)?);
     run.get("workload")?.text()

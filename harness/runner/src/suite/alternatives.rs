@@ -1,7 +1,9 @@
-//! The other settings with which a run is repeated after it has failed under `--set`.
+//! Finds other settings to try when a run fails under `--set`.
 //!
-//! A suite already says which settings pass each of its runs: the control of a canary, and the target
-//! of any other run. The report recommends such a setting only after it has passed in a repetition.
+//! A suite already says which settings should pass each test: the control for a canary, and the
+//! target for any other test. For example, if a run fails with `--set profile=async` and its
+//! control uses `profile: raft`, we repeat it with `raft`. The report only recommends a setting
+//! once such a repeat has passed.
 
 use std::collections::BTreeMap;
 
@@ -15,31 +17,32 @@ use super::plan::PlannedRun;
 use super::stop::Stop;
 use super::validate::validate;
 
-/// The maximum number of repetitions of one run. Each takes as long as the run itself.
+/// The maximum number of times we repeat one run. Each repeat takes as long as the run itself.
 pub const TRIES_MAX: usize = 3;
 
-/// The targets of a run as its suite gives them.
+/// A test's targets, as written in its suite.
 #[derive(Clone, Debug)]
 pub(super) struct Prediction {
-    /// The target of the run.
+    /// The test's own target.
     own: TargetSpec,
     /// The target that the suite expects to pass.
     safe: TargetSpec,
 }
 
 impl Prediction {
-    /// Returns the prediction for each run of a suite that `--set` has not changed yet.
+    /// Returns a prediction for each test. Must be called before `--set` changes the suite.
     pub(super) fn for_tests(suite: &Suite, kinds: &KnownTargets) -> Vec<Option<Prediction>> {
         let predictions = suite.tests.iter().map(|run| {
             let own = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds);
             let safe = run.control.as_ref().unwrap_or(&own).with_defaults(kinds);
-            // Another store or a single server is no setting to recommend.
+            // We can't recommend a different store or a single server as a setting.
             (safe.kind == own.kind && safe.nodes == own.nodes).then_some(Prediction { own, safe })
         });
         predictions.collect()
     }
 
-    /// Returns `target` with only those settings of the safe target that differ from the run's own.
+    /// Returns `target` with the safe settings applied, but only where they differ from the test's
+    /// own settings.
     fn protect(&self, target: &TargetSpec, kinds: &KnownTargets) -> TargetSpec {
         let weak = self.own.all_settings();
         let mut set = self.safe.all_settings();
@@ -48,18 +51,18 @@ impl Prediction {
     }
 }
 
-/// The predictions of a suite, by the name that each run has under `--set`.
+/// A suite's predictions, keyed by each run's name under `--set`.
 #[derive(Clone, Debug, Default)]
 pub struct Alternatives(pub(super) BTreeMap<String, Vec<Prediction>>);
 
 impl Alternatives {
-    /// Returns copies of a `run` that has failed with the user's settings, each with other settings that
-    /// may pass. They come from *predictions*: the suite's statements that certain "safe" settings pass
-    /// this run, such as those of a canary's control.
+    /// Given a `run` that failed with the user's settings, returns copies with other settings that
+    /// may pass. These come from *predictions*, where the suite says that certain "safe" settings
+    /// pass this run, such as a canary's control settings.
     ///
-    /// The copies come in the order in which to try them. First come the user's settings plus the
-    /// *protection*, which is what the safe settings change in the run as the suite wrote it. Then come the
-    /// safe settings as a whole.
+    /// The copies are in the order that we should try them. First come the user's settings plus the
+    /// *protection*, meaning just the settings that differ between the safe target and the test as
+    /// written. Then come the complete safe settings.
     pub fn for_run(&self, run: &PlannedRun, kinds: &KnownTargets) -> Vec<PlannedRun> {
         let predictions = self.predictions_for(&run.name);
         let with_protection =
@@ -68,7 +71,7 @@ impl Alternatives {
             .iter()
             .map(|prediction| TargetSpec { nodes: run.target.nodes, ..prediction.safe.clone() });
 
-        // No settings are tried twice, and the user's own have already failed.
+        // Never try the same settings twice. The user's own have already failed.
         let mut tried = vec![nonempty_settings(&run.target)];
         let mut runs = Vec::new();
         for target in with_protection.chain(wholly_safe) {
@@ -77,7 +80,7 @@ impl Alternatives {
                 continue;
             }
 
-            // The protection may contradict another setting of the user.
+            // The protection may conflict with another of the user's settings.
             let copy = with_target(run, target);
             let is_valid = validate(&copy.to_suite(&copy.name), kinds).is_empty();
             if !is_valid {
@@ -106,7 +109,8 @@ fn nonempty_settings(target: &TargetSpec) -> BTreeMap<String, String> {
     settings
 }
 
-/// Returns `run` on another target, where it goes to its end without gates, requirements or known bugs.
+/// Returns `run` on another target. The copy runs to completion, without gates, requirements or
+/// known bugs.
 fn with_target(run: &PlannedRun, target: TargetSpec) -> PlannedRun {
     PlannedRun {
         target,

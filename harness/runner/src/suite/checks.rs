@@ -1,4 +1,4 @@
-//! The key `checks`: the user's own commands, which examine the healed cluster or the history.
+//! The `checks` key: the user's own commands for examining the healed cluster or the history.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use splitbrain_config::units::Time;
 
 use super::limits;
 
-/// The checks of a run, by name.
+/// A run's checks, by name.
 pub type Checks = BTreeMap<String, CheckSpec>;
 
 /// A check script, written as its command alone or as a map.

@@ -1,7 +1,9 @@
-//! Generates the conformance test of a driver: an ordinary suite without faults, with a run for
-//! each configuration of the store and each load of `conformance.yaml` that the driver supports.
+//! Generates a driver's conformance test. This is an ordinary suite without faults, with one test
+//! for each store configuration and each load in `conformance.yaml` that the driver supports.
 //!
-//! One healthy node is rarely wrong, so an anomaly in this suite points to the driver.
+//! For example, a driver with two configurations that both support the `set` load gets the tests
+//! `1-set` and `2-set`. A single healthy node is rarely wrong, so any anomaly in this suite points
+//! to the driver.
 
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Configuration, Description};
@@ -10,9 +12,9 @@ use splitbrain_targets::loading::TargetSpec;
 use super::validate::validate;
 use super::{Run, Suite};
 
-/// Returns the suite that tests the driver of `target`. Its description lists *configurations*, which are
-/// sizes and settings of the store, and the runs of `conformance.yaml` are the *loads*. The suite has a run
-/// for each configuration and each load that is selected for it, with a name such as `2-LOAD`.
+/// Returns the suite that tests `target`'s driver. The target lists *configurations*, which are
+/// cluster sizes and store settings, and the tests in `conformance.yaml` are the *loads*. The suite
+/// has one test per configuration and selected load, with a name such as `2-LOAD`.
 ///
 /// # Errors
 ///
@@ -25,10 +27,10 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
     let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
 
     for (number, configuration) in (1..).zip(kind.configurations()) {
-        // One node is enough by default, but the size of an external cluster is fixed.
+        // One node is enough by default, but an external cluster has a fixed size.
         let smallest = if kind.has_own_processes() { 1 } else { target.nodes };
         let nodes = configuration.nodes.unwrap_or(smallest);
-        // A spec without a name only overrides the size and the settings of another.
+        // A nameless spec only overrides another spec's size and settings.
         let change = TargetSpec { nodes, set: configuration.set.clone(), ..TargetSpec::named("") };
         let configured = change.over(target, kinds);
         let description = kind.with(&configured.with_defaults(kinds).all_settings())?;
@@ -50,7 +52,7 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
     }
 }
 
-/// Returns the loads that a configuration names, or else all that are possible.
+/// Returns the loads that a configuration names, or all supported loads if it names none.
 fn select<'l>(
     loads: &'l [Run],
     configuration: &Configuration,
@@ -95,7 +97,8 @@ mod tests {
         let all = Capability::ALL.map(Capability::name).join(", ");
         let runs = runs(&format!("driver: d\ncan: [{all}]")).unwrap();
 
-        // The first two are used wherever they exist, and the protocol lacks the third.
+        // The first two are used whenever they're available, and the protocol doesn't have the
+        // third.
         let mut covered = vec![AtomicList, LocalRead, IdempotencyKey];
         covered.extend(runs.iter().flat_map(|run| run.workload.needs()));
         for capability in Capability::ALL {

@@ -1,4 +1,9 @@
-//! The suite of `run STORE --url URL`, for a database that the user already runs.
+//! Generates the suite for `run STORE --url URL`, which tests a database that the user already
+//! runs.
+//!
+//! For example, with just a URL we run contended transactions without faults, to see which
+//! isolation levels hold. With `--inject`, we instead run the user's failover script at 3 s and
+//! look for lost writes.
 
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
@@ -8,41 +13,42 @@ use splitbrain_targets::{KnownTargets, embedded};
 
 use super::Suite;
 
-/// The time that a run has besides `--observe`: for `--inject`, for `--heal`, and for the recovery.
+/// The time that we allow on top of `--observe`, for `--inject`, `--heal` and the recovery.
 const COMMANDS_AND_RECOVERY: Time = Time::from_secs(25 * 60);
 
-/// What the user has asked for. The URLs and commands are names in braces, such as `{env.NAME}`.
+/// What the user asked for. The URLs and commands are placeholders such as `{env.NAME}`.
 pub struct Test {
     /// One of [`stores`].
     pub store: String,
-    /// What the names of the test's tables or keys begin with.
+    /// The name prefix for the test's tables or keys.
     pub name: String,
     /// One connection string for each node.
     pub urls: Vec<String>,
     /// `None` for a test without a fault.
     pub failover: Option<Failover>,
-    /// The directory of the user's own commands, which run beside the built-in workload.
+    /// The directory with the user's own commands, which run alongside the built-in workload.
     pub commands: Option<String>,
 }
 
 /// The user's own failover.
 pub struct Failover {
-    /// The script that causes it.
+    /// The script that triggers the failover.
     pub inject: String,
-    /// The script that undoes it.
+    /// The script that undoes the failover.
     pub heal: Option<String>,
-    /// The time between the two; `None` for as long as the failover takes, up to 30 s.
+    /// The time between `inject` and `heal`. `None` means as long as the failover takes, up to 30
+    /// s.
     pub observe: Option<Time>,
 }
 
-/// Returns the names of the stores that can be tested by URL.
+/// Returns the stores that can be tested by URL.
 pub fn stores() -> Vec<&'static str> {
     let stores = embedded::descriptions().map(|(store, _)| store);
     stores.filter(|store| description(store).is_some()).collect()
 }
 
-/// Returns the store that a URL's scheme names, such as `NAME://`, `NAMEs://` or `NAME+srv://`. The name can also
-/// be the driver's, for a fork that shares it.
+/// Returns the store that a URL's scheme refers to, as in `NAME://`, `NAMEs://` or `NAME+srv://`.
+/// The scheme can also match a driver's name, for forks that share a driver.
 pub fn store_of(url: &str) -> Option<&'static str> {
     let (scheme, _) = url.split_once("://")?;
     let driver = Some(format!("splitbrain-{scheme}"));
@@ -56,7 +62,7 @@ pub fn store_of(url: &str) -> Option<&'static str> {
 ///
 /// # Errors
 ///
-/// If it is not a time, or does not fit into a run.
+/// If it isn't a time, or doesn't fit in a run.
 pub fn parse_observe(text: &str) -> Result<Time, String> {
     let time: Time = text.parse()?;
     let longest = super::limits::DURATION_MAX.minus(COMMANDS_AND_RECOVERY);
@@ -66,11 +72,11 @@ pub fn parse_observe(text: &str) -> Result<Time, String> {
     Ok(time)
 }
 
-/// Returns a suite of one run.
+/// Returns a suite with a single test.
 ///
 /// # Errors
 ///
-/// If the store cannot be tested by URL, or the test is invalid.
+/// If the store can't be tested by URL, or the test is invalid.
 pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
     let mut run = match &test.failover {
         None => isolation_run(),
@@ -101,8 +107,8 @@ fn target(test: &Test) -> Result<Json, String> {
     Ok(target)
 }
 
-/// Transactions that meet often. The run passes at the weakest level that is in common use, and the
-/// summary says which others held.
+/// Runs transactions that often conflict. The run passes at the weakest level in common use, and
+/// the summary says which other levels held.
 fn isolation_run() -> Json {
     json!({
         "name": "no-faults",
@@ -115,8 +121,8 @@ fn isolation_run() -> Json {
     })
 }
 
-/// Single appends and reads of lists, in which every lost write shows. The load ends when the database has
-/// served again for a while.
+/// Runs single list appends and reads, where every lost write is visible. The load ends once the
+/// database has been serving again for a while.
 fn failover_run(failover: &Failover) -> Json {
     let observe = failover.observe.unwrap_or(Time::from_secs(30));
     let script = |script: &String| format!(r#"env script={script} sh -c 'eval "$script"'"#);

@@ -1,4 +1,4 @@
-//! One entry of `faults`: a fault and its schedule in one map, such as `kill: { node: leader,
+//! One entry in `faults`: a fault and its schedule in a single map, such as `kill: { node: leader,
 //! every: 5s, for: 1s }`.
 
 use std::borrow::Cow;
@@ -18,7 +18,7 @@ use splitbrain_faults::{AnyFault, KINDS};
 pub struct FaultSpec {
     /// The kind of fault and its parameters.
     pub fault: AnyFault,
-    /// The times or conditions at which it begins and ends.
+    /// The times or conditions at which the fault starts and ends.
     pub schedule: Schedule,
 }
 
@@ -37,7 +37,7 @@ impl Serialize for FaultSpec {
     }
 }
 
-/// The map of a fault, for serialization.
+/// A fault's map, for serialization.
 #[derive(Serialize)]
 struct Body<'a> {
     #[serde(flatten)]
@@ -72,7 +72,7 @@ impl<'de> Visitor<'de> for FaultVisitor {
     }
 }
 
-/// Reads the map of a fault of this kind as a pair: the schedule, and the fault's own parameters.
+/// Reads the map for this fault kind as a pair: the schedule, and the fault's own parameters.
 struct BodyOf<'a>(&'a str);
 
 impl<'de> DeserializeSeed<'de> for BodyOf<'_> {
@@ -98,7 +98,7 @@ impl<'de> Visitor<'de> for BodyOf<'_> {
     }
 }
 
-/// Reads the parameters of a fault of this kind.
+/// Reads the parameters for this fault kind.
 struct ParametersOf<'a>(&'a str);
 
 impl<'de> DeserializeSeed<'de> for ParametersOf<'_> {

@@ -1,5 +1,5 @@
-//! The key `gates`: thresholds on the measures of a run, such as `recovery: "<= 3s"`. This module
-//! parses and writes them; the judge evaluates them.
+//! The `gates` key: thresholds on a run's measurements, such as `recovery: "<= 3s"`. This module
+//! parses and formats them, and the judge evaluates them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,12 +14,12 @@ use splitbrain_config::units::{Percent, Time};
 use splitbrain_history::Micros;
 use splitbrain_record::{Bound, Comparison, Gate, Metric};
 
-/// The gates of a run, at most one for each metric.
+/// A run's gates, at most one per metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gates(BTreeMap<Metric, Gate>);
 
 impl Gates {
-    /// Returns the gates in the order of [`Metric::ALL`].
+    /// Returns the gates in [`Metric::ALL`] order.
     pub fn iter(&self) -> impl Iterator<Item = &Gate> {
         self.0.values()
     }
@@ -30,8 +30,8 @@ impl Gates {
     }
 }
 
-/// Parses a rule such as `<= 3s`. The comparison must bound the worse side of the metric, and the
-/// bound must have its unit.
+/// Parses a rule such as `<= 3s`. The comparison must limit the metric in its bad direction, and
+/// the bound must use the metric's unit.
 pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
     let example = metric.example();
     let expected =
@@ -54,14 +54,15 @@ pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
     Ok(Gate { metric, comparison, bound })
 }
 
-/// Returns the comparison with which a rule begins, and the text after it.
+/// Splits a rule into its leading comparison and the remaining text.
 fn split_comparison(rule: &str) -> Option<(Comparison, &str)> {
     Comparison::SIGNS
         .iter()
         .find_map(|(sign, comparison)| Some((*comparison, rule.trim().strip_prefix(sign)?.trim())))
 }
 
-/// Returns whether a comparison rules out the bad values of a metric. Only counts can be required exactly.
+/// Returns whether a comparison rules out a metric's bad values. Only counts can require an exact
+/// value.
 fn bounds_worse_side(comparison: Comparison, metric: Metric) -> bool {
     match comparison {
         Comparison::AtMost | Comparison::Below => !metric.greater_is_better(),
@@ -72,7 +73,7 @@ fn bounds_worse_side(comparison: Comparison, metric: Metric) -> bool {
     }
 }
 
-/// Parses a bound in the unit of its metric. The error says what was expected.
+/// Parses a bound in its metric's unit. The error says what was expected.
 fn parse_bound(metric: Metric, text: &str) -> Result<Bound, String> {
     let share = |text: &str| text.parse::<Percent>().map(|share| share.hundredths());
 

@@ -1,4 +1,4 @@
-//! The parts of a run that cannot work when its nodes are on other hosts.
+//! Detects features that can't work when a run's nodes are on other hosts.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,12 @@ use splitbrain_targets::template;
 
 use super::plan::PlannedRun;
 
-/// The placeholders for the paths of a node.
+/// The placeholders for a node's paths.
 const PATHS: [&str; 3] = ["folder", "data", "log"];
 
 impl PlannedRun {
-    /// Returns why this run cannot use its `hosts`, if it cannot. `description` has the settings applied.
+    /// Returns why this run can't use its `hosts`, or `None` if it can. `description` must have the
+    /// settings applied.
     pub fn refusal_of_hosts(&self, description: &Description) -> Option<String> {
         if self.hosts.is_empty() {
             return None;
@@ -21,7 +22,7 @@ impl PlannedRun {
         Some(format!("{} cannot run on hosts: {why}", self.name))
     }
 
-    /// Returns the part of this run that proxies cannot carry, if there is one.
+    /// If this run needs our network switch because proxies won't do, returns what needs it.
     pub fn needs_switch(&self, description: &Description) -> Option<String> {
         let mut faults = self.faults.iter().map(|planned| &planned.fault);
         let fault = faults.find(|fault| fault.needs().has(Feature::Packets));
@@ -53,7 +54,8 @@ impl PlannedRun {
         Some(format!("the check script {name} reads the nodes' files, but it runs on this machine"))
     }
 
-    /// Returns why a placeholder in the description, a setting or the command of a fault has no value on a host.
+    /// If the target, a setting or a fault's command uses a placeholder that has no value on a
+    /// host, returns the reason.
     fn unsupported_placeholder(&self, description: &Description) -> Option<&'static str> {
         let commands = self.faults.iter().flat_map(|planned| planned.fault.needs().commands);
         let mut texts: Vec<String> = commands.map(|(_, line)| line).collect();
@@ -79,7 +81,8 @@ impl PlannedRun {
     }
 }
 
-/// Returns whether a placeholder is like `n1.folder`. The paths of a node's own sidecars do not count.
+/// Returns whether a placeholder refers to another node's path, like `n1.folder`. A node's own
+/// sidecars don't count.
 fn is_path_of_another_node(name: &str, description: &Description) -> bool {
     let Some((whose, last)) = name.rsplit_once('.') else { return false };
     PATHS.contains(&last) && !description.launch.sidecars.contains_key(whose)

@@ -1,4 +1,4 @@
-//! The key `known`, which takes one bug or a list of bugs.
+//! The `known` key, which takes one bug or a list of bugs.
 
 use std::fmt;
 

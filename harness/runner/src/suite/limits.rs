@@ -1,26 +1,26 @@
-//! The defaults and limits of a suite. A test compares them with docs/reference/suites.md.
+//! Suite defaults and limits. A test checks them against docs/reference/suites.md.
 
 use splitbrain_config::units::{Rate, Time};
 
-/// The default number of clients: three or four for each of three nodes.
+/// The default number of clients. This gives three or four per node in a three-node cluster.
 pub const CLIENTS: u16 = 10;
 /// The default rate: light for any store, but enough to have writes in flight at every fault.
 pub const RATE: Rate = Rate::PerSecond(500);
-/// The default length of the load.
+/// The default load duration.
 pub const DURATION: Time = Time::from_secs(20);
-/// The default timeout of an operation, longer than an election should take.
+/// The default operation timeout, which is longer than an election should take.
 pub const TIMEOUT: Time = Time::from_secs(1);
-/// The default timeout of a user's check.
+/// The default timeout for a user's check.
 pub const CHECK_TIMEOUT: Time = Time::from_secs(60);
 
-/// The time before the first repeated or random fault, in which clients write data that can be
-/// lost.
+/// The time before the first repeated or random fault, so that clients can write some data to lose.
 pub const LEAD_IN: Time = Time::from_secs(1);
-/// The time after the last repeated or random fault, in which the recovery can be observed.
+/// The time after the last repeated or random fault, so that we can observe the recovery.
 pub const TAIL: Time = Time::from_secs(1);
-/// The time between the heal of a random fault and the next quiet window, enough for a restart.
+/// The gap between healing a random fault and the next quiet window. It's long enough for a
+/// restart.
 pub const QUIET_HEAL: Time = Time::from_secs(1);
-/// The maximum length of a canary's fault-free run.
+/// The maximum duration for a canary's fault-free run.
 pub const FAULT_FREE: Time = Time::from_secs(3);
 
 /// The maximum number of nodes. Each is a process on this machine.
@@ -29,10 +29,10 @@ pub const NODES_MAX: u16 = 9;
 pub const CLIENTS_MAX: u16 = 1000;
 /// The maximum rate. Above it, a run would measure the clients instead of the store.
 pub const RATE_MAX: u32 = 100_000;
-/// The maximum length of the load. The history is judged in memory, and an hour at the default rate
-/// has two million operations.
+/// The maximum load duration. We judge the history in memory, and an hour at the default rate
+/// produces two million operations.
 pub const DURATION_MAX: Time = Time::from_secs(3600);
-/// The minimum length of the load.
+/// The minimum load duration.
 pub const DURATION_MIN: Time = Time::from_secs(1);
 /// The maximum timeout. A client that waits longer puts no load on the store.
 pub const TIMEOUT_MAX: Time = Time::from_secs(60);
@@ -40,11 +40,11 @@ pub const TIMEOUT_MAX: Time = Time::from_secs(60);
 pub const TIMEOUT_MIN: Time = Time::from_millis(10);
 /// The maximum number of faults in a run, after expanding `every`.
 pub const FAULTS_MAX: usize = 1000;
-/// The maximum weight of a fault in a mix.
+/// The maximum weight for a fault in a mix.
 pub const WEIGHT_MAX: u32 = 1000;
 /// The maximum number of runs in a suite.
 pub const RUNS_MAX: usize = 200;
-/// The maximum length of a name. Names become directories, whose paths are limited.
+/// The maximum name length. Names become directories, and path lengths are limited.
 pub const NAME_MAX: usize = 64;
-/// The maximum number of acknowledged writes in a condition. No run of an hour has more.
+/// The maximum number of acknowledged writes in a condition. An hour-long run can't produce more.
 pub const ACKNOWLEDGED_MAX: u64 = 1_000_000_000;

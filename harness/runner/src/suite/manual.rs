@@ -4,7 +4,7 @@ fn manual() -> &'static str {
     include_str!("../../../../docs/reference/manual.md")
 }
 
-/// Returns the name and the text of each section, in the order of the page.
+/// Returns each section's name and text, in page order.
 pub fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
     manual().split("\n## ").skip(1).filter_map(|section| {
         let (name, block) = section.split_once("\n\n```text\n")?;
@@ -12,7 +12,7 @@ pub fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
     })
 }
 
-/// Returns the text of the section with this name.
+/// Returns the named section's text.
 pub fn section(name: &str) -> Option<&'static str> {
     sections().find(|(known, _)| *known == name).map(|(_, text)| text)
 }

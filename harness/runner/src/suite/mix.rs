@@ -1,4 +1,4 @@
-//! The key `mix`: a random sequence of faults, with pauses and optional quiet windows. The plan
+//! The `mix` key: a random sequence of faults, with pauses and optional quiet windows. The planner
 //! draws the sequence from the seed.
 
 use schemars::JsonSchema;
@@ -8,7 +8,7 @@ use splitbrain_config::units::Time;
 
 use super::fault::FaultSpec;
 
-/// The default weight of a fault.
+/// The default fault weight.
 const WEIGHT: u32 = 1;
 
 /// Faults that are drawn at random, one after the other.
@@ -32,15 +32,15 @@ pub struct Mix {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Quiet {
-    /// The time from the start of one window to the start of the next. The first one starts this
-    /// long after the start of the load.
+    /// The time from one window's start to the next. The first window starts this long after the
+    /// load starts.
     pub every: Time,
     /// The length of each window.
     #[serde(rename = "for")]
     pub lasts: Time,
 }
 
-/// Returns the relative probability of a fault in a mix.
+/// Returns a fault's relative probability in a mix.
 pub fn weight(spec: &FaultSpec) -> u32 {
     spec.schedule.weight.unwrap_or(WEIGHT)
 }

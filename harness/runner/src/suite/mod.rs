@@ -1,4 +1,4 @@
-//! Suites: their types, their validation, and their plans.
+//! Suite types, validation and planning.
 //!
 //! ```text
 //! text --config--> Suite --validate--> valid Suite --plan(seed)--> [PlannedRun]
@@ -6,9 +6,13 @@
 //!  +----------------------------- plan.yaml ---------------------------+
 //! ```
 //!
-//! docs/reference/suites.md describes every key. The doc comments of the fields are the descriptions
-//! in the JSON Schema, so they address users. A planned run can be written as a suite of its own,
-//! which is how a run is repeated.
+//! For example, a test may list `kill: { node: leader, every: 5s, for: 1s }`. Validation checks
+//! that the target supports kills and that they fit in the duration. Planning then expands the
+//! entry into one fault per repetition, each with a fixed time. We can write the planned run back
+//! out as a suite, which is how a run is replayed.
+//!
+//! docs/reference/suites.md describes every key. The fields' doc comments become the JSON Schema
+//! descriptions, so they're written for users.
 
 mod advice;
 pub mod alternatives;
@@ -61,7 +65,7 @@ use stop::Stop;
 
 pub use splitbrain_config::write;
 
-/// The version of the suite format that this build reads and writes.
+/// The suite format version that this build reads and writes.
 pub const FORMAT_VERSION: u32 = 1;
 
 /// A Splitbrain suite: a store and the tests to run against it.
@@ -70,34 +74,34 @@ pub const FORMAT_VERSION: u32 = 1;
 #[serde(deny_unknown_fields)]
 #[schemars(extend("x-docs" = "docs/reference/suites.md"))]
 pub struct Suite {
-    /// The version of the suite format. Splitbrain writes it into plans; you can leave it out.
+    /// The suite format version. Splitbrain writes it into plans; you can leave it out.
     #[serde(default = "format_version")]
     pub version: u32,
-    /// The name of the suite: up to 64 letters, digits, `-`, `_` and `.`.
+    /// The suite's name: up to 64 letters, digits, `-`, `_` and `.`.
     pub suite: String,
     /// The seed of all random choices, such as `42` or `0x5eed`; random by default. `--seed` overrides
     /// it.
     pub seed: Option<Seed>,
-    /// The store to test in every test that names no target of its own. Without a target, your `commands` test
-    /// an embedded database in their data directory.
+    /// The store to test, unless a test names its own target. Without a target, your `commands`
+    /// test an embedded database in their data directory.
     pub target: Option<TargetSpec>,
     /// The consistency level that the target guarantees, unless a test says otherwise. By default the
     /// strongest.
     pub consistency: Option<Level>,
-    /// Which of several writes of a key the target may keep under `eventual` and `regular`, unless a
-    /// test says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
+    /// Which of several writes to a key the target may keep under `eventual` and `regular`, unless
+    /// a test says otherwise. By default `any-concurrent` and `last-writer-wins`, respectively.
     pub conflicts: Option<Conflicts>,
     /// The regions for tests that don't set their own.
     pub regions: Option<Regions>,
-    /// The machines on which the nodes run, as `ssh` names them. By default the nodes run on this one.
+    /// The machines to run the nodes on, as `ssh` names them. By default the nodes run locally.
     /// `--hosts` overrides it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostName>,
     /// The default load, and the check scripts for every test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
-    /// The messages of the assertions that must hold in at least one run, or `"*"` for every one that is
-    /// declared. Other "sometimes" assertions that never held are only listed.
+    /// The assertions that must hold in at least one run, by message, or `"*"` for all declared
+    /// assertions. Other "sometimes" assertions that never held are only listed.
     #[serde(default, rename = "require-assertions", skip_serializing_if = "BTreeSet::is_empty")]
     pub require_assertions: BTreeSet<String>,
     /// The tests, at most 200, in execution order.
@@ -116,7 +120,7 @@ pub struct Defaults {
     pub clients: u16,
     /// The operations per second of all clients together, from 1 to 100000, or `max`.
     pub rate: Rate,
-    /// The length of the load, from 1s to 1h. Faults happen during this time.
+    /// The load duration, from 1s to 1h. Faults happen during this time.
     pub duration: Time,
     /// The time after which a client gives up on an operation, whose outcome is then unknown. It is
     /// from 10ms to 60s, and at most `duration`.
@@ -143,7 +147,7 @@ impl Default for Defaults {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Run {
-    /// The name of the test and its run directory, unique in the suite: up to 64 letters, digits,
+    /// The name for the test and its run directory, unique in the suite: up to 64 letters, digits,
     /// `-`, `_` and `.`.
     pub name: String,
     /// The store to test. Defaults to the suite's target.
@@ -158,9 +162,9 @@ pub struct Run {
     pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target guarantees. Defaults to the suite's level.
     pub consistency: Option<Level>,
-    /// Which of several writes of a key the target may keep under `eventual` and `regular`. Defaults
-    /// to the suite's rule if it has one, otherwise to `any-concurrent` and `last-writer-wins`,
-    /// respectively.
+    /// Which of several writes to a key the target may keep under `eventual` and `regular`.
+    /// Defaults to the suite's rule if it has one, otherwise to `any-concurrent` and
+    /// `last-writer-wins`, respectively.
     pub conflicts: Option<Conflicts>,
     /// Simulated distances between groups of nodes. Defaults to the suite's regions.
     pub regions: Option<Regions>,
@@ -171,8 +175,8 @@ pub struct Run {
     /// keeps up. With `max`, each client sends its next operation as soon as the last one has ended.
     /// Inherited from `defaults` if omitted.
     pub rate: Option<Rate>,
-    /// The length of the load, from 1s to 1h. Faults happen during this time. Inherited from
-    /// `defaults` if omitted.
+    /// The load duration, from 1s to 1h. Faults happen during this time. Inherited from `defaults`
+    /// if omitted.
     pub duration: Option<Time>,
     /// The time after which a client gives up on an operation, whose outcome is then unknown. It is
     /// from 10ms to 60s, and at most `duration`. Inherited from `defaults` if omitted.
@@ -212,13 +216,13 @@ pub struct Run {
     /// least 5s and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout`
     /// if that is longer.
     pub liveness: Option<Time>,
-    /// The time at which the store is backed up, counted from the start of the load. A restored copy is
-    /// compared with the history.
+    /// When to back up the store, counted from when the load starts. A restored copy is compared
+    /// with the history.
     pub backup: Option<Time>,
     /// The situations that the faults must hit. Otherwise the run is undecided.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub require: Vec<Requirement>,
-    /// Known bugs of the target, whose anomalies do not fail the test.
+    /// Known bugs in the target, whose anomalies do not fail the test.
     #[serde(
         default,
         deserialize_with = "known::one_or_several",
@@ -236,8 +240,8 @@ pub struct Run {
     /// consequences, such as `[no-crash]`.
     #[serde(default, rename = "may-break", skip_serializing_if = "Vec::is_empty")]
     pub may_break: Vec<Symptom>,
-    /// The target of a canary's control run, which differs in one setting and must pass. It is required
-    /// in a canary, and allowed only there.
+    /// The target for a canary's control run, which differs in one setting and must pass. Required
+    /// for canaries, and not allowed in other tests.
     pub control: Option<TargetSpec>,
 }
 
@@ -253,7 +257,7 @@ impl Run {
         Some(rule.and_then(|rule| level.with_conflicts(rule)).unwrap_or(level))
     }
 
-    /// Returns the load of this run, with the defaults of the suite filled in.
+    /// Returns this run's load, with the suite's defaults filled in.
     fn load(&self, suite: &Suite) -> Defaults {
         let Defaults { clients, rate, duration, timeout, ref checks } = suite.defaults;
         Defaults {
@@ -265,7 +269,8 @@ impl Run {
         }
     }
 
-    /// Returns the run with its workloads as they run on `target`, one of the `kinds`.
+    /// Returns the run with its workloads adapted to what `target` supports. `target` must be one
+    /// of the `kinds`.
     fn adapted_to(&self, target: &TargetSpec, kinds: &KnownTargets) -> Run {
         let mut run = self.clone();
 
@@ -280,7 +285,8 @@ impl Run {
         run
     }
 
-    /// Returns the capabilities of `target` that the workloads of this run may use; `None` for an unknown target.
+    /// Returns the target capabilities that this run's workloads may use, or `None` for an unknown
+    /// target.
     fn usable_capabilities(
         &self,
         target: &TargetSpec,
@@ -290,7 +296,7 @@ impl Run {
         let description = kind.with(&target.with_defaults(kinds).all_settings());
         let mut capabilities = description.as_ref().unwrap_or(kind).capabilities();
 
-        // A list returns only values, so it would not show that one has moved to another key.
+        // A list only returns values, so it wouldn't reveal that a value moved to another key.
         if self.possible_faults().any(|spec| spec.fault.needs().alters_keys) {
             capabilities.retain(|capability| *capability != Capability::AtomicList);
         }
@@ -309,7 +315,7 @@ impl Run {
         self.faults.is_empty() && self.mix.is_none()
     }
 
-    /// Returns the scheduled faults, followed by those of the mix.
+    /// Returns the scheduled faults, followed by the mix's faults.
     pub fn possible_faults(&self) -> impl Iterator<Item = &FaultSpec> {
         self.faults.iter().chain(self.mix.iter().flat_map(|mix| &mix.faults))
     }
@@ -323,10 +329,10 @@ fn is_pass(expectation: &Expect) -> bool {
     *expectation == Expect::Pass
 }
 
-/// Reads a suite and validates it for these kinds of target. `file` names the text in messages, and
-/// the files of target descriptions are relative to it.
+/// Reads a suite and validates it against the known target kinds. `file` is the name to show in
+/// messages, and target files are resolved relative to it.
 ///
-/// The error lists every problem, except that a syntax error hides all after it.
+/// The error lists every problem, except that a syntax error hides everything after it.
 pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, DocumentError> {
     let mut document = Document::parse(file, text)?;
     let format = Format { schema: &|| schema::schema(kinds), refine: advice::refine };
@@ -344,7 +350,7 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
     document.finish(suite)
 }
 
-/// Makes the directories of the user's commands absolute, so that a saved plan finds them from anywhere.
+/// Makes the user's command directories absolute, so that a saved plan can find them from anywhere.
 fn anchor_commands(suite: &mut Suite, file: &str) {
     let parent = std::path::Path::new(file).parent().filter(|parent| parent.is_dir());
     for run in &mut suite.tests {
@@ -373,11 +379,11 @@ fn report_problems(
     }
 }
 
-/// Returns whether a validation problem at `path` is independent of the invalid values that the
-/// reader has removed from the suite.
+/// Returns whether a validation problem at `path` is real, rather than a side effect of us removing
+/// invalid values while reading the suite.
 ///
-/// A problem of a fault depends on that fault, the load and the target. A problem of another key of a
-/// run, such as `gates`, also depends on all faults of the run.
+/// A problem in a fault depends on that fault, the load and the target. A problem in any other test
+/// key, such as `gates`, also depends on all the test's faults.
 fn is_certain(suite: &Node, path: &[Step]) -> bool {
     let is_whole = |node: &Node, key: &str| node.get(key).is_none_or(|child| !child.is_partial);
     let [_, Step::Index(_), rest @ ..] = path else { return !suite.follow(path).is_partial };
@@ -396,8 +402,8 @@ fn is_certain(suite: &Node, path: &[Step]) -> bool {
         && !subject.is_partial
 }
 
-/// Resolves the targets of a suite: reads description files, follows `like`, and applies a run's
-/// changes to the suite's target.
+/// Resolves a suite's targets: reads target files, follows `like`, and applies each test's
+/// overrides to the suite's target.
 fn complete_targets(
     suite: &mut Suite,
     document: &Document,
@@ -424,7 +430,7 @@ fn complete_targets(
     Ok(())
 }
 
-/// Completes the target at the path `at` of a suite: loads its description if that is the user's own, and
+/// Completes the target at path `at` in a suite. Loads its description if it's the user's own, and
 /// gives it a size if it has none.
 fn complete_target(
     target: &mut Option<TargetSpec>,
@@ -434,8 +440,9 @@ fn complete_target(
 ) -> Result<(), DocumentError> {
     let Some(spec) = target else { return Ok(()) };
 
-    // The user's description is written in the suite (`own`), or in a file beside it whose name is `kind`.
-    // It is `None` if `kind` names no such file, but for example a known target.
+    // The user's description is either inline in the suite (`own`), or in a file next to it that's
+    // named by `kind`. It's `None` if `kind` isn't such a file, for example because it's a known
+    // target.
     let users_description = match &spec.own {
         Some(own) => Some(like::Source { document, at, own }.resolve(kinds, &[])?),
         None => {
@@ -444,7 +451,8 @@ fn complete_target(
         }
     };
 
-    // A target without a name only overrides settings of another, from which it later gets its size.
+    // A nameless target only overrides another target's settings, and inherits that target's size
+    // later.
     let is_override = spec.kind.is_empty();
     let lacks_size = spec.nodes == 0;
     if lacks_size && !is_override {
@@ -455,24 +463,25 @@ fn complete_target(
     if let Some(description) = users_description {
         *spec = spec.clone().with_description(description, kinds);
     } else if let Some(known) = kinds.get(&spec.kind) {
-        // A setting can be written directly or under `set`. This makes both spellings equal.
+        // A setting can be written directly or under `set`. This normalizes the two forms.
         spec.sort_settings(known);
     }
     Ok(())
 }
 
-/// Returns the file name and the text of the shipped suite with this name.
+/// Looks up a shipped suite by name, and returns its file name and text.
 pub fn named(name: &str) -> Option<(&'static str, &'static str)> {
     shipped().find(|(file, _)| file.strip_suffix(".yaml") == Some(name))
 }
 
-/// Returns the file names and texts of the suites that can be run by name: the built-in store's, such as
-/// `shards.yaml` and `faults/kill.yaml`, and then the real stores'.
+/// Returns the file name and text for each suite that can be run by name. The built-in store's
+/// suites come first, such as `shards.yaml` and `faults/kill.yaml`, followed by the real stores'
+/// suites.
 pub fn shipped() -> impl Iterator<Item = (&'static str, &'static str)> {
     embedded::below("suites").chain(embedded::suites())
 }
 
-/// Returns the file name and the text of the default suite.
+/// Returns the default suite's file name and text.
 pub fn builtin() -> (&'static str, &'static str) {
     named("release").expect("the default suite is embedded")
 }

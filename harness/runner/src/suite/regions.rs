@@ -1,4 +1,4 @@
-//! The key `regions`: simulated distances between groups of nodes.
+//! The `regions` key: simulated distances between groups of nodes.
 //!
 //! ```yaml
 //! regions:
@@ -6,7 +6,8 @@
 //!   round-trip: { eu-us: 80ms, eu-asia: 160ms, us-asia: 120ms }
 //! ```
 //!
-//! Regions are not a fault: they apply for as long as the nodes run, and faults add to them.
+//! Here, a message from n1 to n3 is delayed by 40 ms, half the round trip. Regions aren't a fault:
+//! they apply for as long as the nodes run, and faults come on top.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +24,8 @@ use splitbrain_record::{DistanceRecord, Link, Party, RegionsRecord};
 use splitbrain_testbed::clock::micros;
 use splitbrain_testbed::network::LinkProfile;
 
-/// The longest round trip, more than twice that between any two places on Earth.
+/// The longest round trip that we allow, more than twice the latency between any two places on
+/// Earth.
 const ROUND_TRIP_MAX: Time = Time::from_secs(2);
 
 /// The regions of nodes and clients, and the distances between them.
@@ -81,7 +83,7 @@ impl Regions {
     }
 
     /// Returns the planned round trips together with the measured ones. `delay` gives the measured
-    /// one-way delay of a set of links.
+    /// one-way delay for a set of links.
     pub fn record(&self, delay: &dyn Fn(&[Link]) -> Option<Micros>) -> RegionsRecord {
         let mut distances = Vec::new();
         for ((first, second), planned) in self.round_trips() {
@@ -116,7 +118,7 @@ impl Regions {
     }
 
     /// Validates the regions for a cluster of `nodes` nodes. Spares and services, numbered up to
-    /// `last`, may have a region but need none.
+    /// `last`, may have a region but don't need one.
     pub fn problems(&self, nodes: u16, last: u16) -> Vec<Problem> {
         let mut problems = Problems::default();
         self.check_nodes(&mut problems, nodes, last);

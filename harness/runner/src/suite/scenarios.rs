@@ -1,13 +1,13 @@
-//! Lists the runs of all suites that ship with a store, so that the answer to `--set` can say which
-//! it left out, and which of them break a setting.
+//! Lists the tests in all suites that ship with a store. The `--set` report uses this to say which
+//! tests it left out, and which of them are known to break a setting.
 
 use splitbrain_record::{Scenario, Weakness};
 use splitbrain_targets::{KnownTargets, embedded};
 
 use super::{Run, Suite, complete_targets};
 
-/// Returns the shipped scenarios of the store that `selected` tests; none for a user's own store.
-/// `selected` has only the runs that will be executed.
+/// Returns the shipped scenarios for the store that `selected` tests, or none for a user's own
+/// store. `selected` only contains the runs that will be executed.
 pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
     let of_runs = selected.tests.iter().flat_map(|run| &run.target);
     let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
@@ -36,7 +36,7 @@ fn read(file: &str, text: &str, kinds: &KnownTargets) -> Suite {
     suite
 }
 
-/// `--set` renames and merges runs, so they are compared by what happens in them.
+/// Compares runs by what happens in them, because `--set` renames and merges runs.
 fn is_same(first: &Run, second: &Run) -> bool {
     first.workload == second.workload
         && first.faults == second.faults
@@ -45,7 +45,7 @@ fn is_same(first: &Run, second: &Run) -> bool {
         && first.consistency == second.consistency
 }
 
-/// Returns what a canary shows, with the setting in which it differs from its control.
+/// Returns the anomaly that a canary demonstrates, and the setting that differs from its control.
 fn weakness(run: &Run, suite: &Suite, kinds: &KnownTargets) -> Option<Weakness> {
     let anomaly = run.expect.anomaly()?;
     let weak = run.target.as_ref().or(suite.target.as_ref())?.with_defaults(kinds).all_settings();

@@ -1,6 +1,6 @@
-//! The JSON Schema of a suite, which `splitbrain schema` prints for editors. The descriptions of the
-//! keys are the doc comments of the types. Errors that need the whole suite, such as a node that does
-//! not exist, are left to `splitbrain validate`.
+//! The JSON Schema for suites, which `splitbrain schema` prints for editors. The key descriptions
+//! come from the types' doc comments. Errors that depend on the whole suite, such as a nonexistent
+//! node, are left to `splitbrain validate`.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,7 @@ use splitbrain_workloads::{WORKLOADS, WorkloadSpec};
 
 use super::Suite;
 
-/// Returns the schema of suites that may name these kinds of target.
+/// Returns the schema for suites that use these target kinds.
 pub fn schema(kinds: &KnownTargets) -> Schema {
     static DERIVED: LazyLock<Schema> = LazyLock::new(Schema::generate::<Suite>);
     let mut schema = DERIVED.0.clone();
@@ -31,7 +31,7 @@ pub fn schema(kinds: &KnownTargets) -> Schema {
     Schema(schema)
 }
 
-/// Returns the JSON Schema of the settings of a named target, as in `store: { nodes: 3 }`.
+/// Returns the schema for a named target's settings, as in `store: { nodes: 3 }`.
 fn settings(kind: &Description) -> Json {
     let mut keys = json!({ "nodes": { "type": "integer", "description": "The number of nodes." } });
     for (name, setting) in &kind.general.set {
@@ -62,13 +62,14 @@ fn settings(kind: &Description) -> Json {
     })
 }
 
-/// Returns the schema of a workload: its name alone, or a map from its name to its parameters.
+/// Returns the schema for a workload: either its bare name, or a map from its name to its
+/// parameters.
 pub(super) fn workload(generator: &mut SchemaGenerator) -> schemars::Schema {
     let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
     json_schema!({ "anyOf": [{ "enum": names }, generator.subschema_for::<WorkloadSpec>()] })
 }
 
-/// Returns the schema of a list of workloads.
+/// Returns the schema for a list of workloads.
 pub(super) fn workloads(generator: &mut SchemaGenerator) -> schemars::Schema {
     json_schema!({ "type": "array", "items": workload(generator) })
 }

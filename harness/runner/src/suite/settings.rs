@@ -1,7 +1,8 @@
-//! Applies settings from the command line to a suite: `splitbrain run --set profile=async`.
+//! Applies command-line settings to a suite, as in `splitbrain run --set profile=async`.
 //!
-//! A canary predicts a failure for its own settings, not for these. So it becomes an ordinary run
-//! that keeps only its workload and its faults.
+//! A canary predicts a failure under its own settings, not the user's, so it becomes an ordinary
+//! test that keeps only its workload and faults. For example, `canary-paused-leader` becomes
+//! `paused-leader`, which runs with `profile=async` and is expected to pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -23,7 +24,7 @@ use super::{Run, Suite, limits};
 pub enum Assignment {
     /// The number of nodes.
     Nodes(u16),
-    /// The name of a setting or of a switch, and its value.
+    /// A setting or switch name, and its value.
     Setting(String, String),
 }
 
@@ -54,11 +55,11 @@ impl FromStr for Assignment {
     }
 }
 
-/// Applies the `assignments` of `--set` to every target, and turns canaries into ordinary runs. Returns the
-/// changed suite, which the caller must [`check`], and the other settings to try if a run fails. Does nothing
-/// if there are no assignments.
+/// Applies the `--set` `assignments` to every target, and turns canaries into ordinary tests.
+/// Returns the changed suite, which the caller must [`check`], and the alternative settings to try
+/// if a run fails. Does nothing if there are no assignments.
 ///
-/// Fails if a name is given twice, or if a new number of nodes would make a fault hit another
+/// Fails if a name is given twice, or if changing the node count would make a fault hit a different
 /// process.
 pub fn apply(
     mut suite: Suite,
@@ -92,8 +93,8 @@ pub fn apply(
     Ok((suite, alternatives))
 }
 
-/// Makes every target of a suite use one version of its store, for `NAME@VERSION`. Unlike with `--set`,
-/// canaries stay canaries.
+/// Makes every target in a suite use the given store version, for `NAME@VERSION`. Unlike with
+/// `--set`, canaries stay canaries.
 pub fn select_version(
     suite: &mut Suite,
     version: &str,
@@ -115,7 +116,8 @@ pub fn select_version(
     Ok(())
 }
 
-/// Returns the assignments as a change of a target. Its `nodes` is 0 if they do not change that.
+/// Combines the assignments into a target override. Its `nodes` is 0 if they don't change the node
+/// count.
 fn combine(assignments: &[Assignment]) -> Result<TargetSpec, Diagnostic> {
     let mut change = TargetSpec { nodes: 0, ..TargetSpec::named("") };
     for assignment in assignments {
@@ -137,7 +139,8 @@ fn combine(assignments: &[Assignment]) -> Result<TargetSpec, Diagnostic> {
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
 pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
-    // Deduplicate by message: every run with its own target repeats the errors of the suite's.
+    // Deduplicate by message, since every test with its own target repeats the suite target's
+    // errors.
     let mut errors = BTreeMap::new();
     for Problem { path, message, label, help } in validate(suite, kinds) {
         let what = if label.is_empty() { message.clone() } else { format!("{message}; {label}") };
@@ -158,18 +161,20 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
     Err(texts.join("\nerror: "))
 }
 
-/// Returns whether a fault of the run names a sidecar or a service, whose number would change with
-/// the number of nodes. `nodes` is 0 if `--set` does not change it.
+/// Returns whether any of the run's faults names a sidecar or service, whose number would change
+/// with the node count. `nodes` is 0 if `--set` doesn't change it.
 fn is_renumbered(suite: &Suite, run: &Run, nodes: u16) -> bool {
     let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { return false };
     let names_more = |spec: &FaultSpec| !spec.fault.problems(target.nodes).is_empty();
     ![0, target.nodes].contains(&nodes) && run.possible_faults().any(names_more)
 }
 
-/// Turns each canary, a run that is expected to fail with weakened settings, into a run that must pass. It
-/// loses its expectation, its control, those settings and, if that name is free, the prefix `canary-`.
+/// Turns each canary (a test that's expected to fail with weakened settings) into a test that must
+/// pass. It loses its expectation, its control and its weakened settings. We also drop the
+/// `canary-` prefix if the shorter name is free.
 ///
-/// Returns the predictions by the name of the run: the settings with which the suite expected it to pass.
+/// Returns the predictions by test name, that is, the settings that the suite expected each test to
+/// pass with.
 fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternatives {
     let predictions = Prediction::for_tests(suite, kinds);
     let names: BTreeSet<String> = suite.tests.iter().map(|run| run.name.clone()).collect();
@@ -180,7 +185,7 @@ fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternativ
         if is_canary {
             make_ordinary(&mut run, suite.target.as_ref());
 
-            // If it now repeats an earlier run, it is dropped, and that run gets its prediction.
+            // If it now duplicates an earlier test, drop it and give its prediction to that test.
             if let Some(earlier) = suite.tests.iter().find(|other| differ_only_in_name(other, &run))
             {
                 alternatives.0.entry(earlier.name.clone()).or_default().extend(prediction);
@@ -201,7 +206,8 @@ fn make_canaries_ordinary(suite: &mut Suite, kinds: &KnownTargets) -> Alternativ
     alternatives
 }
 
-/// Makes a canary expect a pass, with the settings of the suite's `usual` target if that is the same store.
+/// Makes a canary expect a pass. If the suite's `usual` target is the same store, the canary takes
+/// its settings.
 fn make_ordinary(canary: &mut Run, usual: Option<&TargetSpec>) {
     canary.expect = Expect::Pass;
     canary.may_break.clear();
@@ -211,7 +217,7 @@ fn make_ordinary(canary: &mut Run, usual: Option<&TargetSpec>) {
         && let Some(usual) = usual
         && own.kind == usual.kind
     {
-        // The faults of the run may name its nodes, so their number stays.
+        // The test's faults may name specific nodes, so keep the node count.
         let target = TargetSpec { nodes: own.nodes, ..usual.clone() };
         canary.target = if target == *usual { None } else { Some(target) };
     }
@@ -247,7 +253,7 @@ tests:
         planned_in(SUITE, assignments)
     }
 
-    /// Returns the name and the target of each planned run.
+    /// Returns each planned run's name and target.
     fn planned_in(text: &str, assignments: &[&str]) -> Result<Vec<String>, String> {
         let text = text.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
         let suite = parse("s.yaml", &text, &kinds()).unwrap_or_else(|error| panic!("{error}"));

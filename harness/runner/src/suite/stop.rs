@@ -1,7 +1,8 @@
-//! The key `stop`: whether a run ends with its load, with its faults, or as soon as a violation is proven.
+//! The `stop` key: whether a run ends with its load, with its faults, or as soon as a violation is
+//! proven.
 //!
-//! The default is the end of the load, even for a canary, because data loss and recovery can only
-//! be measured on a whole run. `run::live_check` does the stopping.
+//! By default, we run the whole load, even for a canary, because data loss and recovery can only be
+//! measured over a complete run. `run::live_check` does the stopping.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,12 +27,12 @@ pub enum Stop {
     Proven(AnomalyKind),
 }
 
-/// The anomaly whose proof stops a run.
+/// The anomaly that stops a run once it's proven.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StopTrigger {
     /// The kind of anomaly, or `None` for any.
     pub kind: Option<AnomalyKind>,
-    /// Whether the anomaly must have begun after a fault took effect, as that of a canary must.
+    /// Whether the anomaly must have started after a fault took effect, as a canary's anomaly must.
     pub after_effect: bool,
 }
 
@@ -41,7 +42,8 @@ impl Stop {
         if is_provable_early(kind) { Stop::Proven(kind) } else { Stop::AtEnd }
     }
 
-    /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to its end.
+    /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to
+    /// completion.
     pub fn trigger(self, expect: &Expect) -> Option<StopTrigger> {
         let after_effect = matches!(expect, Expect::Fail(_));
         match self {

@@ -1,5 +1,9 @@
-//! Finds the commands of the user's workload: a directory in the layout of an Antithesis test template, or a
-//! single command line.
+//! Finds the commands in the user's workload, which is either a directory laid out like an
+//! Antithesis test template, or a single command line.
+//!
+//! A file's prefix says when it runs. For example, `first_setup.py` runs before the load,
+//! `parallel_driver_insert.py` is the load, and `eventually_check.py` runs after the heal.
+//! `helper_db.py` isn't a command at all.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -14,24 +18,24 @@ use splitbrain_targets::template::names as placeholders;
 use splitbrain_testbed::cluster::Place;
 use splitbrain_workloads::CommandsSpec;
 
-/// One command of a workload.
+/// One command in a workload.
 #[derive(Clone, Debug)]
 pub struct TestCommand {
-    /// The name of its file, or of the script or program in its command line.
+    /// The command's file name, or the script or program name from its command line.
     pub name: String,
-    /// When it runs.
+    /// When the command runs.
     pub kind: CommandKind,
-    /// Its executable file; `None` for the command line in `run`.
+    /// The command's executable file, or `None` for the command line in `run`.
     pub file: Option<PathBuf>,
-    /// Where it runs.
+    /// Where the command runs.
     pub place: Place,
 }
 
-/// Returns the commands in a directory of this machine, sorted by kind and name.
+/// Returns the commands in a local directory, sorted by kind and name.
 ///
 /// # Errors
 ///
-/// If there is no driver, or a command could not be executed.
+/// If there's no driver, or a command isn't executable.
 pub fn commands(spec: &CommandsSpec) -> Result<Vec<TestCommand>, Diagnostic> {
     let entries = spec.directory.read_dir().map_err(|error| {
         let message = format!("cannot read the directory {}: {error}", spec.directory.display());
@@ -66,7 +70,7 @@ pub fn commands(spec: &CommandsSpec) -> Result<Vec<TestCommand>, Diagnostic> {
     Ok(commands)
 }
 
-/// Returns the command in a file, if its name has one of the prefixes.
+/// Returns the command for a file, if its name has a known prefix.
 pub fn in_file(file: &Path, place: Place) -> Option<TestCommand> {
     let name = file.file_name()?.to_string_lossy().into_owned();
     let (_, kind) = CommandKind::PREFIXES.iter().find(|(prefix, _)| name.starts_with(prefix))?;
@@ -78,9 +82,10 @@ pub fn in_file(file: &Path, place: Place) -> Option<TestCommand> {
     })
 }
 
-/// Returns the commands for a command line. A repeated one is the load, and also its own final check.
+/// Returns the commands for a command line. With `repeat`, the line serves as both the load and its
+/// own final check.
 pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<TestCommand> {
-    // `python3 orders.py` is better known by its script.
+    // For `python3 orders.py`, the script makes a better name than the interpreter.
     let words = shlex::split(line).unwrap_or_default();
     let script = words.iter().take(2).find(|word| spec.directory.join(word).is_file());
     let name =
@@ -97,7 +102,7 @@ pub fn in_line(line: &str, spec: &CommandsSpec, place: Place) -> Vec<TestCommand
         .collect()
 }
 
-/// Checks that a command line can run, and that it would not displace one of the `others`.
+/// Checks that a command line can run, and that it wouldn't displace a driver in `others`.
 fn check_line(line: &str, spec: &CommandsSpec, others: &[TestCommand]) -> Result<(), Diagnostic> {
     if let Some(driver) = others.iter().find(|command| command.kind.is_driver()) {
         return Err(Diagnostic::new(
@@ -116,7 +121,7 @@ fn check_line(line: &str, spec: &CommandsSpec, others: &[TestCommand]) -> Result
     locate(program, spec, "`run`")?.map_or(Ok(()), |path| check_executable(&path, spec))
 }
 
-/// Refuses an executable whose prefix looks misspelled, because that would silently drop a check.
+/// Rejects an executable whose prefix looks misspelled, since we'd otherwise silently skip a check.
 fn check_prefix(path: &Path) -> Result<(), Diagnostic> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let prefixes = CommandKind::PREFIXES.map(|(prefix, _)| prefix);
@@ -145,7 +150,7 @@ fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> 
         return Err(Diagnostic::new(format!("{name} is not executable"), help));
     }
 
-    // The kernel looks at no more than this.
+    // The kernel only looks at the first 256 bytes.
     let mut start = Vec::new();
     let is_readable =
         File::open(path).and_then(|file| file.take(256).read_to_end(&mut start)).is_ok();
@@ -171,7 +176,8 @@ fn check_executable(path: &Path, spec: &CommandsSpec) -> Result<(), Diagnostic> 
     locate(interpreter, spec, &name).map(drop)
 }
 
-/// Finds a program that `user` needs, as execvp(3) will. Returns `None` if that depends on a placeholder.
+/// Finds a program that `user` needs, the same way execvp(3) will. Returns `None` if that depends
+/// on a placeholder.
 fn locate(program: &str, spec: &CommandsSpec, user: &str) -> Result<Option<PathBuf>, Diagnostic> {
     let search_path = spec
         .env

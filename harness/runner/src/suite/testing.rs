@@ -1,4 +1,4 @@
-//! Small targets for the tests of suites and searches.
+//! Small targets for testing suites and searches.
 
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;

@@ -1,9 +1,10 @@
-//! The options of `splitbrain check` that resolve ambiguities in a history file.
+//! The `splitbrain check` options that resolve ambiguities in a history file.
 
 use clap::Args;
 use splitbrain_import::{EventOrder, NilRead, OkFalse, Pairs, Sessions, Written};
 
-/// A file whose meaning depends on one of these options is refused until the option is given.
+/// The help heading for these options. If a file's meaning depends on one of them, we reject the
+/// file until the option is given.
 const HEADING: &str = "Ambiguous files";
 
 #[derive(Debug, Args)]

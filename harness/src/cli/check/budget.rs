@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 use consistency_checker::search::{Budget, Progress};
 use splitbrain_config::units::Time;
 
-/// The time before the first update of the status line, and between updates.
+/// How often we update the status line, and how long we wait before first showing it.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Calls `judge` with a budget that ends after `budget`.
+/// Calls `judge` with a time limit of `budget`.
 pub(super) fn within<T>(budget: Time, judge: impl FnOnce(Budget<'_>) -> T) -> T {
     let began = Instant::now();
     let line = RefCell::new(StatusLine::new(began, budget));
 
-    // The search goes on as long as this returns true.
+    // The search continues as long as this closure returns true.
     let observer = move |progress: Option<Progress>| {
         if let Some(progress) = progress {
             line.borrow_mut().update(progress);
@@ -27,12 +27,12 @@ pub(super) fn within<T>(budget: Time, judge: impl FnOnce(Budget<'_>) -> T) -> T 
 
 /// A status line that is overwritten in place and erased at the end.
 struct StatusLine {
-    /// The start of the search.
+    /// When the search started.
     began: Instant,
     budget: Time,
     /// Without a terminal, the line is never shown.
     has_terminal: bool,
-    /// The time of the last update.
+    /// When we last updated the line.
     updated: Instant,
     is_shown: bool,
 }

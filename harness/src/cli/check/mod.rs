@@ -1,7 +1,9 @@
 //! `splitbrain check`: judges recorded histories without starting a cluster.
 //!
-//! One history gets a full report, and several get one line each. For the directory of a run or a
-//! suite, the new result is compared with the recorded one.
+//! A single history gets a full report, while several histories get one line each. For example,
+//! `splitbrain check history.edn` detects the file's format and data type, runs the checkers, and
+//! prints a counterexample if there is one. `splitbrain check runs/latest` instead judges every run
+//! in that suite again, and compares each new result with the recorded one.
 
 mod ambiguity;
 mod budget;
@@ -34,7 +36,7 @@ use source::Source;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    /// History file, or directory of a run, a suite or a Jepsen test; with several, each gets one
+    /// History file, or a run, suite or Jepsen test directory; if you give several, each gets one
     /// line
     #[arg(value_name = "HISTORY|RUN", required = true)]
     paths: Vec<PathBuf>,
@@ -67,14 +69,14 @@ pub(super) struct Args {
     style: StyleArgs,
 }
 
-/// The value of `--format` and `--model` that asks for detection.
+/// The `--format` and `--model` value that requests autodetection.
 const AUTO: &str = "auto";
 
 fn formats() -> PossibleValuesParser {
     PossibleValuesParser::new([AUTO].into_iter().chain(Format::ALL.map(Format::name)))
 }
 
-/// Accepts our names of the models, and their aliases in other tools.
+/// Accepts our model names, and the aliases that other tools use.
 fn models() -> PossibleValuesParser {
     let ours = ModelName::ALL.map(ModelName::name);
     let theirs = ModelName::ALIASES.map(|(name, _)| name);
@@ -126,7 +128,7 @@ fn check_one(source: &Source, args: &Args) -> CommandResult {
     })
 }
 
-/// Returns the label and the text of the report's row for a remark.
+/// Returns the label and text for a remark's row in the report.
 fn remark_row(remark: &Remark) -> (&'static str, String) {
     match remark.clone() {
         Remark::Order(order) => ("order", order),
@@ -148,10 +150,11 @@ fn judge_file(source: &Source, args: &Args, timer: &mut Timer) -> Result<JudgedF
     Ok(JudgedFile { assessment: assessment.map_err(|error| source.refused(&error))?, file })
 }
 
-/// Returns the level that the options ask for; `None` is the strongest, or that of the run.
+/// Returns the consistency level that the options ask for. `None` means the run's own level, or
+/// else the strongest.
 fn level(args: &Args) -> Result<Option<Level>, Failure> {
     let Some(level) = args.consistency else {
-        // Jepsen's checker of this name allows stale reads.
+        // Jepsen's `set-full` checker allows stale reads.
         return Ok((args.model == "set-full").then_some(Level::EVENTUAL));
     };
     let Some(rule) = args.conflicts else { return Ok(Some(level)) };
@@ -181,7 +184,8 @@ fn read_options(args: &Args, level: Option<Level>) -> ReadOptions {
     }
 }
 
-/// Prints the report for a history of another model, or for one whose verdict is withheld.
+/// Prints the report for a history that doesn't use our workloads' operations, or whose verdict is
+/// withheld.
 fn report_model(path: &Path, args: &Args, judged: &JudgedFile) -> ExitCode {
     let JudgedFile { file, assessment } = judged;
     let decisive = assessment.decisive().expect("every model has a checker");
@@ -211,14 +215,14 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile) -> ExitCode {
     code
 }
 
-/// Prints the report of `splitbrain check` for a history of our workloads' operations, and returns the exit
-/// code. `history` is the one in `judged`.
+/// Prints the `splitbrain check` report for a history that uses our workloads' operations, and
+/// returns the exit code. `history` must be the history in `judged`.
 fn report_operations(path: &Path, args: &Args, history: &History, judged: &JudgedFile) -> ExitCode {
     let Assessment { judgements, levels, .. } = &judged.assessment;
     let format = judged.file.format;
     let is_foreign = format != Format::Jsonl;
 
-    // If the brute force contradicts a counterexample, the bug is ours.
+    // If the brute-force check contradicts a counterexample, the bug is ours.
     let shown = main_anomaly(judgements, None);
     let second_opinion = shown.filter(is_small).map(|shown| recheck(history, shown).0);
     let is_contradicted =
@@ -234,7 +238,7 @@ fn report_operations(path: &Path, args: &Args, history: &History, judged: &Judge
     };
 
     let mut rows = Vec::from_iter(judged.file.remarks.iter().map(remark_row));
-    // A read of a value that no operation wrote may only mean that the data did not begin empty.
+    // If a read returns a value that nobody wrote, the store may simply not have started empty.
     if is_foreign && may_lack_initial_value(args, judgements, &judged.file.remarks) {
         let help =
             "none was given; help: if there was an initial value, give it with --initial VALUE";
@@ -257,8 +261,8 @@ fn report_operations(path: &Path, args: &Args, history: &History, judged: &Judge
     code
 }
 
-/// Returns whether a value that nobody wrote was read, and no initial value is known that could
-/// explain it.
+/// Returns whether a read returned a value that nobody wrote, and we know of no initial value that
+/// could explain it.
 fn may_lack_initial_value(args: &Args, judgements: &[Judgement], remarks: &[Remark]) -> bool {
     let has_phantom =
         judgements.iter().any(|judgement| judgement.found.contains_key(&AnomalyKind::Phantom));
@@ -267,8 +271,8 @@ fn may_lack_initial_value(args: &Args, judgements: &[Judgement], remarks: &[Rema
     has_phantom && !has_initial
 }
 
-/// Returns whether a counterexample is small enough to recheck by brute force. It may not be if
-/// values repeat in the history.
+/// Returns whether a counterexample is small enough to recheck by brute force. Counterexamples can
+/// be too large if values repeat in the history.
 fn is_small(shown: &MainAnomaly<'_>) -> bool {
     let operations = shown.anomaly.operations.len() + shown.anomaly.swaps.len();
     operations <= brute_force::OPERATIONS_MAX
@@ -293,11 +297,11 @@ fn check_several(args: &Args) -> CommandResult {
     Ok(finish_with_worst(&text, &codes))
 }
 
-/// The result of one of several histories.
+/// One history's result, when we check several.
 struct BriefResult {
     line: String,
     code: ExitCode,
-    /// The number of operations for the total of `--timing`. A whole run reports its own.
+    /// How many operations to add to the `--timing` total. A whole run reports its own count.
     operations: usize,
 }
 
@@ -308,7 +312,7 @@ impl BriefResult {
     }
 }
 
-/// Judges `path` as a whole run if it is one, else as a history.
+/// Judges `path` as a whole run if it is a run directory, and otherwise as a history.
 fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefResult, Failure> {
     if let Some(runs::CheckedRun { run, result, reason, .. }) = runs::rejudge_run(path, args)? {
         let why = if result == run.result { run.why } else { reason };
@@ -325,7 +329,7 @@ fn check_briefly(path: &Path, args: &Args, timer: &mut Timer) -> Result<BriefRes
     })
 }
 
-/// Returns the text after the verdict in the line of a history.
+/// Returns the text that follows the verdict on a history's line.
 fn note(JudgedFile { file, assessment }: &JudgedFile) -> String {
     let why = match &file.history {
         ParsedHistory::Operations(_) if !assessment.is_withheld() => decisive(assessment),
@@ -381,9 +385,9 @@ fn finish_with_worst(text: &str, codes: &[ExitCode]) -> ExitCode {
     worst
 }
 
-/// Measures the time of reading and of judging, and enforces `--budget`.
+/// Measures how long reading and judging take, and enforces `--budget`.
 struct Timer {
-    /// The time limit of each search.
+    /// The time limit for each search.
     budget: Time,
     read: Duration,
     judged: Duration,
@@ -425,7 +429,8 @@ fn exit_code(verdict: Verdict) -> ExitCode {
     }
 }
 
-/// Describes an exit code of `check`, which has no expectations or gates to refer to.
+/// Describes an exit code in terms that suit `check`, which has no expectations or gates to refer
+/// to.
 fn reason(code: ExitCode) -> &'static str {
     match code {
         ExitCode::Pass => "every checker passed",

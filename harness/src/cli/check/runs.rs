@@ -1,5 +1,8 @@
-//! `splitbrain check` on the directory of a run or of a suite: recomputes whole results with the judge,
-//! and compares them with the recorded ones.
+//! `splitbrain check` on a run or suite directory. We judge each run again from its files, and
+//! compare the new result with the recorded one.
+//!
+//! For example, if `summary.json` says that a run passed but its history now fails, the two
+//! judgements contradict each other, and we report a harness bug.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +18,8 @@ use splitbrain_runner::run::evaluate::{read_events, read_history};
 use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, eprint, print, style};
 
-/// Judges the files of a run. Returns `None` if one of its workloads has no history, or no events with a setup.
+/// Judges a run from its files. Returns `None` if any of its workloads lacks a history or a setup
+/// event.
 fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, Failure> {
     let Some((first, detail)) = rejudge_workload(path, args)? else { return Ok(None) };
 
@@ -30,12 +34,12 @@ fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, F
     }
 
     let run = judge::with_workloads(first, others);
-    // If the record is that of a further workload, the report needs the files of that workload.
+    // If the result comes from an additional workload, the report needs that workload's files.
     let of_other = run.subdirectory.as_ref().and_then(|name| details.remove(name));
     Ok(Some((run, of_other.unwrap_or(detail))))
 }
 
-/// Returns the subdirectories of the further workloads that the setup of a run names.
+/// Returns the subdirectories for the additional workloads that a run's setup event lists.
 fn subdirectories(events: &[EventRecord]) -> impl Iterator<Item = &String> {
     events.iter().flat_map(|record| match &record.event {
         Event::Setup(setup) => setup.alongside.as_slice(),
@@ -66,13 +70,14 @@ fn rejudge_workload(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDe
 pub(super) struct CheckedRun {
     pub run: RunRecord,
     detail: RunDetail,
-    /// The result and its reason. They include what the run's suite requires, if that suite is there.
+    /// The result and its reason. If the run's suite is available, both take its requirements into
+    /// account.
     pub result: RunResult,
     pub reason: String,
 }
 
-/// Judges `path` as a whole run. Returns `None` if it is not a run, or if the arguments concern only its
-/// history.
+/// Judges `path` as a whole run. Returns `None` if it is not a run, or if the arguments ask us to
+/// judge only its history.
 pub(super) fn rejudge_run(path: &Path, args: &Args) -> Result<Option<CheckedRun>, Failure> {
     let directory = RunDirectory::open(path).filter(|run| run.plan().is_file());
     if args.consistency.is_some() {
@@ -112,7 +117,7 @@ fn incomplete_run(directory: &RunDirectory) -> Failure {
     Failure::usage(Diagnostic::new(message, help))
 }
 
-/// Prints the report of one run.
+/// Prints one run's report.
 pub(super) fn print_run(checked: &CheckedRun, args: &Args) -> ExitCode {
     let CheckedRun { run, detail, result, reason } = checked;
     let code = ExitCode::from_result(*result);
@@ -120,12 +125,13 @@ pub(super) fn print_run(checked: &CheckedRun, args: &Args) -> ExitCode {
     code
 }
 
-/// Formats a line of a list of runs.
+/// Formats one line in a list of runs.
 pub(super) fn line(result: RunResult, name: &str, note: &str) -> String {
     format!("{result:8} {name}  {note}\n")
 }
 
-/// Judges every run of a suite or a search again, and prints how each result compares with the recorded one.
+/// Judges every run in a suite or search again, and prints how each result compares with the
+/// recorded one.
 pub(super) fn check_suite(suite: &SuiteDirectory, args: &Args) -> CommandResult {
     let mut summary = suite.read_summary()?;
 
@@ -154,8 +160,8 @@ fn without_files(recorded: RunRecord) -> RunRecord {
     judge::without_files(recorded, cause, why)
 }
 
-/// Returns the record that counts, and a note on how the new result compares with the recorded one. If the two
-/// contradict each other, `summary` gets a gap.
+/// Returns the record that counts, and a note on how the new result compares with the recorded one.
+/// If the two contradict each other, we add a gap to `summary`.
 fn compare(run: RunRecord, recorded: RunRecord, summary: &mut SuiteRecord) -> (RunRecord, String) {
     // A merge may have renamed the run.
     let run = RunRecord { name: recorded.name.clone(), ..run };
@@ -166,10 +172,12 @@ fn compare(run: RunRecord, recorded: RunRecord, summary: &mut SuiteRecord) -> (R
     let was = format!("{} with verdict {}", recorded.result, recorded.verdict);
     let note = format!("was {was} in the run; now: {}", run.why);
     if recorded.result == RunResult::Environment {
-        // An error of the environment need not be in the events, so it still counts.
+        // An environment error doesn't always show up in the events, so the recorded error still
+        // counts.
         (std::cmp::max_by_key(recorded, run, |record| record.result), note)
     } else if run.result == RunResult::Undecided {
-        // Files that were cut off, later or by a full disk, contradict nothing.
+        // This is no contradiction: the files may have been truncated, by a full disk or
+        // afterwards.
         (run, note)
     } else {
         summary.plan.add_gap(Cause::HarnessBug, ExitCode::HarnessBug.meaning());

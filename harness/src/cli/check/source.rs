@@ -1,4 +1,4 @@
-//! Finds and reads the history file that an argument of `splitbrain check` refers to.
+//! Finds and reads the history file that a `splitbrain check` argument refers to.
 
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
@@ -14,13 +14,13 @@ use crate::cli::Failure;
 
 const HELP: &str = "give a history file, or the directory of a run, of a suite or of a Jepsen test";
 
-/// The histories in the directory of a Jepsen or Maelstrom test. The first has the most detail.
+/// The history files in a Jepsen or Maelstrom test directory. The first is the most detailed.
 const JEPSEN_FILES: [&str; 3] = ["history.edn", "history.json", "history.txt"];
 
 /// A history file.
 pub(super) struct Source {
     path: PathBuf,
-    /// The content of an embedded example.
+    /// The file's content, if it is an embedded example.
     in_memory: Option<Vec<u8>>,
 }
 
@@ -71,13 +71,13 @@ impl Source {
     }
 }
 
-/// Finds the history in the directory of a run or of a Jepsen test.
+/// Finds the history in a run directory or a Jepsen test directory.
 fn history_in(directory: &Path) -> Result<PathBuf, Failure> {
     if let Some(run) = RunDirectory::open(directory) {
         return Ok(run.history());
     }
 
-    // Jepsen links `store/latest` and `store/NAME/latest` to the directory of the last test.
+    // Jepsen links `store/latest` and `store/NAME/latest` to the most recent test's directory.
     let found = jepsen_history(directory).or_else(|| jepsen_history(&directory.join("latest")));
     found.ok_or_else(|| {
         let message = format!(

@@ -1,4 +1,4 @@
-//! The source of the lines of `cluster up`: a line editor in a terminal, and otherwise stdin.
+//! Reads input lines for `cluster up`, using a line editor in a terminal and plain stdin otherwise.
 
 use std::io::{self, IsTerminal as _};
 
@@ -18,7 +18,7 @@ const PROMPT: &str = "splitbrain> ";
 
 pub(super) enum Line {
     Text(String),
-    /// Ctrl-D, or the end of a pipe.
+    /// Ctrl-D, or the end of piped input.
     End,
     /// Ctrl-C.
     Interrupted,
@@ -30,7 +30,7 @@ pub(super) enum Lines {
 }
 
 impl Lines {
-    /// `nodes` are the names to complete.
+    /// Opens the input. `nodes` are the node names to offer for tab completion.
     pub(super) fn open(nodes: Vec<String>) -> anyhow::Result<Lines> {
         if !io::stdin().is_terminal() {
             return Ok(Lines::Pipe);
@@ -54,7 +54,7 @@ impl Lines {
                 let Some(text) = io::stdin().lines().next().transpose()? else {
                     return Ok(Line::End);
                 };
-                // The output then reads as it would in a terminal.
+                // Echo the command, so that the output looks as it would in a terminal.
                 print(&format!("{PROMPT}{text}\n"));
                 Ok(Line::Text(text))
             }
@@ -105,7 +105,8 @@ impl Validator for Words {}
 
 impl Helper for Words {}
 
-/// Restores the terminal when it is dropped. A signal can end the run while the editor waits for a key.
+/// Restores the terminal settings on drop. We need this because a signal can end the run while the
+/// editor is waiting for a key.
 pub(super) struct SavedTerminal(Option<Termios>);
 
 impl SavedTerminal {

@@ -1,5 +1,8 @@
-//! `splitbrain cluster`: `up` starts a store for use by hand, and `show` prints how a cluster would be
-//! started.
+//! `splitbrain cluster`: `up` starts a store for interactive use, and `show` prints how a cluster
+//! would be started.
+//!
+//! For example, `splitbrain cluster up` starts the built-in store and shows a prompt. There you can
+//! write a key, kill the leader, and then type `check` to judge what happened.
 
 mod editor;
 mod prompt;
@@ -20,7 +23,7 @@ use super::{CommandResult, Failure, print, sources, with_pool};
 pub(super) enum ClusterAction {
     /// Start a store, and send it requests and faults from a prompt
     Up(up::Args),
-    /// Print the commands and files of each node with all names filled in, and start nothing
+    /// Print each node's commands and files with all names filled in, without starting anything
     Show(ShowArgs),
 }
 
@@ -53,7 +56,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
     })
 }
 
-/// Applies `--set`, and checks the settings for the run to show.
+/// Applies `--set`, and validates the settings for the test that we will show.
 fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
     let kinds = splitbrain_targets::kinds()?;
     let (mut suite, _) = settings::apply(suite, &args.set, &kinds).map_err(Failure::usage)?;
@@ -61,7 +64,7 @@ fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
         return Ok(suite);
     }
 
-    // The settings need not suit the other runs.
+    // The settings don't have to be valid for the other tests.
     match &args.only {
         Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
         None => suite.tests.truncate(1),

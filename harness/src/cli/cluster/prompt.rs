@@ -1,4 +1,4 @@
-//! The prompt of `cluster up`. It has a thread of its own, because reading a line blocks.
+//! The `cluster up` prompt. It runs on its own thread, because reading a line blocks.
 
 use std::sync::mpsc::{self as blocking, Receiver, Sender};
 
@@ -10,23 +10,24 @@ use tokio::sync::{mpsc, oneshot};
 use super::editor::{Line, Lines};
 use crate::cli::{eprint, print};
 
-/// Why the prompt has ended.
+/// Why the prompt ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Exit {
     Check,
-    /// `quit`, Ctrl-D, or the end of a pipe.
+    /// `quit`, Ctrl-D, or the end of piped input.
     Quit,
-    /// The same, after a line of a pipe was refused.
+    /// Like `Quit`, but we rejected a line of piped input earlier.
     QuitAfterError,
     Interrupted,
 }
 
 type Commands = mpsc::Sender<(PromptCommand, oneshot::Sender<Reply>)>;
 
-/// Starts the prompt, which waits until the cluster is ready. `scheme` goes before each address.
+/// Starts the prompt, which waits until the cluster is ready. `scheme` is printed before each
+/// address.
 ///
-/// The receiver gets the reason of its end before the run learns of that. It gets none if the run ends
-/// first.
+/// When the prompt ends, the returned receiver gets the reason before the run finds out. If the run
+/// ends first, the receiver gets nothing.
 pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
     let (ready, endpoints) = oneshot::channel::<Vec<Endpoint>>();
     let (sender, commands) = mpsc::channel(1);
@@ -45,12 +46,13 @@ pub(super) fn start(scheme: &'static str) -> (Prompt, Receiver<Exit>) {
     (Prompt { ready, commands }, exited)
 }
 
-/// Runs the prompt of `cluster up`: reads commands from the terminal or a pipe, passes each to the run, and
-/// prints the reply. If the user ends the prompt, `exit` gets the reason; if the run ends first, it gets
-/// none.
+/// Runs the `cluster up` prompt: reads commands from the terminal or a pipe, passes each one to the
+/// run, and prints the reply. If the user ends the prompt, we send the reason to `exit`. If the run
+/// ends first, we send nothing.
 fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> anyhow::Result<()> {
     let mut lines = Lines::open(nodes)?;
-    // A script must learn that one of its commands was refused, so that changes how a later `quit` ends.
+    // A script needs to know if we rejected one of its commands, so a rejection changes the exit
+    // code for a later `quit`.
     let mut reason_of_quit = Exit::Quit;
 
     let (reason, last_command) = loop {
@@ -83,13 +85,13 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
         }
     };
 
-    // Send the reason first, so that it is there when the last command ends the run.
+    // Send the reason first, so that it is already available when the last command ends the run.
     exit.send(reason).ok();
     ask(commands, last_command);
     Ok(())
 }
 
-/// Returns `None` if the run has ended.
+/// Sends a command to the run and waits for the reply. Returns `None` if the run has ended.
 fn ask(commands: &Commands, command: PromptCommand) -> Option<Reply> {
     let (reply, replied) = oneshot::channel();
     commands.blocking_send((command, reply)).ok()?;

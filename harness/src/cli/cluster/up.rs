@@ -71,8 +71,8 @@ pub(in crate::cli) fn main(args: &Args, verbose: bool) -> CommandResult {
     })
 }
 
-/// Returns the exit code if the run ends without a report; `None` if its results are to be reported.
-/// `exit` is `None` if the run has ended before the prompt.
+/// Returns the exit code if we should exit without a report, or `None` if we should report the
+/// run's results. `exit` is `None` if the run ended before the prompt did.
 fn code_without_report(result: RunResult, exit: Option<Exit>, pool: &Pool) -> Option<ExitCode> {
     if result == RunResult::Environment {
         return None;
@@ -88,7 +88,7 @@ fn code_without_report(result: RunResult, exit: Option<Exit>, pool: &Pool) -> Op
     }
 }
 
-/// Returns a plan without faults, whose workload is `register` if the store has registers.
+/// Returns a plan without faults. It uses the `register` workload if the store supports registers.
 fn plan(args: &Args, seed: Seed, kinds: &KnownTargets) -> Result<PlannedRun, Failure> {
     let run = cluster_keys(&args.store, args.only.as_deref(), seed, kinds)?;
     let adapt = |suite| apply_settings(suite, &args.set, kinds);
@@ -107,7 +107,7 @@ fn apply_settings(
     Ok(suite)
 }
 
-/// Returns the keys of a run that describe its cluster.
+/// Returns the test keys that describe the cluster.
 fn cluster_keys(
     store: &Path,
     only: Option<&str>,
@@ -133,7 +133,7 @@ fn cluster_keys(
     Ok(run)
 }
 
-/// Returns what goes before the address of a node: nothing if a driver talks to it.
+/// Returns the URL scheme to print before a node's address, or nothing if clients use a driver.
 fn scheme(description: &Description) -> &'static str {
     if description.client.driver.is_some() {
         ""

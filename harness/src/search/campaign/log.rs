@@ -1,5 +1,8 @@
-//! `campaign.jsonl`: a header, and a line for each run. `--resume` and `merge` learn from it what a
-//! campaign has done.
+//! The campaign log, `campaign.jsonl`, which has a header line followed by one line per run.
+//! `--resume` and `merge` read it to find out what a campaign has already done.
+//!
+//! For example, if a search is killed during its 41st run, the log holds 40 runs. On `--resume`, we
+//! check that the header describes the same search and the same programs, and continue from there.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -17,17 +20,18 @@ use splitbrain_runner::run::images::Cut;
 
 use super::trial::Trial;
 
-/// The name of the file.
+/// The log's file name.
 pub(super) const FILE: &str = "campaign.jsonl";
 
-/// The version of its format.
+/// The log's format version.
 const VERSION: u32 = 5;
 
-/// A campaign gives up after this many runs in a row could not start: at its beginning, and later.
+/// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
+/// run has started yet, and the second applies later on.
 const FIRST_ERRORS_MAX: usize = 4;
 const LATER_ERRORS_MAX: usize = 12;
 
-/// The command that a campaign serves.
+/// The command that started a campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
@@ -42,22 +46,22 @@ pub enum Kind {
     Replay,
 }
 
-/// The first line.
+/// The log's first line, which identifies the campaign.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     version: u32,
-    /// The command that it serves.
+    /// The command that started the campaign.
     pub kind: Kind,
-    /// What is tested, in words.
+    /// A human-readable description of what we test.
     pub subject: String,
-    /// A hash of everything that must be equal for `--resume` and `merge`.
+    /// A hash of everything that must match for `--resume` and `merge`.
     pub fingerprint: String,
-    /// The programs that its runs test, which must be equal too. Empty until they are opened.
+    /// The programs under test, which must match too. Empty until the targets are opened.
     #[serde(default)]
     pub programs: BTreeSet<String>,
-    /// The seed of the plans.
+    /// The seed for the plans.
     pub seed: u64,
-    /// The number of this part, and the number of parts.
+    /// This part's number, and the total number of parts.
     pub part: (u64, u64),
     /// The command line; `None` for merged parts.
     pub command: Option<String>,
@@ -66,7 +70,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Returns the header of a new campaign.
+    /// Creates a header for a new campaign.
     pub(in crate::search) fn new(
         kind: Kind,
         subject: String,
@@ -92,8 +96,8 @@ impl Header {
         Header { part, ..self }
     }
 
-    /// Records the programs under test. Refuses others than those of an earlier session, whose passes would
-    /// say nothing about them.
+    /// Records the programs under test. Fails if an earlier session tested different programs,
+    /// because its passes would say nothing about the new ones.
     pub(super) fn set_programs(&mut self, programs: BTreeSet<String>) -> anyhow::Result<()> {
         if let Some(why) = self.why_other_programs(&programs) {
             let message = format!("this search {why}");
@@ -103,20 +107,21 @@ impl Header {
         Ok(())
     }
 
-    /// Returns the difference, unless the campaign has tested no other programs than these.
+    /// Describes how `programs` differ from the programs that the campaign tested, or returns
+    /// `None` if they don't conflict.
     pub(super) fn why_other_programs(&self, programs: &BTreeSet<String>) -> Option<String> {
         let tested = self.programs.difference(programs).next()?;
         let now = programs.difference(&self.programs).next()?;
         Some(format!("tested {tested}, not {now}"))
     }
 
-    /// Returns whether it has the current version, and names a part that exists.
+    /// Returns whether the header has the current version and a valid part number.
     fn is_valid(&self) -> bool {
         let (number, of) = self.part;
         self.version == VERSION && (1..=of).contains(&number)
     }
 
-    /// Returns whether both are parts of the same campaign.
+    /// Returns whether both headers belong to the same campaign.
     pub(super) fn belongs_with(&self, other: &Header) -> bool {
         self.kind == other.kind
             && self.fingerprint == other.fingerprint
@@ -124,7 +129,7 @@ impl Header {
     }
 }
 
-/// The contents of the file.
+/// The parsed campaign log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Log {
     /// What identifies the campaign.
@@ -134,7 +139,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Returns an empty log, or the one in `resume`. Refuses to resume another campaign than that of `header`.
+    /// Returns an empty log, or reads the log in the `resume` directory. Fails if that log belongs
+    /// to a different campaign than `header`.
     pub fn open(header: Header, resume: Option<&Path>) -> anyhow::Result<Log> {
         let Some(directory) = resume else { return Ok(Log { header, trials: Vec::new() }) };
 
@@ -164,7 +170,7 @@ impl Log {
         })
     }
 
-    /// Ignores an incomplete last line, which a killed campaign can leave.
+    /// Parses a log. Ignores an incomplete last line, which a killed campaign can leave behind.
     fn parse(text: &str) -> Result<Log, String> {
         let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
         let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
@@ -188,7 +194,7 @@ impl Log {
         splitbrain_results::directory::write(&directory.join(FILE), text)
     }
 
-    /// Adds a run, here and in the file.
+    /// Appends a run, both in memory and on disk.
     pub(super) fn append(&mut self, directory: &Path, trial: Trial) -> anyhow::Result<()> {
         let path = directory.join(FILE);
         let line = serde_json::to_string(&trial)? + "\n";
@@ -199,7 +205,7 @@ impl Log {
             .with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Returns the first run of each plan, without those on crash images.
+    /// Returns each plan's first run, excluding runs on crash images.
     pub fn plans(&self) -> impl Iterator<Item = &Trial> + Clone {
         self.trials.iter().filter(|trial| !trial.is_repetition() && trial.cut.is_none())
     }
@@ -209,12 +215,12 @@ impl Log {
         self.trials.iter().filter_map(|trial| Some((trial, trial.cut.as_ref()?)))
     }
 
-    /// Returns all runs of a plan.
+    /// Returns all runs that used the given plan.
     pub fn runs_of<'a>(&'a self, plan: &'a str) -> impl Iterator<Item = &'a Trial> + Clone {
         self.trials.iter().filter(move |trial| trial.plan == plan)
     }
 
-    /// Returns the run because of which the campaign cannot continue, if there is one.
+    /// Returns the run that keeps the campaign from continuing, if there is one.
     pub(in crate::search) fn stopped_by(&self) -> Option<&Trial> {
         let is_error = |trial: &&Trial| trial.result == RunResult::Environment;
         let errors = self.trials.iter().rev().take_while(is_error).count();
@@ -226,7 +232,8 @@ impl Log {
         (errors >= LATER_ERRORS_MAX || last.result == RunResult::HarnessBug).then_some(last)
     }
 
-    /// Returns a plan without goals. It has a gap if the campaign had to give up.
+    /// Returns a suite plan without goals. If the campaign had to give up, the plan has a gap that
+    /// says why.
     pub(in crate::search) fn empty_plan(&self) -> SuitePlan {
         let (_, machines) = self.header.part;
         let mut plan = SuitePlan { is_part: machines > 1, ..SuitePlan::default() };
@@ -238,13 +245,13 @@ impl Log {
         plan
     }
 
-    /// Returns the outcomes of the runs that are not among the `kept` ones.
+    /// Returns the outcomes for the runs that are not in `kept`.
     pub(in crate::search) fn discarded(&self, kept: &[RunRecord]) -> Vec<RunOutcome> {
         let is_kept = |trial: &Trial| kept.iter().any(|record| record.name == trial.name);
         self.trials.iter().filter(|trial| !is_kept(trial)).map(Trial::to_outcome).collect()
     }
 
-    /// Returns the time that the campaign has taken.
+    /// Returns how long the campaign has taken so far.
     pub fn seconds(&self) -> f64 {
         self.trials.iter().map(|trial| trial.seconds).fold(0.0, f64::max)
     }
@@ -253,7 +260,7 @@ impl Log {
 fn parse_trial(line: &str) -> Result<Trial, String> {
     let trial: Trial = serde_json::from_str(line).map_err(|error| error.to_string())?;
 
-    // The name becomes a path.
+    // We use the name as a path, so it must be safe.
     if !trial.name.starts_with(char::is_alphanumeric) || trial.name.contains('/') {
         return Err("expected the name of a run".to_string());
     }

@@ -1,4 +1,7 @@
-//! Joins the parts of a campaign that ran on several machines.
+//! Merges campaign parts that ran on separate machines.
+//!
+//! For example, after `explore --part 1/2` and `explore --part 2/2`, we check that both logs belong
+//! to the same search, copy their kept runs into one directory, and combine the logs in time order.
 
 use std::path::{Path, PathBuf};
 
@@ -12,18 +15,18 @@ use splitbrain_results::{abandoned, summary};
 use super::log::{self, Kind, Log};
 use super::trial::Trial;
 
-/// The results of a campaign, or of a part of it.
+/// The results from a whole campaign, or from one part.
 #[derive(Clone)]
 pub struct Results {
     /// The directory with the kept runs.
     pub directory: SuiteDirectory,
-    /// Their records, and the result of the whole.
+    /// The kept runs' records, and the overall result.
     pub summary: SuiteRecord,
-    /// All runs.
+    /// Every run, whether or not its files were kept.
     pub log: Log,
 }
 
-/// Returns whether `path` is the directory of a campaign.
+/// Returns whether `path` is a campaign directory.
 pub fn is_campaign(path: &Path) -> bool {
     path.join(log::FILE).is_file()
 }
@@ -46,7 +49,7 @@ pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
     Ok(parts)
 }
 
-/// Returns why a part cannot be merged with the `earlier` ones, if it cannot.
+/// Returns why a part cannot be merged with the `earlier` parts, or `None` if it can.
 fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
     let header = &part.log.header;
     for other in earlier {
@@ -68,8 +71,8 @@ fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
     is_running.then(|| "is still running".to_string())
 }
 
-/// Copies the kept runs of all parts to `directory`, and writes their log and summary there. `parts` must not
-/// be empty.
+/// Copies all parts' kept runs to `directory`, and writes the merged log and summary there. `parts`
+/// must not be empty.
 pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
     let mut whole = parts[0].without_runs(directory);
     for part in parts {
@@ -92,8 +95,8 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
 }
 
 impl Results {
-    /// Returns the header and the summary of this part as those of a whole campaign in `directory`, which has
-    /// no runs yet.
+    /// Returns empty results for the merged campaign in `directory`, based on this part's header
+    /// and summary.
     fn without_runs(&self, directory: SuiteDirectory) -> Results {
         let mut whole = Results { directory, ..self.clone() };
         whole.log.header.part = (1, 1);
@@ -105,10 +108,11 @@ impl Results {
         whole
     }
 
-    /// Returns the name that one of this part's runs has in the whole campaign.
+    /// Returns the name that one of this part's runs gets in the merged campaign.
     fn new_name(&self, name: &str) -> String {
         match self.log.header.kind {
-            // Each part of a sweep makes its own recordings, and numbers the points by them.
+            // Each sweep part makes its own recordings and numbers its points accordingly, so names
+            // could clash.
             Kind::StallSweep => format!("part-{}-{name}", self.log.header.part.0),
             Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
         }
@@ -122,7 +126,7 @@ impl Results {
         plan
     }
 
-    /// Adds the trials and the records of a part, and copies its kept runs.
+    /// Adds a part's trials and records, and copies its kept runs.
     fn add(&mut self, part: &Results) -> anyhow::Result<()> {
         let rename = |name: &str| part.new_name(name);
         for trial in &part.log.trials {

@@ -1,8 +1,14 @@
-//! The one loop of all commands that choose their runs as they go: `explore`, sweeps, `shrink` and
-//! `replay -n`.
+//! The main loop for all commands that choose their runs as they go: `explore`, sweeps, `shrink`
+//! and `replay -n`.
 //!
-//! A [`Strategy`] proposes plans and interprets their results. The campaign runs them, as many at a time as
-//! the machine allows, keeps the budget, and writes the log from which it can be resumed and merged.
+//! A [`Strategy`] proposes plans and interprets their results. The campaign runs as many plans at
+//! once as the machine allows, enforces the time budget, and writes a log so that it can be resumed
+//! or merged.
+//!
+//! For example, with room for two clusters, we ask the strategy for two plans and start both. When
+//! one run ends, the strategy assesses it, we append it to the log, and we ask for another plan.
+//! With a 20-minute budget, no run starts after 20 minutes, and any run still going at 21 minutes
+//! is cut short.
 
 pub mod log;
 pub mod merge;
@@ -27,19 +33,22 @@ use splitbrain_testbed::host::log_tail;
 use self::log::Log;
 use self::trial::Trial;
 
-/// Runs are cut short when the budget is exceeded by this part of it. Stopping them takes some more time.
+/// We cut runs short once the budget is exceeded by 1/20. Stopping them takes a little longer
+/// still.
 const OVERTIME_DIVISOR: u32 = 20;
 
-/// Chooses the runs of a campaign.
+/// Chooses a campaign's runs.
 pub(super) trait Strategy {
-    /// Returns the next run. `None` ends the campaign if no run is in progress, and else waits for those.
+    /// Returns the next run. On `None`, the campaign waits for any runs in progress, or ends if
+    /// there are none.
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal>;
 
-    /// Completes the trial of a run before it is logged, and decides about its files.
+    /// Fills in a finished run's trial before we log it, and decides whether to keep the run's
+    /// files.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files;
 
-    /// Returns whether a run that the budget or a signal has cut short is logged too. Otherwise it is
-    /// forgotten, and a resumed campaign proposes it again.
+    /// Returns whether to log runs that were cut short by the budget or a signal. If not, we forget
+    /// them, and a resumed campaign proposes them again.
     fn logs_unfinished_runs(&self) -> bool {
         false
     }
@@ -48,38 +57,38 @@ pub(super) trait Strategy {
     fn observe(&mut self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<Next>;
 }
 
-/// What happens to the directory of a run.
+/// What to do with a run's directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Files {
     Keep,
     Remove,
 }
 
-/// Whether a campaign goes on.
+/// Whether a campaign continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
     Continue,
-    /// The runs in progress are discarded.
+    /// Stop now, and discard the runs in progress.
     Stop,
 }
 
 /// A run that a strategy asks for.
 #[derive(Clone, Debug)]
 pub(super) struct Proposal {
-    /// The plan. A name that was used before makes the run a repetition of that plan.
+    /// The plan to run. Reusing a plan name makes this run a repetition of that plan.
     pub plan: PlannedRun,
-    /// The names of the choices that led to it.
+    /// The choices that led to the plan, by name.
     pub parts: Vec<String>,
 }
 
 /// A run in progress.
 struct StartedRun {
-    /// The name of its directory. For a repetition, it differs from the name of the plan.
+    /// The run's directory name. For a repetition, this differs from the plan name.
     name: String,
     proposal: Proposal,
 }
 
-/// A run that has ended, and is not logged yet.
+/// A run that has ended but is not logged yet.
 pub(super) struct FinishedRun {
     pub trial: Trial,
     pub plan: PlannedRun,
@@ -89,14 +98,14 @@ pub(super) struct FinishedRun {
 }
 
 impl FinishedRun {
-    /// Returns the record of the fault with this label.
+    /// Returns the record for the fault with this label.
     pub(super) fn fault(&self, label: &str) -> Option<&FaultRecord> {
         let planned =
             self.plan.faults.iter().find(|fault| fault.label.as_deref() == Some(label))?;
         self.record.faults.iter().find(|fault| fault.id == planned.id)
     }
 
-    /// Returns whether the last 16 MiB of one of a node's logs contain `text`.
+    /// Returns whether any of a node's logs contains `text` in its last 16 MiB.
     pub(super) fn has_logged(&self, node: NodeId, text: &str) -> bool {
         log_tail::contains(&self.directory.node(node), text)
     }
@@ -106,20 +115,20 @@ impl FinishedRun {
 pub struct Campaign<'a> {
     pub(super) batch: &'a Batch<'a>,
     pub(super) log: Log,
-    /// The records of the runs whose files are kept.
+    /// The records for the runs whose files we kept.
     pub(super) records: Vec<RunRecord>,
-    /// The parent of the runs' directories.
+    /// The directory that contains the run directories.
     pub(super) runs: SuiteDirectory,
     running: Vec<StartedRun>,
     parallelism: Parallelism,
-    /// The duration of earlier sessions.
+    /// How long earlier sessions took.
     earlier_seconds: f64,
-    /// The number of their trials.
+    /// How many trials earlier sessions logged.
     earlier_trials: usize,
 }
 
 impl<'a> Campaign<'a> {
-    /// Begins or resumes the campaign of `log` in the directory of `batch`.
+    /// Starts or resumes the campaign that `log` describes, in the batch's directory.
     pub fn new(
         batch: &'a Batch<'a>,
         mut log: Log,
@@ -144,8 +153,8 @@ impl<'a> Campaign<'a> {
         })
     }
 
-    /// Runs the plans of `strategy` until it has no more, or `budget` has passed since the start of the
-    /// command. The first run of a command may take as long as it needs.
+    /// Runs the strategy's plans until it has no more, or until the command has been running for
+    /// `budget`. The command's first run may take as long as it needs.
     pub(super) fn run(
         &mut self,
         strategy: &mut dyn Strategy,
@@ -162,8 +171,8 @@ impl<'a> Campaign<'a> {
                 return Ok(());
             }
 
-            // After the budget no run starts. Those in progress get some overtime, and are then cut short,
-            // unless no run has ended yet.
+            // No run starts once the budget is spent. Runs in progress get some overtime and are
+            // then cut short, unless no run has finished yet.
             let deadline = budget.saturating_add(budget / OVERTIME_DIVISOR);
             if self.has_results() && self.elapsed() >= deadline {
                 queue.stop();
@@ -177,22 +186,22 @@ impl<'a> Campaign<'a> {
         }
     }
 
-    /// Returns the time since the start of the command.
+    /// Returns the time since the command started.
     pub(super) fn elapsed(&self) -> Duration {
         self.batch.began.elapsed()
     }
 
-    /// Returns the duration of the campaign, including earlier sessions.
+    /// Returns the campaign's total duration, including earlier sessions.
     pub(super) fn seconds(&self) -> f64 {
         self.earlier_seconds + self.elapsed().as_secs_f64()
     }
 
-    /// Returns the names of the plans in progress.
+    /// Returns the plans in progress, by name.
     pub(super) fn running_plans(&self) -> BTreeSet<&str> {
         self.running.iter().map(|run| run.proposal.plan.name.as_str()).collect()
     }
 
-    /// Returns the names of the parts of all plans in progress.
+    /// Returns the part names from all plans in progress.
     pub(super) fn running_parts(&self) -> BTreeSet<&str> {
         self.running.iter().flat_map(|run| &run.proposal.parts).map(String::as_str).collect()
     }
@@ -202,12 +211,12 @@ impl<'a> Campaign<'a> {
         self.running.iter().map(|run| &run.proposal)
     }
 
-    /// Returns whether a run of this plan is in progress.
+    /// Returns whether this plan is currently running.
     pub(super) fn is_running(&self, plan: &str) -> bool {
         self.running.iter().any(|run| run.proposal.plan.name == plan)
     }
 
-    /// Returns whether no run of this plan is in the log or in progress.
+    /// Returns whether this plan is neither in the log nor currently running.
     pub(super) fn is_untried(&self, plan: &str) -> bool {
         self.log.runs_of(plan).next().is_none() && !self.is_running(plan)
     }
@@ -218,7 +227,7 @@ impl<'a> Campaign<'a> {
         self.batch.save(self.summary(plan))
     }
 
-    /// Saves the last summary, with the result of all runs for `plan`.
+    /// Saves the final summary, judging all runs against `plan`.
     pub(super) fn conclude(&self, plan: SuitePlan) -> anyhow::Result<SuiteRecord> {
         self.batch.conclude(self.summary(plan))
     }
@@ -263,8 +272,8 @@ impl<'a> Campaign<'a> {
         names.find(|name| !is_used(name)).expect("the names never end")
     }
 
-    /// Handles a run that has ended: lets the strategy assess it, appends it to the log as a [`Trial`], and
-    /// returns whether the strategy wants to go on.
+    /// Handles a finished run. We let the strategy assess it, append it to the log as a [`Trial`],
+    /// and return whether the strategy wants to continue.
     fn finish(
         &mut self,
         job: FinishedJob,
@@ -284,7 +293,7 @@ impl<'a> Campaign<'a> {
             return Ok(Next::Continue);
         }
 
-        // A run that could not begin has no events.
+        // A run that failed to start has no events.
         let events = read_events(&job.directory.events()).unwrap_or_default();
         self.parallelism.learn(&record);
 

@@ -1,4 +1,4 @@
-//! What a campaign remembers of a run, also after its files are removed.
+//! What a campaign remembers about a run, even after the run's files are removed.
 
 use std::collections::BTreeSet;
 
@@ -11,77 +11,79 @@ use splitbrain_record::{
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_runner::run::images::{Cut, FileOperation};
 
-/// One run of a campaign.
+/// One run in a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trial {
-    /// The name of its directory.
+    /// The run's directory name.
     pub name: String,
-    /// The name of its plan, which is that of the plan's first run.
+    /// The plan's name, which is also the name of its first run.
     pub plan: String,
-    /// The names of the choices that led to the plan.
+    /// The choices that led to the plan, by name.
     pub parts: Vec<String>,
-    /// What its faults did, in one sentence.
+    /// What the run's faults did, in one sentence.
     #[serde(default)]
     pub sentence: String,
     /// The kinds of fault that took effect.
     #[serde(default)]
     pub faults: BTreeSet<splitbrain_record::FaultKind>,
-    /// In a sweep over stall points: those that no thread reached. They are not among `parts`.
+    /// In a stall point sweep, the points that no thread reached. They are not listed in `parts`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed: Vec<String>,
-    /// The time from the start of the campaign to the end of the run.
+    /// When the run ended, in seconds since the campaign started.
     pub seconds: f64,
-    /// The duration of the run, with its start and its judgement.
+    /// How long the run took, including startup and judging.
     pub took: Micros,
     /// The audit's duration, including the cluster's shutdown; zero if the run ended before its audit.
     pub audit: Micros,
-    /// Its result.
+    /// The run's result.
     pub result: RunResult,
     /// The reason for the result.
     pub why: String,
-    /// Whether it did what its plan says: the load and all faults began, and at least one took effect.
-    /// In `explore`, it must also have reached its state.
+    /// Whether the run did what its plan says: the workload and all faults started, and at least
+    /// one fault took effect. In `explore`, the run must also have reached the cluster state that
+    /// the plan aims for.
     pub is_complete: bool,
-    /// What it did not do, if a search has found it incomplete.
+    /// What the run failed to do, if a search found it incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why_incomplete: Option<String>,
-    /// Whether the budget or a signal ended it early.
+    /// Whether the budget or a signal ended the run early.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut_short: bool,
-    /// Whether it missed the harm, snapshot, stale-read window or failover that its plan aims at.
+    /// Whether the run missed the main fault, snapshot, stale-read window or failover that its plan
+    /// aims for.
     pub missed_state: bool,
-    /// Whether it showed only bugs that were known or had already been found.
+    /// Whether the run only showed known bugs, or bugs that the search had already found.
     pub is_familiar: bool,
-    /// The median latency of its operations.
+    /// The run's median operation latency.
     pub latency: Option<Micros>,
     /// The time until another node took over, if the plan measures that.
     pub failover: Option<Time>,
-    /// What it offers for crash images, if it was recorded.
+    /// What the run offers for crash images, if it was recorded.
     pub recording: Option<Recording>,
-    /// The crash image from which it has started, if any.
+    /// The crash image that the run started from, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut: Option<Cut>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
-    /// Its plan as a suite, if that may have to be repeated.
+    /// The run's plan as a suite, if we may need to repeat it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suite: Option<String>,
-    /// The judge's remarks on it.
+    /// The judge's remarks on the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
-    /// The assertions that held, and those that should.
+    /// Which assertions held, and which are required to.
     #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
     pub assertions: AssertionCoverage,
-    /// The known bugs that it showed, by their `issue`.
+    /// The known bugs that the run showed, identified by their `issue`.
     pub known: Vec<String>,
-    /// If it passed: the patterns of the log lines that no passing run had before.
+    /// If the run passed, the log line patterns that no earlier passing run had.
     pub new_patterns: Vec<LinePattern>,
 }
 
-/// What a search has learned from the file operations of a run.
+/// What a search learned from a recorded run's file operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Recording {
-    /// The classes of its crash images.
+    /// The recording's crash image classes.
     pub classes: BTreeSet<u64>,
     /// The operations that the nodes repeated under load.
     pub operations: BTreeSet<FileOperation>,
@@ -89,37 +91,37 @@ pub struct Recording {
     pub why_empty: Option<String>,
 }
 
-/// A hash of a log line without its numbers and paths.
+/// A log line's hash, ignoring numbers and paths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LinePattern(pub u64);
 
-/// The facts by which failed runs are grouped and explained.
+/// The facts that we use to group and explain failed runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The anomalies and broken gates, the most severe first. There is at least one.
+    /// The anomalies and broken gates, most severe first. There is at least one.
     pub symptoms: Vec<Observation>,
-    /// The classes of the run's faults.
+    /// The fault classes that occurred in the run.
     pub fault_classes: BTreeSet<FaultClass>,
-    /// Whether no node answered the final read of some acknowledged write.
+    /// Whether some acknowledged write was unreadable, because no node responded to its final read.
     pub is_unreadable: bool,
-    /// The log lines that no passing run had until then.
+    /// The log lines that no passing run had shown so far.
     pub lines: Vec<LogLine>,
     /// How the store was started.
     pub setup: StoreSetup,
 }
 
-/// A symptom of a run.
+/// One symptom that a run showed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Observation {
     /// The anomaly or the broken gate.
     pub symptom: Symptom,
-    /// A sentence that describes it.
+    /// A sentence that describes the symptom.
     pub what: String,
-    /// For a crash: the line with which the node ended. A run has one observation for each such line.
+    /// For a crash, the log line that the node died with. A run has one observation per fatal line.
     pub fatal_line: Option<String>,
-    /// When it logged that line.
+    /// When the node logged the fatal line.
     pub crashed_at: Option<Micros>,
-    /// The log lines around it, if a finding can show it.
+    /// The log lines around the symptom, if a finding can show them.
     pub log_excerpt: Vec<String>,
 }
 
@@ -129,19 +131,19 @@ impl Observation {
     }
 }
 
-/// The lines of a run's logs that have one pattern.
+/// A group of lines in a run's logs that share a pattern.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LogLine {
-    /// What they have in common.
+    /// The pattern that the lines share.
     pub pattern: LinePattern,
-    /// The first of them, after the name of its node.
+    /// The first matching line, prefixed with its node's name.
     pub example: String,
-    /// Their number.
+    /// How many lines match.
     pub count: u64,
 }
 
 impl Trial {
-    /// Returns the first trial of a plan, without any measurement.
+    /// Creates a plan's first trial, with no measurements yet.
     pub(in crate::search) fn new(plan: String, result: RunResult, why: String) -> Trial {
         Trial {
             name: plan.clone(),
@@ -195,7 +197,7 @@ impl Trial {
         }
     }
 
-    /// Returns its line of progress.
+    /// Returns the trial's progress line.
     pub(in crate::search) fn to_step(&self) -> ExploreStep<'_> {
         ExploreStep {
             name: &self.name,
@@ -208,13 +210,14 @@ impl Trial {
         }
     }
 
-    /// Returns the reason for its result or, if it passed without being complete, what it did not do.
+    /// Returns the reason for the run's result. If the run passed but was incomplete, returns what
+    /// it failed to do.
     pub(in crate::search) fn reason(&self) -> &str {
         let incomplete = self.why_incomplete.as_ref().filter(|_| self.result == RunResult::Pass);
         incomplete.unwrap_or(&self.why)
     }
 
-    /// Returns whether it was complete, and passed or failed.
+    /// Returns whether the run tells us something: it either failed, or was complete and passed.
     pub(in crate::search) fn is_conclusive(&self) -> bool {
         self.result == RunResult::Fail || (self.result == RunResult::Pass && self.is_complete)
     }
@@ -224,17 +227,17 @@ impl Trial {
         RunOutcome { name, result, why, assertions }
     }
 
-    /// Returns whether it failed, or showed a known bug.
+    /// Returns whether the run failed or showed a known bug.
     pub fn shows_bug(&self) -> bool {
         self.result == RunResult::Fail || !self.known.is_empty()
     }
 
-    /// Returns whether it repeats an earlier run of its plan.
+    /// Returns whether this run repeats an earlier run's plan.
     pub fn is_repetition(&self) -> bool {
         self.name != self.plan
     }
 
-    /// Returns whether its plan has the part with this name.
+    /// Returns whether the run's plan has the part with this name.
     pub fn has_part(&self, name: &str) -> bool {
         self.parts.iter().any(|part| part == name)
     }

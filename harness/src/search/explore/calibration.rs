@@ -1,4 +1,8 @@
-//! Scales plans to the store: how long its failover takes, and how much load it can serve.
+//! Scales plans to the store, based on how long its failover takes and how much load it can serve.
+//!
+//! Templates give times in units of `E`, the failover time, and rates in units of `R`. For example,
+//! if we cut off the leader and another node takes over after 800 ms, a `3E` pause lasts 2.4 s. If
+//! operations take 40 ms, `R` is 50 operations per second.
 
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
@@ -7,36 +11,37 @@ use splitbrain_record::{FaultRecord, RunRecord, RunResult, WaitResult};
 use super::template::Units;
 use crate::search::campaign::log::Log;
 
-/// The failover time of a store in which none was measured.
+/// The failover time that we assume if we have no measurement.
 const ELECTION_ASSUMED: Time = Time::from_millis(500);
 
-/// The least failover time. Faults with shorter times would depend on the scheduler of the machine.
+/// The minimum failover time. Any shorter, and faults would depend on the machine's scheduler.
 const ELECTION_MIN: Time = Time::from_millis(250);
 
-/// The range of the unit `R`. It aims at two open operations at a time.
+/// The range for the rate unit `R`. We aim for two operations in flight at a time.
 const RATE_MIN: u32 = 25;
 const RATE_MAX: u32 = 100;
 
-/// The latency that is assumed for the first plans.
+/// The latency that we assume for the first plans.
 const LATENCY_ASSUMED: Micros = Micros(40_000);
 
-/// How often a measurement is tried whose faults do not begin.
+/// How many times we try a measurement if its faults fail to start.
 const ATTEMPTS: usize = 2;
 
-/// A way to cause a failover. The first that works is used.
+/// A way to cause a failover. We use the first one that works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     Cut,
     Kill,
     Promotion,
-    /// For a store that names no leader: the pause of all writes when some node is cut off.
+    /// For a store that reports no leader, we instead measure how long all writes stop when some
+    /// node is cut off.
     Outage,
 }
 
 impl Cause {
     pub(super) const ALL: [Cause; 4] = [Cause::Cut, Cause::Kill, Cause::Promotion, Cause::Outage];
 
-    /// Returns the name of the shape that measures it.
+    /// Returns the shape that measures this kind of failover, by name.
     pub(super) fn shape(self) -> &'static str {
         match self {
             Cause::Cut => "failover-by-cut",
@@ -51,7 +56,8 @@ impl Cause {
         Cause::ALL.into_iter().find(|cause| parts.iter().any(|part| part == cause.shape()))
     }
 
-    /// Returns the failover time in a run of its shape. Longer ones may include a split vote.
+    /// Returns the failover time from a run that used this cause's shape. We take the shortest
+    /// failover, because longer ones may include a split vote.
     pub(super) fn measure(self, record: &RunRecord) -> Option<Time> {
         let micros = match self {
             Cause::Outage => {
@@ -62,7 +68,7 @@ impl Cause {
         (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))
     }
 
-    /// Returns whether a run of its shape is still needed.
+    /// Returns whether we still need a run to measure this cause.
     pub(super) fn is_open(self, log: &Log) -> bool {
         let mut runs =
             log.plans().filter(|trial| trial.has_part(self.shape()) && !trial.is_cut_short);
@@ -70,26 +76,28 @@ impl Cause {
     }
 }
 
-/// Returns the microseconds for which a fault waited for its `until`, if that was met.
+/// Returns how many microseconds a fault waited for its `until` condition, if the condition was
+/// met.
 pub(in crate::search) fn time_until_met(fault: &FaultRecord) -> Option<u64> {
     let time = fault.heal_requested?.0.checked_sub(fault.in_force?.0)?;
     (fault.end_wait == Some(WaitResult::Met)).then_some(time)
 }
 
-/// What is known about the failover of a store.
+/// What we know about a store's failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failover {
     Measured(Cause, Time),
-    /// The user has named the time.
+    /// The user gave us the time.
     Given(Time),
     /// The store has a leader, but no other node took over.
     Missing,
-    /// The store names no leader, has one node, or does not guarantee to survive a failover.
+    /// The store reports no leader, has a single node, or doesn't guarantee that it survives a
+    /// failover.
     NotMeasurable,
 }
 
 impl Failover {
-    /// Returns the result of the first of `causes` that worked; `None` while that is not known yet.
+    /// Returns the result for the first of `causes` that worked, or `None` if we don't know yet.
     pub(super) fn from_log(log: &Log, causes: &[Cause]) -> Option<Failover> {
         for &cause in causes {
             let mut runs = log.plans().filter(|trial| trial.has_part(cause.shape()));
@@ -105,7 +113,7 @@ impl Failover {
         Some(if has_leader { Failover::Missing } else { Failover::NotMeasurable })
     }
 
-    /// Returns the same kind of failover, with the time that plans are written for.
+    /// Returns the same kind of failover, but with the default time that plans are designed for.
     pub(super) fn at_usual_speed(self) -> Failover {
         match self {
             Failover::Measured(cause, _) => Failover::Measured(cause, ELECTION_ASSUMED),
@@ -140,22 +148,24 @@ impl Failover {
     }
 }
 
-/// The measurements to which a plan is scaled.
+/// The measurements that we scale a plan to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Calibration {
-    /// `None` until it is known. Every kind of failover then counts as possible.
+    /// `None` until we have measured it. Until then, we assume that every kind of failover is
+    /// possible.
     pub failover: Option<Failover>,
     pub latency: Micros,
-    /// The factor for the times of one plan.
+    /// The factor by which we stretch this plan's times.
     pub stretch: f64,
 }
 
 impl Calibration {
-    /// Before any run.
+    /// The calibration that we assume before the first run.
     pub(super) const ASSUMED: Calibration =
         Calibration { failover: None, latency: LATENCY_ASSUMED, stretch: 1.0 };
 
-    /// Takes the lowest decile of the latencies so far, because faults and other clusters raise them.
+    /// Calibrates from the runs so far. We use the 10th percentile of their latencies, because
+    /// faults and other clusters inflate the rest.
     pub(super) fn new(failover: Option<Failover>, log: &Log) -> Calibration {
         let mut latencies: Vec<Micros> =
             log.trials.iter().filter_map(|trial| trial.latency).collect();
@@ -180,7 +190,8 @@ impl Calibration {
         Units { election: self.stretched(election), rate: rate.clamp(RATE_MIN, RATE_MAX) }
     }
 
-    /// Returns whether another node takes over after this cause. A kill does whatever a cut does.
+    /// Returns whether another node takes over after this cause. If a partition causes a failover,
+    /// we assume that a kill does too.
     pub(super) fn fails_over_by(self, wanted: Cause) -> bool {
         match self.failover {
             None => true,

@@ -1,4 +1,9 @@
-//! The parts from which plans are composed, as `parts.yaml` and `shapes.yaml` define them.
+//! The parts that we compose plans from, as defined in `parts.yaml` and `shapes.yaml`.
+//!
+//! A plan has a shape, and one part from each dimension that the shape uses. For example, a plan
+//! with the `composed` shape might combine the state `lagging-follower`, the fault `power-failure`,
+//! the victim `leader` and the aftermath `heal`. Every plan also gets a workload, a guarantee and a
+//! cluster size.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,20 +22,20 @@ use crate::search::subject::Subject;
 pub(super) const NO_FAULTS: &str = "no-faults";
 pub(super) const SINGLE_FAULT: &str = "single-fault";
 
-/// The shape of the plans that are recorded for crash images.
+/// The shape for plans that we record for crash images.
 pub const CRASH_POINT: &str = "crash-point";
 
-/// The labels of the fault that brings a plan's state about, and of its harm.
+/// The labels for the fault that brings about a plan's state, and for the plan's main fault.
 pub(super) const CAUSE: &str = "cause";
 pub(super) const MAIN_FAULT: &str = "fault";
 
-/// A property of the store without which a part makes no sense.
+/// A property that the store must have for a part to make sense.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Need {
     /// The status names one leader.
     KnownLeader,
-    /// It does not.
+    /// The status doesn't name a single leader.
     NoKnownLeader,
     /// There are many leaders, or none.
     NoSingleLeader,
@@ -42,37 +47,39 @@ pub(super) enum Need {
     ManualFailover,
 }
 
-/// Something that must happen in a run, or the run does not count as coverage.
+/// Something that must happen in a run for it to count as coverage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Goal {
-    /// The lagging node installs a snapshot. This is checked if the target has `snapshots.log`.
+    /// The lagging node installs a snapshot. We can only check this if the target has
+    /// `snapshots.log`.
     SnapshotInstallation,
     /// A cut-off node gets a request after the others have acknowledged a newer write.
     StaleWindow,
 }
 
-/// One option of a dimension.
+/// One option in a dimension, such as `kill` in the fault dimension.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Part {
     pub name: String,
     #[serde(skip)]
     pub dimension: Dimension,
-    /// Its relative frequency, or for a shape its relative share of the time; 1 by default.
-    /// With 0 it is used only if something asks for it by name.
+    /// The part's relative frequency or, for a shape, its relative share of the time. Defaults to
+    /// 1. With 0, the part is only used if something asks for it by name.
     weight: Option<u32>,
 
-    /// Further names under which `only` can refer to it.
+    /// Other names that `only` can use to refer to this part.
     is: Vec<String>,
-    /// The parts of other dimensions with which it combines; by default all.
+    /// The parts in other dimensions that this part combines with; by default all of them.
     only: BTreeMap<Dimension, Vec<String>>,
-    /// Whether it is a guarantee, or a size that a guarantee names.
+    /// Whether this part is a guarantee, or a cluster size that a guarantee names.
     #[serde(skip)]
     pub is_guaranteed: bool,
     pub needs: Vec<Need>,
     pub reaches: Option<Goal>,
-    /// For a shape: the dimensions that it draws, besides the guarantee, the load and the size.
+    /// For a shape, the dimensions that it draws from, besides the guarantee, the workload and the
+    /// size.
     parts: Vec<Dimension>,
     pub choose: Choices,
     pub faults: Vec<Json>,
@@ -87,12 +94,12 @@ impl Part {
         self.weight.unwrap_or(1)
     }
 
-    /// Returns whether its faults are drawn from a mix, and so do not depend on each other.
+    /// Returns whether this part's faults are drawn from a mix, and so don't depend on each other.
     pub(super) fn has_mix(&self) -> bool {
         self.choose.contains_key("mix")
     }
 
-    /// Returns the other dimensions of a plan with this shape.
+    /// Returns the other dimensions in a plan with this shape.
     pub(super) fn dimensions(&self) -> impl Iterator<Item = Dimension> {
         self.parts.iter().copied().chain(Dimension::IN_EVERY_PLAN)
     }
@@ -124,18 +131,19 @@ struct File {
     parts: BTreeMap<Dimension, Vec<Part>>,
 }
 
-/// All parts, ordered by their dimensions.
+/// All parts, ordered by dimension.
 #[derive(Default)]
 pub(super) struct Catalog {
-    /// The variables that no part of a plan defines.
+    /// Default options for the variables that none of a plan's parts define.
     pub defaults: Choices,
     pub parts: Vec<Part>,
 }
 
 impl Catalog {
-    /// Returns the parts from which `explore` composes plans, such as a kind of harm or a workload. Reads
-    /// the built-in ones, and those of the user's `file`, which replace any of the same name. Then adapts
-    /// them to the store, and adds a part for each of its guarantees and cluster sizes.
+    /// Loads the parts that `explore` composes plans from, such as a kind of fault or a workload.
+    /// We read the built-in parts and then the user's `file`, whose parts replace any with the same
+    /// name. We then adapt them to the store, and add a part for each of its guarantees and cluster
+    /// sizes.
     pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
         let mut catalog = Catalog::default();
         catalog.read("parts.yaml", include_str!("parts.yaml"))?;
@@ -159,7 +167,7 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Returns the parts of a plan.
+    /// Looks up a plan's parts by name.
     pub(super) fn named(&self, names: &[String]) -> Vec<&Part> {
         names.iter().filter_map(|name| self.find(name)).collect()
     }
@@ -192,7 +200,8 @@ impl Catalog {
         )))
     }
 
-    /// Replaces all loads by that of the user's suite, which stands in for each of them.
+    /// Replaces all workloads with the workload from the user's suite, which stands in for each of
+    /// them.
     fn use_own_load(&mut self, subject: &Subject) -> anyhow::Result<()> {
         let base = &subject.variants[0].base;
         let mut own = Part::with_value(
@@ -212,7 +221,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Adds a part for each guarantee, which combines only with the sizes of that guarantee.
+    /// Adds a part for each guarantee. The part only combines with that guarantee's cluster sizes.
     fn add_guarantees(&mut self, subject: &Subject) -> anyhow::Result<()> {
         for (index, variant) in subject.variants.iter().enumerate() {
             let name = &variant.name;
@@ -231,7 +240,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Adds a part for each size of the cluster that some guarantee has.
+    /// Adds a part for each cluster size that some guarantee uses.
     fn add_sizes(&mut self, subject: &Subject) {
         let variants = &subject.variants;
         let mut sizes: Vec<u16> =
@@ -252,7 +261,7 @@ fn size_name(nodes: u16) -> String {
     if nodes == 1 { "1-node".to_string() } else { format!("{nodes}-nodes") }
 }
 
-/// Returns the part for a cluster of `nodes` nodes. `all` are the sizes of the search.
+/// Returns the part for a cluster with `nodes` nodes. `all` lists every size in the search.
 fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
     let mut further_names = Vec::new();
     if is_usual {
@@ -261,7 +270,8 @@ fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
     if nodes > 1 {
         further_names.push("cluster".to_string());
     }
-    // Schedules for three nodes still do something in a larger cluster that cannot be resized.
+    // If we can't shrink the cluster to three nodes, three-node schedules are still worth running
+    // on the larger one.
     if is_usual && nodes > 3 && !all.contains(&3) {
         further_names.push("3-nodes".to_string());
     }

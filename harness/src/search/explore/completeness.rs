@@ -1,4 +1,8 @@
 //! Checks that a run did what its plan says. Only then does it count as coverage.
+//!
+//! For example, a plan may keep a follower down so that it needs a snapshot. If the follower
+//! catches up from the log instead, the run may well pass, but it didn't test snapshots, so we mark
+//! it incomplete.
 
 use splitbrain_faults::schedule::End;
 use splitbrain_history::{History, Operation};
@@ -14,8 +18,9 @@ use crate::search::campaign::FinishedRun;
 pub(super) fn assess(run: &mut FinishedRun, space: &Space) {
     let parts = space.catalog.named(&run.trial.parts);
 
-    // A measurement may find that no node takes over, and a mix can draw more faults than fit into the load.
-    // The fixed faults beside a mix only prepare it, so one of its own must take effect too.
+    // Not every fault has to work here: a measurement may find that no node takes over, and a mix
+    // can draw more faults than fit into the run. But the fixed faults next to a mix only prepare
+    // for it, so at least one fault from the mix must take effect too.
     let with_mix = parts.iter().find(|part| part.has_mix());
     if with_mix.is_some() || Cause::measured_by(&run.trial.parts).is_some() {
         let fixed = with_mix.map_or(0, |part| part.faults.len());
@@ -26,7 +31,8 @@ pub(super) fn assess(run: &mut FinishedRun, space: &Space) {
         return;
     }
 
-    // A bug can end a run before its state is visible, so then it is enough that its harm began.
+    // A bug can end a run before its state is visible. In that case it is enough that the main
+    // fault started.
     let missed = if run.trial.shows_bug() {
         run.fault(MAIN_FAULT).and_then(skip_reason)
     } else {
@@ -49,7 +55,7 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
             (!run.has_logged(*node, line)).then(|| format!("{node} did not install a snapshot"))
         }
 
-        // The user's commands leave no history of their requests.
+        // The user's commands don't record their requests in a history, so we can't check this.
         Goal::StaleWindow if run.plan.workload.is_commands() => None,
         Goal::StaleWindow => {
             let Ok(history) = read_history(&run.directory.history()) else {
@@ -67,7 +73,8 @@ fn missed_goal(run: &FinishedRun, parts: &[&Part], space: &Space) -> Option<Stri
     }
 }
 
-/// Returns whether a cut-off node got a request after another node had acknowledged a write during the cut.
+/// Returns whether a cut-off node got a request after another node acknowledged a write during the
+/// partition.
 fn has_stale_window(history: &History, cut: &FaultRecord) -> bool {
     let (Some(from), Some(to)) = (cut.in_force, cut.heal_requested) else { return false };
     let during =
@@ -98,7 +105,7 @@ fn missed_failover(run: &FinishedRun) -> Option<String> {
     })
 }
 
-/// Describes the first fault that did not begin, or a harm that had no effect.
+/// Describes a main fault that had no effect, or else the first fault that didn't start.
 fn missed_fault(run: &FinishedRun) -> Option<String> {
     if let Some(FaultRecord { id, kind, effect: Effect::None(why), .. }) = run.fault(MAIN_FAULT) {
         return Some(format!("fault {} ({kind}) had no effect: {why}", id.0));

@@ -1,8 +1,10 @@
-//! Chooses the parts of the next plan.
+//! Chooses the parts for the next plan.
 //!
-//! It draws a few combinations by their weights, and prefers the one with the most pairs of parts that no
-//! plan has had yet. That is the greedy method of AETG (Cohen et al., IEEE TSE 1997). Once most pairs are
-//! covered, only the weights remain.
+//! We draw a few combinations at random by weight, and prefer the combination with the most pairs
+//! of parts that no plan has tried yet. For example, if earlier plans have killed the leader but
+//! never paused it, a candidate with `pause` and `leader` beats a similar one with `kill` and
+//! `leader`. This is AETG's greedy method (Cohen et al., IEEE TSE 1997). Once most pairs are
+//! covered, only the weights matter.
 
 use rand::seq::IndexedRandom;
 use splitbrain_history::seed::Stream;
@@ -10,11 +12,13 @@ use splitbrain_history::seed::Stream;
 use super::catalog::Part;
 use super::coverage::Coverage;
 
-/// The number of combinations that compete for a plan. With many more, rare parts would crowd out the others.
+/// How many combinations compete for each plan. With many more, rare parts would crowd out the
+/// others.
 pub(super) const CANDIDATES: usize = 3;
 
-/// Returns `fixed`, which begins with a shape, together with a random one of `usable` for each other
-/// dimension of that shape. Returns `None` if the choices lead to a dimension in which nothing fits.
+/// Completes `fixed`, which starts with a shape, by drawing a part from `usable` for each of the
+/// shape's remaining dimensions. Returns `None` if our choices leave a dimension in which nothing
+/// fits.
 pub(super) fn complete<'a>(
     fixed: &[&'a Part],
     usable: &[&'a Part],

@@ -1,4 +1,9 @@
-//! What the plans so far have covered, what they have cost, and what has not worked.
+//! Tracks what the plans so far have covered, what they cost, and what didn't work. The planner
+//! uses this to steer the search.
+//!
+//! For example, if a plan is meant to force a snapshot but misses it, its pairs of parts still
+//! count as untried, and the next such plan gets 50% more time. After three misses without a
+//! success we give up on it, apart from an occasional retry.
 
 use std::collections::HashMap;
 
@@ -8,43 +13,45 @@ use super::catalog::{Dimension, Part};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
-/// The plans that something gets before it has worked once, and the plans of the search that earn it another.
+/// A part or schedule that has never worked gets `TRIES` plans, plus one more for every
+/// `PLANS_PER_TRY` plans in the search.
 const TRIES: u32 = 3;
 const PLANS_PER_TRY: u32 = 50;
 
-/// How much longer a schedule gets after it has missed its state, how much shorter after it has reached it, and
-/// the most that is added. All are shares of the normal length.
+/// How much longer a schedule gets after it misses its state, how much shorter after it reaches its
+/// state, and the most that we add in total. All three are fractions of its normal length.
 const SLACK_PER_MISS: f64 = 0.5;
 const SLACK_PER_HIT: f64 = 0.05;
 const SLACK_MAX: f64 = 1.5;
 
-/// The experience of a search.
+/// What a search has learned from its plans so far.
 #[derive(Default)]
 pub(super) struct Coverage {
     all: Usage,
     parts: HashMap<String, Usage>,
-    /// The number of running, complete or failed plans with each pair of parts, and with each part.
+    /// How many running, complete or failed plans have each pair of parts. Each part is also paired
+    /// with itself.
     pairs: HashMap<(String, String), u32>,
-    /// Whether the store does what the faults of a plan wait for, by its shape and state.
+    /// For each shape and state, whether the store ever did what the plan's faults wait for.
     schedules: HashMap<Vec<String>, Tries>,
 }
 
-/// The plans with one part.
+/// Statistics for the plans that use one part.
 #[derive(Clone, Copy, Default)]
 struct Usage {
     started: u32,
     finished: u32,
     seconds: f64,
-    /// The passed plans, and the total length of their audits.
+    /// How many plans passed, and how long their audits took in total.
     passed: u32,
     audit_seconds: f64,
-    /// The plans that showed only bugs that were known by then.
+    /// How many plans only showed bugs that we already knew about.
     familiar: u32,
     /// See [`Coverage::stretch`].
     slack: f64,
-    /// Whether clusters start.
+    /// Whether clusters with this part manage to start.
     starts: Tries,
-    /// Whether complete runs come to a result.
+    /// Whether complete runs with this part get decided, as a pass or a failure.
     results: Tries,
 }
 
@@ -55,7 +62,7 @@ struct Tries {
 }
 
 impl Coverage {
-    /// Returns the coverage of the plans in a log.
+    /// Computes the coverage from the plans in a log.
     pub(super) fn from_log(log: &Log) -> Coverage {
         let mut coverage = Coverage::default();
         for trial in log.plans() {
@@ -65,7 +72,7 @@ impl Coverage {
         coverage
     }
 
-    /// Counts a plan that begins.
+    /// Counts a plan that is starting.
     pub(super) fn start(&mut self, parts: &[String]) {
         self.all.started += 1;
         for part in parts {
@@ -76,7 +83,7 @@ impl Coverage {
         }
     }
 
-    /// Learns from the first run of a plan.
+    /// Learns from a plan's first run.
     pub(super) fn finish(&mut self, trial: &Trial) {
         self.all.add(trial);
         for part in &trial.parts {
@@ -89,7 +96,7 @@ impl Coverage {
             self.schedules.entry(schedule(&trial.parts).to_vec()).or_default().add(has_worked);
         }
 
-        // Its pairs are still open, so a later plan tries them again.
+        // The plan's pairs are still untested, so let a later plan try them again.
         if !has_worked {
             for pair in pairs(&trial.parts) {
                 self.pairs.entry(pair).and_modify(|plans| *plans -= 1);
@@ -97,24 +104,25 @@ impl Coverage {
         }
     }
 
-    /// Returns the number of running, complete or failed plans with both parts, given in the order of their dimensions.
+    /// Returns how many running, complete or failed plans have both parts. The parts must be in
+    /// dimension order.
     pub(super) fn count(&self, first: &str, second: &str) -> u32 {
         self.pairs.get(&(first.to_string(), second.to_string())).copied().unwrap_or(0)
     }
 
-    /// Returns the number of plans with a part, whatever their result.
+    /// Returns how many plans used a part, whatever their result.
     pub(super) fn attempts(&self, part: &str) -> u32 {
         self.usage(part).started
     }
 
-    /// Returns the time spent on a part, in units of an average plan. A running plan counts as one.
+    /// Returns the time spent on a part, measured in average plans. A running plan counts as one.
     pub(super) fn time_spent(&self, part: &str) -> f64 {
         let Usage { started, finished, seconds, .. } = self.usage(part);
         seconds / self.all.mean_seconds() + f64::from(started - finished)
     }
 
-    /// Returns the factor for a part's weight. It falls if the part keeps showing known bugs, or is a load with a
-    /// slow audit.
+    /// Returns a factor to apply to a part's weight. The factor drops if the part keeps showing
+    /// known bugs, or is a workload with a slow audit.
     pub(super) fn preference(&self, part: &Part) -> f64 {
         let usage = self.usage(&part.name);
         let novelty = 1.0 - f64::from(usage.familiar) / f64::from(usage.finished + 1);
@@ -126,17 +134,19 @@ impl Coverage {
             _ => 1.0,
         };
 
-        // A slow load gets the same time as a fast one, because it may show other bugs.
+        // A slow workload still gets as much total time as a fast one, because it may show
+        // different bugs.
         novelty.powi(2) * speed
     }
 
-    /// Returns the factor for the times in a plan. It grows when such plans miss their state.
+    /// Returns the factor by which to stretch a plan's times. It grows when similar plans miss
+    /// their state.
     pub(super) fn stretch(&self, parts: &[String]) -> f64 {
         1.0 + schedule(parts).last().map_or(0.0, |part| self.usage(part).slack)
     }
 
-    /// Returns the share of the pairs that are new, less a penalty for what has not worked so far. Returns
-    /// `None` if that has used up its tries.
+    /// Scores a combination as its fraction of new pairs, minus a penalty for anything that has
+    /// never worked. Returns `None` if one of its parts or its schedule has used up all its tries.
     pub(super) fn gain(&self, parts: &[String]) -> Option<f64> {
         let starts = parts.iter().map(|part| self.usage(part).starts);
         let futile = most_futile(starts.chain(self.schedules.get(schedule(parts)).copied()));
@@ -193,18 +203,18 @@ impl Tries {
     }
 }
 
-/// Returns the highest count among those that have never worked.
+/// Returns the highest try count among the entries that have never worked.
 fn most_futile(all: impl Iterator<Item = Tries>) -> u32 {
     all.filter(|tries| !tries.has_worked).map(|tries| tries.count).max().unwrap_or(0)
 }
 
-/// Returns the shape of a plan, and its state if it has one.
+/// Returns a plan's shape, and its state if it has one.
 fn schedule(parts: &[String]) -> &[String] {
     let own = parts.len().saturating_sub(Dimension::IN_EVERY_PLAN.len());
     &parts[..own.min(2)]
 }
 
-/// Returns all pairs, and each part with itself.
+/// Returns all pairs of parts, including each part paired with itself.
 fn pairs(parts: &[String]) -> impl Iterator<Item = (String, String)> {
     let with_later = move |index: usize| {
         parts[index..].iter().map(move |later| (parts[index].clone(), later.clone()))

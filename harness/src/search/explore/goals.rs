@@ -1,7 +1,8 @@
-//! What a search must show in order to pass. The judge decides whether it has.
+//! What a search must show in order to pass. The judge decides whether it did.
 //!
-//! A search chooses its plans as it goes, so its goals are whatever it has begun: once it has tried a pause, some
-//! complete plan with a pause must be decided. Twenty passing plans with other faults say nothing about that.
+//! A search chooses its plans as it goes, so its goals are whatever it started to test. For
+//! example, once it has tried a pause, some complete plan with a pause must reach a verdict. Twenty
+//! passing plans with other faults tell us nothing about pauses.
 
 use splitbrain_record::{Cause, Goal, RunResult, SuitePlan};
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
@@ -11,7 +12,7 @@ use super::{images, is_life, is_preparation};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
-/// Returns the plan of the search in `log`.
+/// Returns the goals for the search in `log`, as a suite plan for the judge.
 pub(super) fn plan(log: &Log) -> SuitePlan {
     let offer = offer_with_observed_obstacles(log);
     let mut plan = log.empty_plan();
@@ -22,8 +23,9 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
-    // One undecided image could be the one from which the store does not recover. So could one that the budget has
-    // cut short when it had already taken longer than any other.
+    // A single undecided image could be the one that the store can't recover from. The same goes
+    // for an image that the budget cut short after it had already run longer than any decided
+    // image.
     let decided = images::decided_classes(log);
     let slowest =
         log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(trial, _)| trial.took).max();
@@ -49,7 +51,8 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
-    // If this machine or the failover kept a part from being tried, the user must accept that.
+    // If this machine or the store's failover kept us from trying a part, the user must explicitly
+    // accept that.
     for waiver in offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver()) {
         if !offer.waived.contains(&waiver) {
             plan.add_gap(Cause::FaultMissed, waiver.request());
@@ -58,7 +61,7 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
     plan
 }
 
-/// Returns whether `trial` began something that no conclusive run has tested yet.
+/// Returns whether `trial` started to test something that no conclusive run has covered yet.
 pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
     if let Some(cut) = &trial.cut {
         return !images::decided_classes(log).contains(&cut.class());
@@ -70,7 +73,8 @@ pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
     begun_by(trial, offer).iter().any(|goal| !met.contains(goal))
 }
 
-/// Returns a goal that these runs test. A run that passed without doing what its plan says tests nothing.
+/// Returns a goal that these runs test. A run that passed without doing what its plan says doesn't
+/// count.
 fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
     let mut goal = Goal { name, runs: Vec::new(), why_untested: None };
     for trial in trials {
@@ -84,7 +88,8 @@ fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
     goal
 }
 
-/// Names the goals that a run has begun: its faults, its workload and its guarantee, or else its recording.
+/// Names the goals that a run started to test: its faults, workload and guarantee. A recorded run's
+/// only goal is recovery from its recording.
 fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
     if is_life(trial) {
         return vec![format!("the recovery from {}", trial.plan)];
@@ -126,7 +131,8 @@ fn has_only_shape(offer: &Offer, name: &str) -> bool {
     offer.parts.iter().all(|part| part.dimension != Dimension::Shape || part.name == name)
 }
 
-/// A plan that prepares others is not a test. One without faults is a test only if no other shape is selected.
+/// Returns whether a run counts as testing the store. A plan that only prepares for other plans
+/// doesn't count. A plan without faults only counts if the user selected no other shape.
 fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
     let lacks_faults = trial.has_part(NO_FAULTS) && !has_only_shape(offer, NO_FAULTS);
     trial.result == RunResult::Environment || !(is_preparation(&trial.parts) || lacks_faults)
@@ -145,13 +151,14 @@ fn why_nothing_was_tested(log: &Log) -> String {
     }
 }
 
-/// Returns what the search can try. A part is out of reach if several runs with it failed to start, and none
-/// succeeded.
+/// Returns what the search can try. We mark a part as out of reach if several runs with it failed
+/// to start and none succeeded.
 pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
     let mut offer = log.header.offer.clone();
     let mut plans: Vec<&Trial> = log.plans().collect();
 
-    // Sizes and guarantees come last, and explain the errors of the parts that were combined with them.
+    // Go in reverse, so that sizes and guarantees come first. If one of them can't start, that
+    // explains the errors for the parts that were combined with it.
     for part in offer.parts.iter_mut().rev() {
         let own: Vec<&Trial> =
             plans.iter().copied().filter(|trial| trial.has_part(&part.name)).collect();

@@ -1,4 +1,5 @@
-//! Searches for plans under which a store breaks a guarantee. Nothing here knows a particular store.
+//! Searches for plans under which a store breaks a guarantee. Nothing here is specific to one
+//! store.
 //!
 //! ```text
 //! parts.yaml  -> catalog -> composer -> space -> campaign -> log -> findings, coverage
@@ -6,9 +7,14 @@
 //!                              +- planner +--- calibration ---+
 //! ```
 //!
-//! `completeness` checks that a run has reached its state, and `coverage` steers the planner away from what is
-//! covered or costly. About half of the time goes to `images`, which restarts the store on the crash images of a few
-//! recorded plans. `goals` lists what the search must show in order to pass.
+//! For example, the composer picks the parts `lagging-follower`, `kill` and `leader`. `space` turns
+//! them into a concrete plan, with times scaled to the store's measured failover, and the campaign
+//! runs it. If the run loses a write, it becomes a finding.
+//!
+//! `completeness` checks that a run reached its intended state, and `coverage` steers the planner
+//! away from what is already covered or costly. About half the time goes to `images`, which
+//! restarts the store on crash images from a few recorded runs. `goals` lists what the search must
+//! show in order to pass.
 
 mod calibration;
 mod catalog;
@@ -55,40 +61,42 @@ use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
 use super::{findings, from_yaml, to_yaml};
 
-/// How often a plan is repeated if it leaves a goal open.
+/// How many times we repeat a plan that leaves a goal open.
 const REPETITIONS_MAX: usize = 2;
 
-/// The time that must be left for a first life and some of its images.
+/// How much time must be left for us to make the first recording and test some of its images.
 const TIME_FOR_FIRST_LIFE: Duration = Duration::from_secs(100);
 
-/// A further life and its images take about this many times as long as the life alone.
+/// Making another recording and testing its images takes about this many times as long as the
+/// recording alone.
 const TIME_IN_LIVES: u32 = 5;
 
-/// Progress is shown for one of this many crash images, and for each new failure.
+/// We print a progress line for one in this many crash images, and for each new failure.
 const IMAGES_PER_LINE: usize = 50;
 
-/// What the user asks of a search.
+/// The user's options for a search.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Patterns of the names of the parts to use; empty for all.
+    /// Name patterns for the parts to use; empty for all.
     pub shapes: Vec<String>,
-    /// A file with further parts.
+    /// A file with additional parts.
     pub parts_file: Option<PathBuf>,
-    /// The names of the workloads to use; empty for all.
+    /// The workloads to use, by name; empty for all.
     pub workloads: Vec<String>,
     /// Whether crash images include power failures under strict POSIX rules.
     pub posix: bool,
-    /// The failover time, if it is not to be measured.
+    /// The failover time to assume, instead of measuring it.
     pub election: Option<Time>,
     /// The obstacles that do not prevent a pass.
     pub waived: Vec<Waiver>,
-    /// The share of the plans that this machine runs.
+    /// This machine's share, if the search is split across machines.
     pub part: Option<Part>,
-    /// The most plans and crash images, not counting the plans that measure the failover or are recorded.
+    /// The maximum number of plans and crash images, not counting failover measurements and
+    /// recordings.
     pub plans: Option<u32>,
-    /// The time after which the search ends.
+    /// The time limit for the search.
     pub budget: Duration,
-    /// Whether the first finding ends it.
+    /// Whether to stop at the first finding.
     pub first: bool,
 }
 
@@ -98,7 +106,7 @@ pub struct Explorer<'a> {
     images: ImageSearch,
     options: Options,
     progress: &'a dyn Fn(&ExploreStep<'_>),
-    /// The number of plans of this session that count towards the limit.
+    /// How many plans in this session count towards the limit.
     started: u32,
     /// The plans that failed or were inconclusive, and may be repeated.
     repeatable: Vec<Proposal>,
@@ -177,8 +185,9 @@ impl<'a> Explorer<'a> {
         campaign.log.write(campaign.batch.directory.path())
     }
 
-    /// Returns a plan to run again. An inconclusive one is due at once, because the search cannot pass without
-    /// it. A failed one only gives a reproduction rate, which can wait until the search ends.
+    /// Returns a plan to run again. An inconclusive plan is due right away, because the search
+    /// cannot pass without it. Repeating a failed plan only gives us a reproduction rate, so that
+    /// can wait until the search is ending.
     fn repetition(&self, campaign: &Campaign<'_>, is_ending: bool) -> Option<Proposal> {
         let running = campaign.running_plans();
         let mut names = inconclusive_plans(&campaign.log);
@@ -191,8 +200,8 @@ impl<'a> Explorer<'a> {
         self.repeatable.iter().find(is_due).cloned()
     }
 
-    /// Returns whether it is too late for new runs like the `earlier` ones. A slow one and a repetition must still
-    /// fit.
+    /// Returns whether it is too late to start more runs like the `earlier` ones. We need enough
+    /// time left for one slow run plus one repetition.
     fn is_too_late<'t>(
         &self,
         earlier: impl Iterator<Item = &'t Trial>,
@@ -217,7 +226,8 @@ impl<'a> Explorer<'a> {
 
     /// Returns a live plan or a crash image, whichever kind has had less time.
     fn new_run(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        // A run's time is known only at its end, so each kind always gets one cluster.
+        // We only know how long a run took once it ends, so we make sure that each kind always gets
+        // one cluster.
         let (for_images, for_plans) = images::time_spent(&campaign.log);
         let has_running =
             |is_imaging| campaign.running().any(|run| run.plan.imaging.is_some() == is_imaging);
@@ -244,7 +254,7 @@ impl<'a> Explorer<'a> {
             return None;
         }
 
-        // With a limit on their number, the user expects short plans.
+        // If the user limits the number of plans, they expect short ones.
         let time_left =
             if self.options.plans.is_some() { Duration::ZERO } else { self.time_left(campaign) };
         self.planner.next(&Situation {
@@ -254,7 +264,7 @@ impl<'a> Explorer<'a> {
         })
     }
 
-    /// Returns a life to record, or a crash image.
+    /// Returns a plan to record, or a run on a crash image.
     fn new_image(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let log = &campaign.log;
         if self.is_too_late(log.images().map(|(trial, _)| trial), campaign) {
@@ -269,8 +279,8 @@ impl<'a> Explorer<'a> {
         self.images.next_image(&self.planner.space, log)
     }
 
-    /// Returns whether there is time for another life and its images. One that is cut short would leave the search
-    /// undecided.
+    /// Returns whether there is time for another recording and its images. If the budget cut a
+    /// recording short, the search would be undecided.
     fn may_record(&self, campaign: &Campaign<'_>) -> bool {
         let is_asked_for = self.planner.is_named(CRASH_POINT);
         let is_first = !campaign.has_results() && campaign.running().next().is_none();
@@ -283,7 +293,7 @@ impl<'a> Explorer<'a> {
         if is_asked_for { is_first || has_time } else { has_time && self.options.plans.is_none() }
     }
 
-    /// Prints the progress line of a run. Most crash images get none.
+    /// Prints a run's progress line. We skip most crash images.
     fn show_progress(&self, trial: &Trial, campaign: &Campaign<'_>) {
         let log = &campaign.log;
         let is_kept = campaign.records.last().is_some_and(|record| record.name == trial.name);
@@ -377,7 +387,8 @@ fn save_unfinished(campaign: &Campaign<'_>) -> anyhow::Result<()> {
     outcome::save(&campaign.log, &summary, &campaign.batch.directory).map(drop)
 }
 
-/// Returns the plans that must run again, because they began something that no conclusive run has tested.
+/// Returns the plans that must run again, because they started to test something that no conclusive
+/// run has covered.
 fn inconclusive_plans(log: &Log) -> Vec<&str> {
     let is_due = |trial: &&Trial| {
         let finished = log.runs_of(&trial.plan).filter(|run| !run.is_cut_short);
@@ -389,7 +400,8 @@ fn inconclusive_plans(log: &Log) -> Vec<&str> {
     log.trials.iter().filter(is_due).map(|trial| trial.plan.as_str()).collect()
 }
 
-/// Returns whether a plan with these parts only prepares others, by measuring the failover or by being recorded.
+/// Returns whether a plan with these parts only prepares for other plans, by measuring the failover
+/// or making a recording.
 fn is_preparation(parts: &[String]) -> bool {
     Cause::measured_by(parts).is_some() || parts.iter().any(|part| part == CRASH_POINT)
 }
@@ -399,7 +411,7 @@ fn is_life(trial: &Trial) -> bool {
     trial.has_part(CRASH_POINT)
 }
 
-/// Checks that the settings of each guarantee give a valid plan.
+/// Checks that each guarantee's settings give a valid plan.
 fn check_variants(space: &Space) -> anyhow::Result<()> {
     for variant in &space.subject.variants {
         let plan = PlannedRun { consistency: None, ..variant.base.clone() };

@@ -1,4 +1,4 @@
-//! The report of a search, and the files that hold it: `findings.json` and each `finding.md`.
+//! Builds a search's report, and writes it to `findings.json` and each `finding.md`.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::search::findings;
 /// The version of `findings.json`.
 const VERSION: u32 = 4;
 
-/// Writes the files of the search in `log`, whose result is in `summary`.
+/// Writes the report files for the search in `log`, whose result is in `summary`.
 pub fn save(
     log: &Log,
     summary: &SuiteRecord,
@@ -55,7 +55,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         first_runs.clone().filter(|trial| trial.result != RunResult::Pass && !trial.is_cut_short);
     let measurements = log.plans().filter(|trial| Cause::measured_by(&trial.parts).is_some());
     let names = offer.parts.iter().map(|part| &part.name);
-    // `--part I/N` shares a search among N machines.
+    // `--part I/N` splits a search across N machines.
     let (_, machines) = log.header.part;
 
     ExploreReport {
@@ -95,7 +95,7 @@ fn count_each<'a, T: Clone + Ord + 'a>(items: impl Iterator<Item = &'a T>) -> BT
     counts
 }
 
-/// Returns those of the trials whose files are in `directory`.
+/// Returns the trials whose files are still in `directory`.
 fn kept_runs(trials: &[&Trial], directory: &SuiteDirectory) -> Vec<KeptRun> {
     let kept = trials.iter().filter(|trial| directory.run(&trial.name).path().exists());
     kept.map(|trial| KeptRun { name: trial.name.clone(), why: trial.why.clone() }).collect()

@@ -1,7 +1,9 @@
 //! Decides which plan a search runs next.
 //!
-//! It measures the failover. Then it tries each kind of fault once. After
-//! that, the shapes share the time according to their weights.
+//! We first measure the failover time. Then, in the *opening*, we try each kind of fault once.
+//! After that, the shapes share the time according to their weights. For example, if a shape with
+//! weight 4 and a shape with weight 1 have each had 60 s, the first is further behind and gets the
+//! next plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,26 +27,29 @@ use super::survey;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
 
-/// The most plans that a kind of fault gets in the opening, if it has no effect.
+/// How many plans we spend in the opening on a kind of fault that has no effect.
 const OPENING_TRIES: u32 = 2;
 
-/// The loads that we prefer for a guarantee's first two lives. Few keys are quick to read after each recovery, and old
-/// values and deleted keys make a store compact its files.
+/// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
+/// all after each recovery is quick. Overwritten values and deleted keys also make a store compact
+/// its files.
 const FIRST_LOADS: [&str; 3] = ["deletes", "registers", "set"];
 
-/// The same for its third life. A write that a recovery applies twice shows only in these.
+/// The workloads that we prefer for the third recording. Only these reveal a write that recovery
+/// applies twice.
 const THIRD_LOADS: [&str; 3] = ["append", "log", "queue"];
 
-/// The combinations that are drawn before a shape counts as having no plan.
+/// How many combinations we draw before concluding that a shape has no valid plan.
 const ATTEMPTS: usize = 60;
 
-/// The combinations that are drawn before the search ends for lack of plans. With `--focus`, few may be valid.
+/// How many combinations we draw before ending the search for lack of plans. With `--focus`, few
+/// may be valid.
 const LAST_ATTEMPTS: usize = 2_000;
 
-/// The state of the campaign on which the next plan depends.
+/// The campaign state that the next plan depends on.
 pub(super) struct Situation<'a> {
     pub log: &'a Log,
-    /// The names of the parts of all plans in progress.
+    /// The part names from all plans in progress.
     pub running: BTreeSet<&'a str>,
 
     pub time_left: Duration,
@@ -52,45 +57,45 @@ pub(super) struct Situation<'a> {
 
 /// A combination of parts that competes for the next plan.
 struct Candidate {
-    /// What it adds to the coverage; see [`Coverage::gain`].
+    /// How much the candidate adds to the coverage; see [`Coverage::gain`].
     gain: f64,
-    /// The names of its parts.
+    /// The candidate's part names.
     parts: Vec<String>,
-    /// Its templates, filled in but not fully validated.
+    /// The parts' templates, filled in but not fully validated.
     run: Run,
 }
 
-/// Chooses the plans of a search.
+/// Chooses a search's plans.
 pub(super) struct Planner {
     pub space: Space,
     pub coverage: Coverage,
     seed: Seed,
-    /// The number of the next plan, and the distance to the one after it.
+    /// The next plan's number, and the increment between plan numbers.
     next: u64,
     step: u64,
-    /// The parts that the user has selected. A dimension without any is not limited.
+    /// The parts that the user selected. A dimension with no selection is unrestricted.
     selected: BTreeMap<Dimension, BTreeSet<String>>,
     failover: Option<Failover>,
-    /// The parts that are in no possible plan, whatever the failover is like.
+    /// The parts that fit into no plan, however the store fails over.
     never_usable: BTreeMap<String, Refusal>,
-    /// The parts that are in no possible plan with the failover that was measured.
+    /// The parts that fit into no plan, given the failover that we measured.
     unusable_now: BTreeMap<String, Refusal>,
 }
 
 impl Planner {
-    /// Prepares to begin or continue the search of `log`. Plans are composed from the parts in `space`,
-    /// such as a kind of harm or a workload, and `patterns` select among those by name.
+    /// Prepares to start or continue the search in `log`. We compose plans from the parts in
+    /// `space`, such as a kind of fault or a workload, and `patterns` selects parts by name.
     ///
-    /// The times in a plan depend on how long a failover takes. Unless `failover` says that, the search
-    /// measures it with runs of its own.
+    /// The times in a plan depend on how long a failover takes. Unless `failover` gives that time,
+    /// the search first measures it with dedicated runs.
     pub(super) fn new(
         space: Space,
         log: &Log,
         patterns: &[String],
         failover: Option<Failover>,
     ) -> anyhow::Result<Planner> {
-        // Find the parts that fit in no plan, whatever the failover turns out to be. That is an error only
-        // if the template of a part is malformed.
+        // Find the parts that fit into no plan, whatever the failover turns out to be. That is only
+        // an error if a part's template is malformed.
         let never_usable = survey::unusable(&space, Calibration::ASSUMED);
         for (name, refusal) in &never_usable {
             if let Refusal::Malformed(why) = refusal {
@@ -98,11 +103,12 @@ impl Planner {
             }
         }
 
-        // If the search is split among machines, share i of n has the plans i, i + n, i + 2n and so on.
+        // If the search is split across n machines, machine i runs plans i, i + n, i + 2n and so
+        // on.
         let (first, step) = log.header.part;
         let mut planner = Planner {
             selected: select(&space, patterns, &never_usable)?,
-            // Once the failover is known, it may rule out further parts.
+            // Once we know the failover, it may rule out more parts.
             unusable_now: never_usable.clone(),
             seed: Seed(log.header.seed),
             next: last_plan_number(log).map_or(first, |last| last + step),
@@ -127,7 +133,7 @@ impl Planner {
         Ok(planner)
     }
 
-    /// Fails if the parts that the user has selected fit into no plan together.
+    /// Fails if no plan can combine the parts that the user selected.
     fn check_selection(&self) -> anyhow::Result<()> {
         let parts = self.selectable();
         let mut rng = self.seed.stream("selection");
@@ -149,7 +155,7 @@ impl Planner {
         Err(usage(Diagnostic::new(message, help)))
     }
 
-    /// Takes the failover from the log, once the runs that measure it have ended.
+    /// Reads the failover time from the log, once the runs that measure it have finished.
     pub(super) fn learn_failover(&mut self, log: &Log) {
         if self.failover.is_none()
             && let Some(failover) = Failover::from_log(log, &self.causes())
@@ -166,7 +172,8 @@ impl Planner {
         );
     }
 
-    /// Returns the next plan; `None` if it must wait for a measurement, or if nothing is left to try.
+    /// Returns the next plan, or `None` if we must wait for a measurement or have nothing left to
+    /// try.
     pub(super) fn next(&mut self, situation: &Situation<'_>) -> Option<Proposal> {
         let calibration = Calibration::new(self.failover, situation.log);
         let proposal = match self.failover {
@@ -179,9 +186,9 @@ impl Planner {
         Some(self.start(proposal?))
     }
 
-    /// Returns a plan to record for crash images, with the settings of a guarantee that has had `index` lives. The
-    /// second has large values. Returns `None` if that is
-    /// impossible or not selected.
+    /// Returns a plan to record for crash images, using the given guarantee's settings. `index` is
+    /// how many recordings the guarantee has had so far; the second recording uses large values.
+    /// Returns `None` if recording is impossible or not selected.
     pub(super) fn next_life(
         &mut self,
         guarantee: &str,
@@ -205,14 +212,14 @@ impl Planner {
         Some(self.start(life))
     }
 
-    /// Returns whether the user wants any plans besides those that are recorded for crash images.
+    /// Returns whether the user wants any plans besides the recordings for crash images.
     pub(super) fn has_live_plans(&self) -> bool {
         self.selected
             .get(&Dimension::Shape)
             .is_none_or(|names| names.iter().any(|name| name != CRASH_POINT))
     }
 
-    /// Returns whether the user has asked for a shape by its name.
+    /// Returns whether the user asked for a shape by name.
     pub(super) fn is_named(&self, shape: &str) -> bool {
         self.selected.get(&Dimension::Shape).is_some_and(|names| names.contains(shape))
     }
@@ -223,7 +230,7 @@ impl Planner {
         proposal
     }
 
-    /// Returns the causes of a failover that the target supports.
+    /// Returns the ways to cause a failover that the target supports.
     fn causes(&self) -> Vec<Cause> {
         Cause::ALL
             .into_iter()
@@ -231,7 +238,7 @@ impl Planner {
             .collect()
     }
 
-    /// Returns a plan that measures the failover after a cause that is still open.
+    /// Returns a plan that measures the failover time, for a cause that we still need to try.
     fn measuring_plan(
         &self,
         situation: &Situation<'_>,
@@ -240,20 +247,21 @@ impl Planner {
         let mut open = self.causes();
         open.retain(|cause| cause.is_open(situation.log));
 
-        // A store that fails over by itself may refuse a promotion, so that is tried last.
+        // A store that fails over automatically may reject a promotion, so we try that last.
         let is_due = |cause: &&Cause| {
             !situation.running.contains(cause.shape())
                 && (**cause != Cause::Promotion || open[0] == Cause::Promotion)
         };
         let shape = self.space.catalog.find(open.iter().find(is_due)?.shape())?;
 
-        // Other guarantees may need a later version of the store.
+        // Use the first guarantee that works, since the others may need a later store version.
         let mut guarantees = self.usable().filter(|part| part.dimension == Dimension::Guarantee);
         let others: Vec<&Part> = self.usable().collect();
         guarantees.find_map(|guarantee| self.compose(&[shape, guarantee], &others, calibration))
     }
 
-    /// Returns a plan that tries a new kind of fault on a healthy cluster, if possible at the leader.
+    /// Returns a plan that tries a new kind of fault on a healthy cluster, hitting the leader if
+    /// possible.
     fn opening_plan(&self, calibration: Calibration) -> Option<Proposal> {
         let parts = self.selectable();
         let shape = self.selected_part(SINGLE_FAULT)?;
@@ -274,7 +282,7 @@ impl Planner {
         })
     }
 
-    /// Returns a plan of the shape that is furthest behind its share of the time.
+    /// Returns a plan for the shape that is furthest behind its time share.
     fn regular_plan(
         &self,
         situation: &Situation<'_>,
@@ -299,15 +307,16 @@ impl Planner {
             .find_map(|attempts| shapes.iter().find_map(|shape| plan_of(shape, attempts)))
     }
 
-    /// Returns the time spent on a shape, relative to its weight. A random offset below one plan decides between
-    /// shapes that are equally far behind.
+    /// Returns the time spent on a shape, relative to its weight. A random offset of less than one
+    /// plan breaks ties between shapes.
     fn time_per_weight(&self, shape: &Part) -> f64 {
         let offset: f64 = self.stream(&shape.name).random();
         let weight = f64::from(shape.weight().max(1)) * self.coverage.preference(shape);
         (self.coverage.time_spent(&shape.name) + offset) / weight
     }
 
-    /// Returns random numbers that are the same in every call, but differ between the machines of a split search.
+    /// Returns a random stream that is the same on every call, but differs between machines in a
+    /// split search.
     fn stream(&self, name: &str) -> Stream {
         self.seed.child(name).stream(&format!("part-{}", self.next % self.step))
     }
@@ -322,9 +331,9 @@ impl Planner {
         self.compose_within(ATTEMPTS, fixed, others, calibration)
     }
 
-    /// Composes the next plan from the `fixed` parts and some of the `others`. Draws at most `attempts`
-    /// combinations, and prefers one with a high gain: one that adds much to what earlier plans have
-    /// covered. Returns `None` if it finds no valid plan.
+    /// Composes the next plan from the `fixed` parts and some `others`. We draw at most `attempts`
+    /// combinations, and prefer one with a high gain, meaning that it adds a lot to what earlier
+    /// plans covered. Returns `None` if we find no valid plan.
     fn compose_within(
         &self,
         attempts: usize,
@@ -339,7 +348,8 @@ impl Planner {
         let mut candidates =
             (0..attempts).filter_map(|_| self.draw_candidate(fixed, others, calibration, &mut rng));
 
-        // Only the best of a few candidates is fully validated. If it is invalid, the next few compete.
+        // We only fully validate the best of a few candidates. If it is invalid, we move on to the
+        // next few.
         loop {
             let competing = candidates.by_ref().take(CANDIDATES);
             let Candidate { parts, mut run, .. } =
@@ -353,7 +363,8 @@ impl Planner {
         }
     }
 
-    /// Draws a combination that has the `fixed` parts. Returns `None` if it is impossible or futile.
+    /// Draws a combination that includes the `fixed` parts. Returns `None` if it is impossible, or
+    /// if we have given up on it.
     fn draw_candidate(
         &self,
         fixed: &[&Part],
@@ -364,7 +375,7 @@ impl Planner {
         let parts = composer::complete(fixed, others, &self.coverage, rng)?;
 
         let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
-        // A part that the search avoids has many new pairs, which must not bring it back.
+        // A part that we avoid has many untried pairs, and that alone shouldn't bring it back.
         let preference =
             parts.iter().map(|part| self.coverage.preference(part)).fold(1.0, f64::min);
         let gain = self.coverage.gain(&names)? + preference / 4.0;
@@ -389,7 +400,8 @@ impl Planner {
         self.usable().find(|part| part.name == name && self.is_selected(part))
     }
 
-    /// A shape is selected only if its plans have all the dimensions in which the user has selected parts.
+    /// Returns whether the user's selection includes a part. A shape is only selected if it uses
+    /// every dimension in which the user selected parts.
     fn is_selected(&self, part: &Part) -> bool {
         let selected = self.selected.get(&part.dimension);
         if selected.is_some_and(|names| !names.contains(&part.name)) {
@@ -416,7 +428,8 @@ impl Planner {
         }
     }
 
-    /// Returns the selected parts that a selected shape can use, without the shapes that only measure.
+    /// Returns the selected parts that a selected shape can use, excluding shapes that only measure
+    /// the failover.
     fn offered_parts(&self) -> Vec<OfferedPart> {
         let selected = || self.space.catalog.parts.iter().filter(|part| self.is_selected(part));
         let shapes = || selected().filter(|part| part.dimension == Dimension::Shape);
@@ -425,7 +438,7 @@ impl Planner {
         for part in selected() {
             let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
             let fits = |shape: &Part| {
-                // One load is enough for crash images.
+                // One workload is enough for crash images.
                 (shape.name != CRASH_POINT || part.dimension != Dimension::Workload)
                     && shape.combines_with(part)
                     && shape.dimensions().any(|dimension| dimension == part.dimension)
@@ -453,7 +466,8 @@ impl Planner {
             return Some(Obstacle::Target(why));
         }
 
-        // The part fits the description. Either the store has another kind of failover, or it is too slow.
+        // The part fits the target description, so either the store fails over in a different way,
+        // or its failover is too slow.
         let is_of_other_kind =
             self.failover != Some(Failover::Missing) && !self.is_possible_if_faster(part);
         Some(if is_of_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
@@ -469,7 +483,7 @@ impl Planner {
     }
 }
 
-/// Returns the highest number in the names of the logged plans.
+/// Returns the highest plan number in the log.
 fn last_plan_number(log: &Log) -> Option<u64> {
     log.plans().filter_map(|trial| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok()).max()
 }
@@ -489,7 +503,7 @@ fn select(
     Ok(selected)
 }
 
-/// Returns the parts that match the pattern `text`. Fails unless one of them is supported.
+/// Returns the parts that match the pattern `text`. Fails unless at least one of them is supported.
 fn matching_parts<'a>(
     parts: &'a [Part],
     text: &str,

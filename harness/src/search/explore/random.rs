@@ -1,4 +1,8 @@
-//! Random faults at random times: a share of every search, and the baseline for its shapes.
+//! Random faults at random times. Every search spends some time on these, and they are the baseline
+//! that the other shapes should beat.
+//!
+//! For example, a plan might pause the leader at 0.9 s for 2 s, and kill a follower at 1.4 s for
+//! 300 ms.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -10,19 +14,20 @@ use splitbrain_history::seed::Stream;
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_targets::description::Description;
 
-/// The name of the shape whose faults are random.
+/// The shape that uses random faults.
 pub const NAME: &str = "random";
 
-/// The most faults in a plan.
+/// The maximum number of faults in a plan.
 const FAULTS_MAX: usize = 5;
 
-/// The range of start times. Most faults overlap another one.
+/// The range of start times. It is narrow enough that most faults overlap another fault.
 const START_MILLIS: std::ops::RangeInclusive<u32> = 500..=3500;
 
 /// The range of durations: from too short for an election to long enough for several.
 const DURATION_MILLIS: std::ops::RangeInclusive<u32> = 100..=3000;
 
-/// Returns the examples of all faults that can affect `nodes` nodes of this target on this machine.
+/// Returns the example faults, across all kinds, that can affect `nodes` nodes of this target on
+/// this machine.
 pub(super) fn candidates(target: &Description, nodes: u16) -> Vec<AnyFault> {
     let has_leader = target.general.leaders.is_one() && target.reports_leader();
 
@@ -52,7 +57,7 @@ fn is_usable(fault: &AnyFault, target: &Description, nodes: u16) -> bool {
         && (needs.links.is_none() || nodes > 1)
 }
 
-/// Draws the faults of one plan. Returns none if there are no candidates.
+/// Draws one plan's faults. The result is empty if there are no candidates.
 pub(super) fn draw(candidates: &[AnyFault], nodes: u16, rng: &mut Stream) -> Vec<FaultSpec> {
     let mut faults = Vec::new();
     for _ in 0..rng.random_range(1..=FAULTS_MAX) {
@@ -64,7 +69,7 @@ pub(super) fn draw(candidates: &[AnyFault], nodes: u16, rng: &mut Stream) -> Vec
         faults.push(FaultSpec { fault, schedule });
     }
 
-    // A fault that must be alone is kept only if it was drawn first.
+    // We only keep a fault that must run alone if it was drawn first.
     let must_be_alone =
         |spec: &FaultSpec| spec.fault.needs().in_random_plans == InRandomPlans::Alone;
     if faults.first().is_some_and(must_be_alone) {
@@ -75,7 +80,7 @@ pub(super) fn draw(candidates: &[AnyFault], nodes: u16, rng: &mut Stream) -> Vec
     faults
 }
 
-/// Replaces the selectors `leader` and `follower` of a fault by `random`.
+/// Replaces a fault's `leader` and `follower` selectors with `random`.
 fn with_random_victim(fault: AnyFault) -> AnyFault {
     fn replace(json: &mut Json) {
         match json {
@@ -99,7 +104,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_fault_has_examples() {
-        // The user defines these.
+        // These kinds have no examples, because the user defines what they do.
         let names = KINDS.iter().filter(|kind| (kind.examples)().is_empty()).map(|kind| kind.name);
         let missing: Vec<&str> =
             names.filter(|name| !["command", "task", "syscall", "stall"].contains(name)).collect();

@@ -1,4 +1,9 @@
-//! Turns a choice of parts into a plan for one store, or says why there is none.
+//! Turns a choice of parts into a plan for one store, or says why there is no such plan.
+//!
+//! For example, given `single-fault`, `power-failure` and `all-nodes`, we fill in the parts'
+//! templates, scale the times to the store's failover, and check the result. If the guarantee has
+//! the exception `power-failure of majority`, we refuse the plan as unsupported. If this machine
+//! lacks FUSE, the refusal blames the machine instead.
 
 use std::collections::BTreeSet;
 
@@ -34,13 +39,13 @@ use super::template::{Choices, Draw, literal};
 use crate::search::exception;
 use crate::search::subject::{Subject, Variant};
 
-/// The start of a fault that names none. The clients have written some data by then.
+/// A fault's default start time. The clients have written some data by then.
 const START: Time = Time::from_millis(600);
 
-/// The time from which the events of a trigger count: before any other fault begins.
+/// When a trigger starts counting events, which is before any other fault starts.
 const TRIGGERS_FROM: Time = Time::from_millis(200);
 
-/// The range of the time for which a follower misses writes.
+/// The range for how long a lagging follower misses writes.
 const LAG_MIN: Time = Time::from_millis(1500);
 const LAG_MAX: Time = Time::from_secs(12);
 
@@ -48,18 +53,19 @@ const LAG_MAX: Time = Time::from_secs(12);
 const ELECTIONS_PER_EVENT: u32 = 4;
 const RESTART: Time = Time::from_secs(4);
 
-/// The longest fixed load on a set whose elements the audit must read one by one.
+/// The longest fixed duration that we allow for a `set` workload whose elements the audit must read
+/// one by one.
 const KEY_BY_KEY_MAX: Time = Time::from_secs(5);
 
-/// The most clients of any plan.
+/// The maximum number of clients in any plan.
 const CLIENTS_MAX: u16 = 60;
 
-/// The size of a large value in bytes, and the rate of operations with such values. Logs then grow by about
-/// a megabyte a second, so they roll over and are compacted within one run.
+/// How many bytes a large value has, and the operation rate to use with large values. Logs then
+/// grow by about a megabyte a second, so they roll over and get compacted within one run.
 const LARGE_VALUE: u32 = 50_000;
 const LARGE_VALUE_RATE: u32 = 30;
 
-/// A client waits for at least this many times the median latency.
+/// A client's timeout is at least this many times the median latency.
 const TIMEOUT_IN_LATENCIES: u64 = 20;
 
 /// The reason why a choice of parts gives no plan.
@@ -83,14 +89,15 @@ impl From<String> for Refusal {
 pub(super) struct Space {
     pub subject: Subject,
     pub catalog: Catalog,
-    /// The names of the workloads that the user has selected; empty for all.
+    /// The workloads that the user selected, by name; empty for all.
     pub workloads: Vec<String>,
-    /// The file operations that recordings have found.
+    /// The file operations that we saw in recordings.
     pub file_operations: BTreeSet<FileOperation>,
 }
 
 impl Space {
-    /// Returns a plan for each target that the search may start, with the most clients.
+    /// Returns a plan for each target that the search may start, each with the maximum number of
+    /// clients.
     pub(super) fn targets(&self) -> Vec<PlannedRun> {
         let mut plans: Vec<PlannedRun> = Vec::new();
         for variant in &self.subject.variants {
@@ -123,12 +130,12 @@ impl Space {
         targets.into_iter().map(plan).collect()
     }
 
-    /// Validates a plan like any suite.
+    /// Validates a plan as we would any suite.
     pub(super) fn check(&self, plan: &PlannedRun) -> Result<(), String> {
         self.plan(plan.to_suite(&plan.name).tests.remove(0)).map(drop)
     }
 
-    /// Validates and plans a run.
+    /// Validates and plans a test.
     pub(super) fn plan(&self, run: Run) -> Result<PlannedRun, String> {
         let kinds = &self.subject.kinds;
         let mut suite = self.subject.variants[0].base.to_suite(&run.name);
@@ -143,32 +150,34 @@ impl Space {
         Ok(plans.map_err(|error| error.to_string())?.remove(0))
     }
 
-    /// Builds a run from `parts`. Each part is a template from `parts.yaml` with variables, such as `rate`,
-    /// and lists the options from which their values are drawn. `parts` must be sorted by `dimension`.
-    /// The times in the run are scaled to `calibration`: the store's failover time and latency.
+    /// Builds a test from `parts`. Each part is a template from `parts.yaml` with variables, such
+    /// as `rate`, and lists the options that we draw their values from. `parts` must be sorted by
+    /// `dimension`. We scale the test's times to `calibration`, which holds the store's failover
+    /// time and latency.
     ///
-    /// Refuses a combination that the store does not allow. Only the fast checks are made here;
-    /// [`Space::plan`] makes the others.
+    /// Rejects a combination that the store doesn't allow. We only do the fast checks here;
+    /// [`Space::plan`] does the rest.
     pub(super) fn draft(
         &self,
         parts: &[&Part],
         calibration: Calibration,
         rng: &mut Stream,
     ) -> Result<Run, Refusal> {
-        // The parts fix the guarantee to test and the size of the cluster, so these two are not drawn.
+        // The parts already determine the guarantee and the cluster size, so we don't draw those.
         let variant_index: usize = constant(parts, "guarantee")?;
         let variant = &self.subject.variants[variant_index];
         let nodes: u16 = constant(parts, "nodes")?;
         check_parts(parts, variant, calibration)?;
 
-        // The options of a variable come from the first scope that has it.
+        // A variable's options come from the first scope that defines it.
         let mut of_store = variables_of(variant, nodes, calibration);
         of_store.insert("file-operation".to_string(), self.file_triggers());
         let of_parts = parts.iter().map(|part| &part.choose);
         let scopes = of_parts.chain([&self.catalog.defaults, &of_store]);
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
-        // Each value is drawn at its first use, so the order of the steps below decides the plan of a seed.
+        // We draw each value when it is first used, so reordering the steps below changes which
+        // plan a seed gives.
         let mut workload = self.workload(variant, value(draw, "workload")?)?;
         let mut alongside = Vec::new();
         for other in value::<Vec<WorkloadSpec>>(draw, "alongside")? {
@@ -178,7 +187,7 @@ impl Space {
             && !self.subject.given.is_suite
             && let Ok(extra) = self.workload(variant, extra)
         {
-            // Two workloads of one kind would see each other's keys.
+            // Two workloads of the same kind would see each other's keys.
             if extra.name() == workload.name() {
                 workload = extra;
             } else {
@@ -186,7 +195,8 @@ impl Space {
             }
         }
 
-        // Large values reach the store's usual limits, and might not fit into the lower ones of `snapshots`.
+        // Large values already reach the store's usual size limits, and might not fit under the
+        // lower limits that `snapshots` sets.
         let is_large = value(draw, "large-values")?
             && variant.description.general.set.contains_key(VALUE_SIZE);
         let snapshots = value(draw, "snapshots")? && !is_large;
@@ -232,12 +242,14 @@ impl Space {
         })
     }
 
-    /// Returns the crashes of all nodes that the store of a life claims to survive, the mildest first.
+    /// Returns the whole-cluster crashes that a recorded run's store claims to survive, mildest
+    /// first.
     pub(super) fn crashes(&self, life: &PlannedRun, variant: &Variant) -> Vec<Crash> {
         FaultContext::for_plan(life, variant).crashes()
     }
 
-    /// Returns the plan of a life with only these faults: each of the target's tasks on one node.
+    /// Returns a recorded run's plan with its faults replaced, so that it only runs each of the
+    /// target's tasks on one node.
     pub(super) fn with_tasks(
         &self,
         life: &PlannedRun,
@@ -293,7 +305,8 @@ impl Space {
         Ok(workload)
     }
 
-    /// Returns the target with this many nodes, and perhaps a spare node and frequent snapshots.
+    /// Returns the target with this many nodes, optionally with a spare node and frequent
+    /// snapshots.
     fn target(
         &self,
         variant: &Variant,
@@ -320,7 +333,7 @@ impl Space {
     }
 }
 
-/// What decides whether a plan can have a fault.
+/// The facts that decide whether a plan can include a fault.
 struct FaultContext<'a> {
     variant: &'a Variant,
     nodes: u16,
@@ -341,7 +354,7 @@ impl<'a> FaultContext<'a> {
         }
     }
 
-    /// Returns the scheduled faults of the parts, or random ones if the shape asks for those.
+    /// Returns the faults that the parts schedule, or random faults if the shape asks for them.
     fn draw_faults(
         &self,
         parts: &[&Part],
@@ -384,8 +397,8 @@ impl<'a> FaultContext<'a> {
         Ok(faults)
     }
 
-    /// Appends each step that the store allows. The first has the keys in `start`, and the others follow after a
-    /// `pause`.
+    /// Appends each step that the store allows. The first step gets the schedule keys in `start`,
+    /// and each later step follows after a `pause`.
     fn add_steps(
         &self,
         faults: &mut Vec<FaultSpec>,
@@ -444,9 +457,10 @@ impl<'a> FaultContext<'a> {
         Crash::ALL.into_iter().take_while(is_guaranteed).collect()
     }
 
-    /// Returns how long a fault may wait for its start or its end.
+    /// Returns how long a fault may wait for its start or end condition.
     fn patience(&self, schedule: &Schedule) -> Time {
-        // A wait for a label ends when that fault is skipped, so it needs no limit of its own.
+        // A wait for a labeled fault ends if that fault is skipped, so it needs no limit of its
+        // own.
         let events = Vec::from_iter(schedule.triggers().flat_map(|trigger| trigger.sequence()));
         if events.is_empty() || events.iter().any(|event| event.label.is_some()) {
             return self.duration;
@@ -460,7 +474,7 @@ impl<'a> FaultContext<'a> {
         delays.fold(elections.plus(RESTART), Time::plus).min(self.duration)
     }
 
-    /// Adds the defaults of the templates to the faults, and checks them.
+    /// Fills in the template defaults for the faults, and checks them.
     fn complete(&self, faults: &mut [FaultSpec]) -> Result<(), Refusal> {
         for FaultSpec { schedule, .. } in faults.iter_mut() {
             let start = if schedule.trigger.is_some() { TRIGGERS_FROM } else { START };
@@ -478,7 +492,8 @@ impl<'a> FaultContext<'a> {
         faults.iter().try_for_each(|spec| self.check_machine(spec))
     }
 
-    /// Returns the mix of the plan, if it has one, with only the faults that can be injected any number of times.
+    /// Returns the plan's fault mix, if it has one. We only keep the faults that can be injected
+    /// any number of times.
     fn draw_mix(&self, draw: &mut Draw<'_>) -> Result<Option<Mix>, Refusal> {
         let Some(mut mix) = value::<Option<Mix>>(draw, "mix")? else { return Ok(None) };
 
@@ -550,7 +565,8 @@ impl<'a> FaultContext<'a> {
         self.check_clocks(fault)
     }
 
-    /// Leases rightly assume a bound on the error of the steady clock, which only the description knows.
+    /// Checks that a clock fault is fair. A lease may assume that the monotonic clock's error is
+    /// bounded, and only the target description knows that bound.
     fn check_clocks(&self, fault: &AnyFault) -> Result<(), String> {
         match fault.needs().skew {
             Skew::None => Ok(()),
@@ -584,12 +600,13 @@ impl<'a> FaultContext<'a> {
     }
 }
 
-/// Returns the keys of a fault that begins some time after the heal of the fault with this label.
+/// Returns the schedule keys for a fault that starts `delay` after the fault with this label is
+/// healed.
 fn after_heal(label: &str, delay: &str) -> Json {
     json!({ "trigger": { "event": "fault-healed", "label": label, "delay": delay } })
 }
 
-/// Checks that the guarantee excepts none of the parts, and that the store has what they need.
+/// Checks that the guarantee skips none of these parts, and that the store has what they need.
 fn check_parts(parts: &[&Part], variant: &Variant, calibration: Calibration) -> Result<(), String> {
     if let Some(why) = parts.iter().find_map(|part| variant.guarantee.skip.get(&part.name)) {
         return Err(why.clone());
@@ -622,27 +639,28 @@ fn check_need(need: Need, variant: &Variant, calibration: Calibration) -> Result
     if is_met { Ok(()) } else { Err(otherwise.to_string()) }
 }
 
-/// Returns the template variables that depend on the store's description, each with the options from which
-/// its value is drawn. The head of `parts.yaml` explains them.
+/// Returns the template variables that depend on the target description, each with the options that
+/// we draw its value from. The comment at the top of `parts.yaml` explains them.
 fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
     let description = &variant.description;
     let tasks = description.admin.tasks.keys().map(|name| literal(name.as_str())).collect();
 
-    // A service is a further process that belongs to no node.
+    // A service is an extra process that belongs to no node.
     let processes = description.numbered_sidecars(nodes + variant.base.target.spares());
     let services = processes.iter().filter(|(_, process)| process.parent.is_none());
     let services: Vec<Json> = services.map(|(node, _)| json!(node.to_string())).collect();
 
-    // A scope says which links a network fault affects. If there are services, the scope that includes them
-    // is listed twice, so that it is drawn twice as often.
+    // A scope says which links a network fault affects. If there are services, we list the scope
+    // that includes them twice, so that it is drawn twice as often.
     let widest_scope = json!(if services.is_empty() { "peers" } else { "peers+services" });
     let mut scopes = vec![json!("peers")];
     if !services.is_empty() {
         scopes.extend([widest_scope.clone(), widest_scope.clone()]);
     }
 
-    // A node that lags gets a snapshot only if the others have dropped their old log entries. Some stores
-    // do that only at a restart, so their plans need the fault `$restart-others` of `parts.yaml`.
+    // A lagging node only gets a snapshot if the others have dropped their old log entries. Some
+    // stores only do that on restart, so their plans need the `$restart-others` fault from
+    // `parts.yaml`.
     let snapshots = description.launch.snapshots.as_ref();
     let restarts_others = snapshots.is_some_and(|snapshots| snapshots.restart_others);
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };
@@ -661,7 +679,8 @@ fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choi
     variables.into_iter().map(|(name, options)| (name.to_string(), options)).collect()
 }
 
-/// Returns the time in which a follower misses as many writes as `snapshots` of the description asks for.
+/// Returns how long a follower must be away to miss as many writes as the target's `snapshots` key
+/// asks for.
 fn lag(description: &Description, calibration: Calibration) -> Time {
     let behind = description.launch.snapshots.as_ref().map_or(0, |snapshots| snapshots.behind());
 
@@ -670,7 +689,7 @@ fn lag(description: &Description, calibration: Calibration) -> Time {
     calibration.stretched(Time::from_millis(millis).clamp(LAG_MIN, LAG_MAX))
 }
 
-/// Refuses a set where its ever more keys would defeat the plan.
+/// Rejects the `set` workload if its growing key count would break the plan.
 fn check_key_count(
     workload: &WorkloadSpec,
     description: &Description,
@@ -695,7 +714,8 @@ fn relies_on_leases(workload: &WorkloadSpec) -> bool {
     matches!(workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_))
 }
 
-/// Returns the timeout of the clients: long enough for the latency of the store, but no longer than the load.
+/// Returns the client timeout, which is long enough for the store's latency but no longer than the
+/// workload.
 fn draw_timeout(
     draw: &mut Draw<'_>,
     calibration: Calibration,
@@ -706,12 +726,13 @@ fn draw_timeout(
     Ok(drawn.max(least).min(duration).min(limits::TIMEOUT_MAX))
 }
 
-/// Returns the whole percent by which the steady clock of a node may drift.
+/// Returns how much a node's monotonic clock may drift, in whole percent.
 fn max_drift(description: &Description) -> u16 {
     description.general.explore.max_drift.map_or(0, |drift| drift.hundredths() / 100)
 }
 
-/// Returns parameters of `clock-drift`: mostly both clocks as slow as they may be, and a slow wall clock.
+/// Returns the parameter options for `clock-drift`. Usually both clocks run as slowly as the target
+/// allows; otherwise only the wall clock is slow.
 fn slow_clocks(description: &Description) -> Vec<Json> {
     let drift = max_drift(description).min(99);
     let both = json!({ "rate": format!("{}%", 100 - drift) });
@@ -721,7 +742,7 @@ fn slow_clocks(description: &Description) -> Vec<Json> {
     options
 }
 
-/// Returns the only option of a variable that one of the parts defines.
+/// Returns the value for a variable that a part defines with a single option.
 fn constant<T: DeserializeOwned>(parts: &[&Part], name: &str) -> Result<T, Refusal> {
     let option = parts.iter().rev().find_map(|part| part.choose.get(name)?.first());
     read(option.expect("every plan has a guarantee and a size"))

@@ -1,10 +1,12 @@
-//! Faults that follow each other, each when the one before it is healed.
+//! Fault sequences in which each step starts once the previous step is healed.
 //!
-//! A *follow-up* puts a healed victim to work, because much damage stays hidden until then. A leftover file may be
-//! read only by the next compaction, and a follower's bad log reaches clients only once that node leads.
+//! A *follow-up* puts a healed victim to work, because much damage stays hidden until then. For
+//! example, a leftover file may only be read by the next compaction, and a follower's bad log only
+//! reaches clients once that node leads. So after a power failure on n2, we run each maintenance
+//! task on n2, restart it, and make it the leader.
 //!
-//! A *walk* takes a cluster through the events of an ordinary life in a random order, so that a recording of it
-//! contains shutdowns, recoveries, elections, snapshot transfers and maintenance.
+//! A *walk* takes a cluster through everyday events in random order, so that its recording contains
+//! shutdowns, recoveries, elections, snapshot transfers and maintenance.
 
 use rand::seq::SliceRandom as _;
 use serde_json::{Value as Json, json};
@@ -13,7 +15,8 @@ use splitbrain_targets::description::Description;
 
 use super::template::literal;
 
-/// One step. A plan leaves out those that the store does not support or guarantee. Nodes are named by selectors.
+/// One step. A plan leaves out any step that the store doesn't support or guarantee. Nodes are
+/// named by selectors.
 pub(super) enum Step<'a> {
     Task {
         name: &'a str,
@@ -23,7 +26,8 @@ pub(super) enum Step<'a> {
     Stop(&'a str),
     /// All syncs are slow for a while.
     SlowDisks,
-    /// A node stays down until it needs a snapshot. Some stores send one only if the `others_restart` meanwhile.
+    /// A node stays down until it needs a snapshot. Some stores only send one if the other nodes
+    /// restart in the meantime, which `others_restart` asks for.
     Outage {
         node: &'a str,
         others_restart: bool,
@@ -32,7 +36,7 @@ pub(super) enum Step<'a> {
     Lead,
 }
 
-/// Returns the steps of a follow-up.
+/// Returns the steps in a follow-up.
 pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Step<'_>> {
     let mut steps = tasks(description, "source");
     steps.push(Step::Kill("source"));
@@ -40,7 +44,7 @@ pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Step<'
     steps
 }
 
-/// Returns the steps of a random walk.
+/// Returns the steps in a random walk.
 pub(super) fn walk<'a>(
     description: &'a Description,
     nodes: u16,
@@ -68,7 +72,8 @@ pub(super) fn tasks<'a>(description: &'a Description, node: &'a str) -> Vec<Step
 }
 
 impl Step<'_> {
-    /// Returns its faults in the notation of `parts.yaml`. The first has this `label`, and the keys in `start`.
+    /// Returns this step's faults in `parts.yaml` notation. The first fault gets `label` and the
+    /// schedule keys in `start`.
     pub(super) fn faults(&self, label: &str, start: &Json) -> Json {
         let second = format!("{label}-b");
         let active =

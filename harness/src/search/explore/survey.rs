@@ -1,4 +1,8 @@
 //! Finds out which parts can be used on a store, and why the others cannot.
+//!
+//! We simply try to build plans with each part. For example, if the target declares no tasks, every
+//! attempt with `maintenance` is refused, and the report lists that part under NOT TRIED with the
+//! reason.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +14,11 @@ use super::composer;
 use super::coverage::Coverage;
 use super::space::{Refusal, Space};
 
-/// The number of random plans with a part of which one must be possible.
+/// How many random plans we try with a part before we call it unusable.
 const ATTEMPTS: usize = 40;
 
-/// The order in which dimensions are examined. Those that a store restricts most come first, so that their
-/// unusable parts do not spoil the attempts for the others.
+/// The order in which we examine dimensions. The dimensions that a store restricts most come first,
+/// so that their unusable parts don't spoil our attempts for the others.
 const ORDER: [Dimension; 8] = [
     Dimension::Workload,
     Dimension::Guarantee,
@@ -26,7 +30,7 @@ const ORDER: [Dimension; 8] = [
     Dimension::Shape,
 ];
 
-/// Returns the parts that are in no possible plan, by their names.
+/// Returns the parts that fit into no plan, by name.
 pub(super) fn unusable(space: &Space, calibration: Calibration) -> BTreeMap<String, Refusal> {
     let mut usable: Vec<&Part> = space.catalog.parts.iter().collect();
     let mut refusals = BTreeMap::new();
@@ -42,7 +46,7 @@ pub(super) fn unusable(space: &Space, calibration: Calibration) -> BTreeMap<Stri
     refusals
 }
 
-/// Checks that `part` is in a possible plan with some of the `usable` parts.
+/// Checks that `part` fits into some plan together with `usable` parts.
 pub(super) fn try_part(
     space: &Space,
     part: &Part,
@@ -72,7 +76,8 @@ pub(super) fn try_part(
     Err(likeliest(counts))
 }
 
-/// Returns the first shape that can have `part`. The catalog begins with the shapes that need the least.
+/// Returns the first shape that can include `part`. The catalog lists the least demanding shapes
+/// first.
 fn first_shape_for<'a>(part: &Part, usable: &[&'a Part]) -> Option<&'a Part> {
     let mut shapes = usable.iter().copied().filter(|shape| shape.dimension == Dimension::Shape);
     shapes.find(|shape| {
@@ -80,9 +85,11 @@ fn first_shape_for<'a>(part: &Part, usable: &[&'a Part]) -> Option<&'a Part> {
     })
 }
 
-/// Returns the refusal that best explains why all attempts have failed. `counts` says how often each occurred.
+/// Returns the refusal that best explains why all attempts failed. `counts` says how often each
+/// occurred.
 fn likeliest(counts: BTreeMap<Refusal, usize>) -> Refusal {
-    // The machine is checked last, so the target supports a plan that was refused for it.
+    // We check the machine last, so a machine refusal means that the target itself supports the
+    // plan.
     let best = counts
         .into_iter()
         .max_by_key(|(refusal, count)| (matches!(refusal, Refusal::Machine(_)), *count));
@@ -94,8 +101,8 @@ fn likeliest(counts: BTreeMap<Refusal, usize>) -> Refusal {
     }
 }
 
-/// Keeps only the first state, harm and aftermath that fit. Each list begins with the part that needs
-/// the least.
+/// Keeps only the first state, fault and aftermath that fit. Each list starts with its least
+/// demanding part.
 fn simplest<'a>(fixed: &[&'a Part], usable: &[&'a Part]) -> Vec<&'a Part> {
     let mut chosen = fixed.to_vec();
     let mut kept = usable.to_vec();

@@ -1,4 +1,7 @@
-//! Fills in the templates of `parts.yaml` and `shapes.yaml`. The first of them explains the notation.
+//! Fills in the templates from `parts.yaml` and `shapes.yaml`. `parts.yaml` explains the notation.
+//!
+//! For example, with a failover time of 500 ms, `for: 2E..4E` becomes a random time between 1 s and
+//! 2 s. `$length` becomes one of that variable's options, and keeps that value throughout the plan.
 
 use std::collections::BTreeMap;
 
@@ -8,33 +11,33 @@ use serde_json::Value as Json;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 
-/// The key whose value is merged into its map.
+/// The key whose value we merge into the enclosing map.
 const SPLICE: &str = "...";
 
-/// The only key of a map that stands for its value, unevaluated.
+/// A map with only this key stands for the key's value, unevaluated.
 const LITERAL: &str = "=";
 
-/// Returns a template for exactly this value. Whatever comes from the user or the target must pass through here,
-/// or `go test ./...` would be read as a range.
+/// Returns a template for exactly this value. Anything that comes from the user or the target must
+/// pass through here, or we would read `go test ./...` as a range.
 pub(super) fn literal(value: impl Into<Json>) -> Json {
     serde_json::json!({ LITERAL: value.into() })
 }
 
-/// The options of each variable, by its name.
+/// Each variable's options, by variable name.
 pub(super) type Choices = BTreeMap<String, Vec<Json>>;
 
-/// The values of the units.
+/// The units that templates use for times and rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Units {
-    /// `E`: the time until another node has taken over.
+    /// `E`: how long it takes another node to take over.
     pub election: Time,
     /// `R`: the operations per second that keep the store moderately busy.
     pub rate: u32,
 }
 
-/// The choices for one plan. A variable has one value, however often it is used.
+/// The choices for one plan. A variable keeps the same value, however often it is used.
 pub(super) struct Draw<'a> {
-    /// The first that has a variable decides its options.
+    /// The first scope that defines a variable decides its options.
     scopes: Vec<&'a Choices>,
     units: Units,
     pub rng: &'a mut Stream,
@@ -46,7 +49,7 @@ impl<'a> Draw<'a> {
         Draw { scopes, units, rng, values: BTreeMap::new() }
     }
 
-    /// Returns the value of a variable. Fails if it has no options.
+    /// Returns a variable's value. Fails if it has no options.
     pub(super) fn value(&mut self, name: &str) -> Result<Json, String> {
         if let Some(value) = self.values.get(name) {
             return Ok(value.clone());
@@ -56,14 +59,14 @@ impl<'a> Draw<'a> {
         let option = options.and_then(|options| options.choose(self.rng));
         let option = option.ok_or_else(|| format!("the target has no {name}"))?;
 
-        // A variable that refers to itself is null there, instead of recursing.
+        // If a variable refers to itself, it sees null instead of recursing forever.
         self.values.insert(name.to_string(), Json::Null);
         let value = self.fill(option)?;
         self.values.insert(name.to_string(), value.clone());
         Ok(value)
     }
 
-    /// Replaces the variables, ranges and sums of a template by values, and leaves out nulls.
+    /// Replaces a template's variables, ranges and sums with values, and leaves out nulls.
     pub(super) fn fill(&mut self, template: &Json) -> Result<Json, String> {
         match template {
             Json::String(text) => self.evaluate(text),

@@ -1,4 +1,4 @@
-//! Tests the plans of a search, and its result. No process is started.
+//! Tests a search's plans and its result, without starting any processes.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ fn full() -> Description {
     store
 }
 
-/// A target with a leader, reads and writes, and these further keys.
+/// A target with a leader, reads and writes, plus these extra keys.
 fn small(keys: &str) -> Description {
     let common = "name: kv, run: 'kv {sync}', set: { sync: never }, status: { GET: / }, leader: /leader, \
                   http: { read: { GET: / }, write: { PUT: / } }";

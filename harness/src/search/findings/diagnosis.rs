@@ -1,5 +1,8 @@
-//! Extracts from a failed run the facts by which findings are grouped. The judge has already decided which
-//! symptoms fail the run, and nothing here changes that.
+//! Extracts the facts that we group findings by from a failed run. The judge has already decided
+//! which symptoms fail the run, and nothing here changes that.
+//!
+//! For example, if n2 crashed and a write was lost, we record both symptoms with the lost write
+//! first, along with n2's fatal log line and the run's fault classes.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -16,7 +19,8 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, LinePattern, Observation};
 use crate::search::subject::Subject;
 
-/// The unusual log lines that are remembered of a failed run. Later runs that pass explain most of them.
+/// How many unusual log lines we remember from a failed run. Most turn out to be harmless when
+/// later passing runs show them too.
 const LINES_MAX: usize = 60;
 
 /// Fills in the trial's failure or, if it passed, the new patterns in its logs.
@@ -42,8 +46,9 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
     run.trial.failure = Some(Failure {
         symptoms,
         fault_classes: run.record.fault_classes.clone(),
-        // Unanswered final reads count as unreadable data, unless nodes have crashed and no
-        // restart has failed: their data may then be fine. On a crash image, a failed start ends the run.
+        // Final reads without a response count as unreadable data, unless nodes crashed and no
+        // restart failed, in which case their data may be fine. On a crash image, a failed start
+        // ends the run anyway.
         is_unreadable: run.plan.image().is_none()
             && is_unreadable(&run.record)
             && has_tried_to_recover(&run.record),
@@ -52,7 +57,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
     });
 }
 
-/// Returns the symptoms of all failed workloads, the most severe first. There is at least one.
+/// Returns the symptoms from all failed workloads, most severe first. There is at least one.
 fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
     let mut all: Vec<Observation> = Vec::new();
     for workload in run.workloads().filter(|workload| workload.result == RunResult::Fail) {
@@ -105,7 +110,8 @@ fn describe_gate(gate: &Check, record: &RunRecord) -> String {
 fn describe_anomaly(kind: AnomalyKind, record: &RunRecord) -> String {
     let mut anomalies = record.judgements.iter().flat_map(|judgement| &judgement.anomalies);
 
-    // The run's reason describes only one kind.
+    // The run's reason only describes one kind of anomaly, so other kinds need their own
+    // explanation.
     match anomalies.find(|anomaly| anomaly.kind == kind) {
         Some(anomaly) if rate::symptom_of(record) != Symptom::Anomaly(kind) => {
             anomaly.explanation.join(" ")
@@ -124,7 +130,7 @@ fn crashed_nodes(record: &RunRecord) -> BTreeSet<NodeId> {
     crashes.flatten().copied().collect()
 }
 
-/// Replaces the observation that nodes have crashed by one for each distinct fatal line.
+/// Splits a crash observation into one observation per distinct fatal line.
 fn split_crashes(
     observation: Observation,
     run: &FinishedRun,
@@ -157,7 +163,7 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) 
 
     let is_routine = |line: &str| usual.contains(&log_lines::pattern(line));
 
-    // The message of a panic can continue after the line that matched a pattern of the description.
+    // A panic message can continue past the line that matched the target's crash pattern.
     let line = match (listed, log_tail::crash_line(&run.directory.node(crashed), is_routine)) {
         (Some(listed), Some(whole)) if whole.contains(&listed) => Some(whole),
         (listed, guessed) => listed.or(guessed),
@@ -165,13 +171,16 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) 
     line.as_deref().map(log_lines::quote)
 }
 
-/// Nothing starts a crashed node again, so its data may be fine unless it has crashed in a start.
+/// Returns whether the store had a chance to recover its data. We don't restart a node that
+/// crashed, so its data may be fine unless it crashed while starting.
 fn has_tried_to_recover(record: &RunRecord) -> bool {
     crashed_nodes(record).is_empty()
         || record.faults.iter().any(|fault| fault.may_restart && fault.failure.is_some())
 }
 
-/// Without one leader, a single silent node leaves the writes unverified, so that says nothing.
+/// Returns whether acknowledged data couldn't be read. This only applies to single-leader stores.
+/// In other stores, one node that isn't responding leaves the writes unverified, which proves
+/// nothing.
 fn is_unreadable(record: &RunRecord) -> bool {
     let lacks_reads = record.lacks(&CheckName::FinalReads);
     let durability = record

@@ -1,4 +1,8 @@
-//! Collects from a failed run what a bug report quotes, and removes local paths from the report.
+//! Collects the parts of a failed run that a bug report quotes, and removes local paths from the
+//! report.
+//!
+//! For example, if n2 panics, we collect the nodes' command lines, n1's configuration files, and
+//! n2's log lines around the panic.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +22,7 @@ use super::log_excerpt::{Line, LogExcerpt};
 use super::log_lines;
 use crate::search::campaign::FinishedRun;
 
-/// Lines that come this long after a symptom are about something else.
+/// We consider log lines unrelated if they come this long after a symptom.
 const AFTERMATH: Micros = Micros(3_000_000);
 
 /// Returns how the store was started.
@@ -27,7 +31,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     let read = |path: &Path| Some(without_passwords(fs::read_to_string(path).ok()?.trim()));
     let mut setup = StoreSetup::default();
 
-    // Without a target, the only process is our own.
+    // Without a target, the only process is our own, so there is no command line to quote.
     if !description.runs_commands() {
         let nodes = NodeId::first(run.plan.target.nodes);
         setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
@@ -60,7 +64,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     setup.call_delay =
         at_calls.filter_map(|trigger| trigger.delay).max().map(|delay| delay.to_string());
 
-    // Any other suite would need the user's files.
+    // We only include a self-contained suite. Any other would need the user's files.
     if run.plan.target.own.is_none()
         && run.plan.image().is_none()
         && run.plan.checks.is_empty()
@@ -111,7 +115,8 @@ pub(super) fn around_crash(
     })
 }
 
-/// Returns all nodes' log lines around the first symptom or, if that has no time, around the end of the load.
+/// Returns all nodes' log lines around the first symptom. If that symptom has no time, we use the
+/// time when the workload ended.
 pub(super) fn around_symptom(run: &FinishedRun) -> Vec<String> {
     let at = first_symptom(run).unwrap_or(run.record.load_began + run.record.load);
     around(
@@ -170,7 +175,8 @@ fn shortened(word: &str) -> String {
     let (prefix, path) =
         word.split_at_checked(if has_prefix { 2 } else { 0 }).unwrap_or(("", word));
 
-    // Its first two levels tell a path from a URL or a JSON pointer.
+    // We tell a file path from a URL or a JSON pointer by checking that its first two levels exist
+    // on this machine.
     let levels =
         Vec::from_iter(path.trim_end_matches(|c: char| !c.is_alphanumeric()).split('/').take(3));
     let is_local = matches!(levels[..], ["", first, _] if !first.is_empty())

@@ -1,7 +1,11 @@
-//! Groups failed runs by their cause, as far as it can be seen.
+//! Groups failed runs by their cause, as far as we can tell.
 //!
-//! Crashes with the same fatal log line have one cause. Any other failure joins a group with the same
-//! worst symptom, if some harm is common to all its runs. Their other harms were then not needed.
+//! Crashes with the same fatal log line have the same cause. Any other failure joins a group with
+//! the same worst symptom, as long as all the group's runs still share a fault class.
+//!
+//! For example, suppose one run loses a write under a power failure, and another under a power
+//! failure plus a partition. They form one group, and we conclude that the partition wasn't needed.
+//! A run that loses a write under a partition alone starts a new group.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +16,14 @@ use super::symptoms::{Severity, are_alike, name};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, LinePattern, Observation, Trial};
 
-/// One reason why a run failed. It has one for its worst anomaly, and one for each distinct crash.
+/// One reason why a run failed. A run has one case for its worst anomaly, and one for each distinct
+/// crash.
 #[derive(Clone, Copy)]
 pub(super) struct Case<'a> {
     pub trial: &'a Trial,
     pub failure: &'a Failure,
     pub observation: &'a Observation,
-    /// The pattern of the fatal line, if this is a crash.
+    /// The fatal line's pattern, if this is a crash.
     pub line: Option<LinePattern>,
 }
 
@@ -38,7 +43,7 @@ impl<'a> Case<'a> {
         cases
     }
 
-    /// Returns whether nodes that are down or stuck have made acknowledged data unreadable.
+    /// Returns whether acknowledged data is unreadable because nodes are down or stuck.
     pub(super) fn is_unreadable(&self) -> bool {
         self.failure.is_unreadable
             && Severity::for_symptom(&self.observation.symptom) >= Severity::Crash
@@ -52,7 +57,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Returns the names of all symptoms of its run, the most severe first.
+    /// Returns the names of all symptoms in this case's run, most severe first.
     pub(super) fn symptoms(&self) -> Vec<String> {
         let mut names: Vec<String> =
             self.failure.symptoms.iter().map(|observation| name(&observation.symptom)).collect();
@@ -60,17 +65,17 @@ impl<'a> Case<'a> {
         names
     }
 
-    /// Returns the names of the harms of its run.
+    /// Returns the names of the run's fault classes.
     pub(super) fn fault_classes(&self) -> Vec<String> {
         self.failure.fault_classes.iter().map(ToString::to_string).collect()
     }
 
-    /// Returns the kind of crash, if its run has started from a crash image.
+    /// Returns the kind of crash, if the run started from a crash image.
     pub(super) fn crash(&self) -> Option<Crash> {
         Some(self.trial.cut.as_ref()?.image.crash)
     }
 
-    /// Returns whether nothing that is used for grouping tells the two apart.
+    /// Returns whether two cases are identical in everything that we group by.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
         self.observation.symptom == other.observation.symptom
             && self.symptoms() == other.symptoms()
@@ -81,7 +86,8 @@ impl<'a> Case<'a> {
     }
 }
 
-/// The cases of one cause. The first is the most severe, and among those has the fewest harms.
+/// The cases that share one cause. The first case is the most severe, with ties going to the fewest
+/// fault classes.
 pub(super) struct Group<'a>(pub Vec<Case<'a>>);
 
 impl<'a> Group<'a> {
@@ -96,19 +102,19 @@ impl<'a> Group<'a> {
             && (fault_classes.is_empty() || !fault_classes.is_disjoint(&case.failure.fault_classes))
     }
 
-    /// Returns the harms that all its runs had.
+    /// Returns the fault classes that all of the group's runs have in common.
     fn fault_classes(&self) -> BTreeSet<FaultClass> {
         let mut common = self.0[0].failure.fault_classes.clone();
         common.retain(|class| self.0.iter().all(|case| case.failure.fault_classes.contains(class)));
         common
     }
 
-    /// Returns the names of its plans.
+    /// Returns the group's plans, by name.
     pub(super) fn plans(&self) -> BTreeSet<&'a str> {
         self.0.iter().map(|case| case.trial.plan.as_str()).collect()
     }
 
-    /// Counts the runs of a plan that have failed for this cause.
+    /// Counts how many of a plan's runs failed for this cause.
     pub(super) fn failures_of(&self, plan: &str) -> usize {
         let trials = self.0.iter().map(|case| case.trial);
         let failed = trials.filter(|trial| trial.plan == plan);
@@ -116,7 +122,7 @@ impl<'a> Group<'a> {
     }
 }
 
-/// Returns the groups of a campaign, the most severe first.
+/// Returns a campaign's groups, most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
     cases.sort_by_key(|case| (case.severity(), case.failure.fault_classes.len(), case.crash()));

@@ -1,5 +1,5 @@
-//! Selects the log lines around an event. Each message is quoted once per node, because a store that logs every
-//! request or connection would otherwise fill the excerpt with those.
+//! Selects the log lines around an event. We quote each message only once per node, because a store
+//! that logs every request or connection would otherwise fill the excerpt with them.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -7,7 +7,7 @@ use splitbrain_history::operation::NodeId;
 use super::log_lines;
 use crate::search::campaign::trial::LinePattern;
 
-/// The number of lines up to the event, and after it.
+/// How many lines we keep up to the event, and how many after it.
 const LINES_BEFORE: usize = 5;
 const LINES_AFTER: usize = 4;
 
@@ -15,7 +15,8 @@ pub(super) struct Line {
     pub at: Micros,
     pub node: NodeId,
     pub text: String,
-    /// `None` in a stack trace, whose frames may differ only in their line numbers.
+    /// The pattern that we use to spot repeats. `None` in a stack trace, whose frames may differ
+    /// only in their line numbers.
     message: Option<LinePattern>,
 }
 

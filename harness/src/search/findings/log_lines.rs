@@ -1,4 +1,8 @@
-//! Compares the logs of runs, by the patterns of their lines.
+//! Compares logs across runs, to find the lines that only failed runs have.
+//!
+//! We reduce each line to a pattern that ignores numbers and paths. For example, `panic: no entry
+//! 17` and `panic: no entry 123` have the same pattern. If no passing run has that pattern, the
+//! line is worth quoting in a finding.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -13,16 +17,17 @@ use splitbrain_testbed::host::log_tail::{self, is_error};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{LinePattern, LogLine};
 
-/// The bytes at the end of each log that are read.
+/// How many bytes we read from the end of each log.
 const BYTES_MAX: u64 = 256 * 1024;
 
-/// The words at the beginning of a line that make its pattern. Later ones are mostly its parameters.
+/// How many leading words make up a line's pattern. Later words are mostly parameters.
 const WORDS: usize = 16;
 
-/// The characters of a line that are quoted.
+/// How many characters we quote from a line.
 const QUOTED_MAX: usize = 300;
 
-/// Returns the pattern of a line: its first words, without those that contain a digit or a slash.
+/// Returns a line's pattern, which hashes its first words and skips any word that contains a digit
+/// or a slash.
 pub(super) fn pattern(line: &str) -> LinePattern {
     let is_separator =
         |byte: &u8| matches!(byte, b' ' | b'\t' | b'"' | b',' | b':' | b'=' | b'(' | b')');
@@ -34,12 +39,13 @@ pub(super) fn pattern(line: &str) -> LinePattern {
     LinePattern(u64::from_le_bytes(digest[..8].try_into().expect("these are eight bytes")))
 }
 
-/// Returns the patterns that passing runs have.
+/// Returns the patterns that occur in passing runs.
 pub(super) fn usual_patterns(log: &Log) -> HashSet<LinePattern> {
     log.trials.iter().flat_map(|trial| &trial.new_patterns).copied().collect()
 }
 
-/// Returns the lines of a run whose patterns are not `usual`: errors first, and then the most repeated.
+/// Returns a run's lines whose patterns are not `usual`. Errors come first, followed by the most
+/// frequent lines.
 pub(super) fn unusual(
     run: &RunDirectory,
     nodes: u16,
@@ -65,14 +71,14 @@ pub(super) fn unusual(
     lines
 }
 
-/// Returns `false` for most lines of stack traces.
+/// Returns whether a line looks like a log message. This is `false` for most stack trace lines.
 pub(super) fn is_message(line: &str) -> bool {
     let is_call =
         line.ends_with(')') && line.split('(').next().is_some_and(|name| !name.contains(' '));
     line.contains(' ') && !line.starts_with(char::is_whitespace) && !is_call
 }
 
-/// Returns the beginning of a line, without secrets.
+/// Returns a line for quoting, truncated and with secrets masked.
 pub(super) fn quote(line: &str) -> String {
     secret::masked(line.trim()).chars().take(QUOTED_MAX).collect()
 }

@@ -1,4 +1,8 @@
-//! Turns the failed runs of a campaign into findings: one for each cause, the most severe first.
+//! Turns a campaign's failed runs into findings, one per cause and most severe first.
+//!
+//! For example, if eight runs crash with the same panic and two lose a write after a power failure,
+//! we report two findings, with the lost write first. Each finding shows one run as its example,
+//! and we repeat its plan twice to see how often it recurs.
 
 mod diagnosis;
 mod excerpts;
@@ -23,16 +27,18 @@ use splitbrain_results::directory::{self, SuiteDirectory};
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
 
-/// The repetitions that measure how often a finding recurs.
+/// How many times we repeat a finding to measure how often it recurs.
 const REPETITIONS: usize = 2;
 
-/// The number of undecided runs with different reasons that are kept, and of those that did not start.
+/// How many undecided runs we keep, each with a different reason. The same limit applies to runs
+/// that didn't start.
 const UNDECIDED_KEPT: usize = 5;
 
-/// The number of log lines that a finding quotes.
+/// How many log lines a finding quotes.
 const LINES_QUOTED: usize = 4;
 
-/// Returns whether a run that is not logged yet differs from all earlier ones, so that its files are needed.
+/// Returns whether a run differs from all earlier runs, so that we should keep its files. The run
+/// must not be in `log` yet.
 pub(super) fn is_new(log: &Log, trial: &Trial) -> bool {
     if trial.failure.is_some() { has_new_case(log, trial) } else { has_new_reason(log, trial) }
 }
@@ -53,7 +59,8 @@ fn has_new_case(log: &Log, trial: &Trial) -> bool {
     Case::all_of(trial).iter().any(|case| earlier.iter().all(|other| !other.is_like(case)))
 }
 
-/// Returns whether a run without a failure has one of the first few reasons for its result.
+/// Returns whether a run without a failure has a new reason for its result. We only keep the first
+/// few reasons.
 fn has_new_reason(log: &Log, trial: &Trial) -> bool {
     let alike = log
         .trials
@@ -65,14 +72,14 @@ fn has_new_reason(log: &Log, trial: &Trial) -> bool {
     reasons.len() < limit && !reasons.contains(&log_lines::pattern(trial.reason()))
 }
 
-/// Returns the plans that should run again, to learn whether their findings repeat. No finding is repeated
-/// twice at a time, so `running` has the names of the plans in progress.
+/// Returns the plans that should run again, so that we learn whether their findings recur.
+/// `running` names the plans in progress, because we only repeat a finding once at a time.
 pub(super) fn to_repeat<'a>(log: &'a Log, running: &BTreeSet<&str>) -> Vec<&'a str> {
     let groups = groups::from_log(log);
     groups.iter().filter_map(|group| next_repetition(group, log, running)).collect()
 }
 
-/// Returns the plan of a group that should run again, if there is one.
+/// Returns the plan that should run again for a group, if there is one.
 fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -> Option<&'a str> {
     let repetitions = |plan: &str| log.runs_of(plan).count() - 1;
 
@@ -82,7 +89,7 @@ fn next_repetition<'a>(group: &Group<'a>, log: &Log, running: &BTreeSet<&str>) -
     is_due.then_some(group.0[0].trial.plan.as_str())
 }
 
-/// Returns the findings, the most severe first.
+/// Returns the findings, most severe first.
 pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
     let mut findings = Vec::new();
     for group in groups::from_log(log) {
@@ -91,7 +98,8 @@ pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
     findings
 }
 
-/// Returns the last line of a campaign's report. It names the findings, or else gives the judge's reason.
+/// Returns the last line for a campaign's report. It names the findings, or gives the judge's
+/// reason if there are none.
 pub(super) fn last_line(findings: &[Finding], summary: &SuiteRecord) -> String {
     if findings.is_empty() {
         return summary.exit_reason.clone();
@@ -126,9 +134,9 @@ fn page_name(index: usize) -> String {
     if index == 0 { "finding.md".to_string() } else { format!("finding-{}.md", index + 1) }
 }
 
-/// Turns a `group` of failures with one cause into a finding for the report. Each case in the group is one
-/// reason why a run failed. The finding shows one case as its example: the best one whose run still has its
-/// files, or else the most severe.
+/// Turns a `group` of failures with one cause into a finding for the report. Each case in the group
+/// is one reason why a run failed. The finding shows one case as its example: the best case whose
+/// run still has its files, or else the most severe.
 fn describe(
     group: &Group<'_>,
     log: &Log,
@@ -154,7 +162,7 @@ fn describe(
         plans: group.plans().len(),
         run: trial.name.clone(),
         parts: trial.parts.clone(),
-        // A sweep's parts name the exact point.
+        // In a sweep, the parts name the exact stall point.
         plan: if log.header.kind == Kind::Explore {
             trial.sentence.clone()
         } else {
@@ -185,17 +193,19 @@ fn found_image(image: &CrashImage, log: &Log) -> FoundImage {
     }
 }
 
-/// How well a case serves as the example of its finding. The lowest is the best, and earlier fields count more.
+/// How well a case serves as its finding's example. Lower is better, and earlier fields matter
+/// more.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ExampleRank {
-    /// A run with one stall point names the cause, even if one with many has worse symptoms.
+    /// A run with a single stall point pinpoints the cause, even if a run with many points has
+    /// worse symptoms.
     stall_points: usize,
-    /// A crash image repeats exactly, and needs no Splitbrain.
+    /// We prefer a crash image, because it reproduces exactly and doesn't need Splitbrain.
     is_live: bool,
     severity: Severity,
     crash: Option<Crash>,
     fault_classes: usize,
-    /// Whether its plan has failed less than twice.
+    /// Whether the case's plan has failed less than twice.
     is_single: bool,
 }
 
@@ -214,10 +224,11 @@ impl ExampleRank {
     }
 }
 
-/// Returns the runs of the `kept` cases that differ from the shown one, first those with further symptoms.
+/// Returns the runs for the `kept` cases that differ from the `shown` case. Runs with extra
+/// symptoms come first.
 fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     let mut others: Vec<&Case<'_>> = kept.iter().filter(|case| !case.is_like(shown)).collect();
-    // A further symptom can be that of another bug.
+    // An extra symptom may come from a different bug.
     others.sort_by_key(|case| case.symptoms().iter().all(|name| shown.symptoms().contains(name)));
 
     let mut runs = Vec::new();
@@ -232,13 +243,14 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     runs
 }
 
-/// Returns the lines of a run that no passing run has, first those that most runs of its group have.
+/// Returns the shown run's log lines that no passing run has. The lines that occur in the most runs
+/// in its group come first.
 fn telling_lines(group: &Group<'_>, shown: &Case<'_>, log: &Log) -> Vec<String> {
     if !log.trials.iter().any(|trial| trial.result == RunResult::Pass) {
         return Vec::new();
     }
 
-    // A fatal line is quoted as such, and only by its own finding.
+    // Leave out fatal lines. Each is quoted separately, and only by its own finding.
     let mut usual = log_lines::usual_patterns(log);
     usual.extend(log.trials.iter().flat_map(Case::all_of).filter_map(|case| case.line));
 

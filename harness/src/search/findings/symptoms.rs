@@ -1,9 +1,10 @@
-//! Ranks symptoms, and knows which of them one bug shows under different workloads.
+//! Ranks symptoms by severity, and decides which symptoms may be the same bug seen through
+//! different workloads.
 
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_record::{CheckName, Metric, Symptom};
 
-/// The gates that are broken if the store is too slow.
+/// The gates that fail if the store is too slow.
 const TIME_LIMITS: [CheckName; 5] = [
     CheckName::CameBack,
     CheckName::Settled,
@@ -12,18 +13,18 @@ const TIME_LIMITS: [CheckName; 5] = [
     CheckName::Progress,
 ];
 
-/// A class of symptoms. The most severe is the lowest.
+/// A class of symptoms. The most severe class sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Severity {
     /// Acknowledged data is gone, or cannot be read.
     Loss,
-    /// Any other anomaly of the data, such as a duplicate.
+    /// Any other data anomaly, such as a duplicate.
     WrongData,
     /// Transactions depend on each other in a cycle.
     Isolation,
-    /// An answer is older than the guarantee allows.
+    /// A response is older than the guarantee allows.
     Stale,
-    /// An invariant of the status, or a check of the user's.
+    /// A status invariant or one of the user's checks failed.
     Invariant,
     Crash,
     TimeLimit,
@@ -48,9 +49,9 @@ impl Severity {
     }
 }
 
-/// Returns whether two symptoms say the same about a store.
+/// Returns whether two symptoms tell us the same thing about a store.
 pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
-    // A node that does not start is a different problem from one that is slow.
+    // A node that doesn't start is a different problem from a node that is slow.
     let came_back = &Symptom::Check(CheckName::CameBack);
     match Severity::for_symptom(first) {
         _ if first == came_back || second == came_back => first == second,
@@ -59,7 +60,7 @@ pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
     }
 }
 
-/// Returns the name of the anomaly or the gate.
+/// Returns the anomaly's or gate's name.
 pub(super) fn name(symptom: &Symptom) -> String {
     if *symptom == Symptom::Anything { "failure".to_string() } else { symptom.to_string() }
 }

@@ -1,4 +1,4 @@
-//! Tests the conclusions from a log. No process is started.
+//! Tests which findings we derive from a log, without starting any processes.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ fn passed(plan: &str) -> Trial {
     Trial::new(plan.to_string(), RunResult::Pass, String::new())
 }
 
-/// Returns a failed run with these anomalies and gates, the most severe first.
+/// Returns a failed run with these anomalies and gates, most severe first.
 fn failed(plan: &str, symptoms: &str, fault_classes: &[FaultClass]) -> Trial {
     let observation = |name: &str| Observation::new(name.parse().unwrap(), String::new());
     let failure = Failure {
@@ -48,7 +48,7 @@ fn findings(trials: &[Trial]) -> Vec<Finding> {
     from_log(&log(trials), &SuiteDirectory::at(Path::new("no-such-directory")))
 }
 
-/// Returns the shown run and the number of plans of each finding.
+/// Returns each finding's example run and plan count.
 fn summary(trials: &[Trial]) -> Vec<String> {
     findings(trials).iter().map(|one| format!("{} {}", one.run, one.plans)).collect()
 }

@@ -1,8 +1,11 @@
-//! Replay by role: each fault begins at its recorded time, and hits the node that has the role now.
+//! Replay by role: each fault starts at its recorded time, and hits whichever node has the role
+//! now.
 //!
-//! A fault does not wait for a leader again, because elections would make the two runs drift apart.
-//! If no node has the role at that moment, it hits the recorded victim. A fault with a `when`
-//! condition still waits for that condition.
+//! For example, if the recorded run killed the leader n1 at 3.2 s, and n2 leads in the replay, we
+//! kill n2 at 3.2 s. If there is no leader at that moment, we kill the recorded victim, n1.
+//!
+//! A fault doesn't wait for a leader again, because elections would make the two runs drift apart.
+//! A fault with a `when` condition still waits for that condition.
 
 use std::collections::BTreeMap;
 
@@ -16,15 +19,16 @@ use splitbrain_testbed::clock::micros;
 
 use super::ReplayPlan;
 
-/// Returns the plan for a replay: `plan` with its faults at the times in `timings`, which are those of the
-/// recorded run, and renumbered in that order. A fault on a role, such as `leader`, keeps the role; its
-/// recorded victim is only the fallback. If no fault is known to have begun, the plan stays unchanged.
+/// Returns the plan for a replay. We move each fault in `plan` to its recorded time in `timings`,
+/// and renumber the faults in that order. A fault on a role, such as `leader`, keeps the role, and
+/// its recorded victim is only the fallback. If we don't know of any fault that started, the plan
+/// stays unchanged.
 pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming>) -> ReplayPlan {
     if timings.values().all(|timing| timing.requested.is_none()) {
         return ReplayPlan::unchanged(plan);
     }
 
-    // Each fault, with the time at which it begins.
+    // Each fault, with its start time.
     let mut timed = Vec::new();
     let mut notes = Vec::new();
     for fault in &plan.faults {
@@ -33,8 +37,8 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
                 timed.push((*began, as_recorded(fault, *began, victims)));
             }
-            // The remaining faults never began. One that was drawn at random is optional, unless it has a
-            // label, to which other faults may refer.
+            // The remaining faults never started. A randomly drawn fault is optional, unless it has
+            // a label that other faults may refer to.
             _ if fault.drawn && fault.label.is_none() => {
                 notes.push(format!("{skipped} and is left out"))
             }

@@ -1,8 +1,11 @@
-//! Derives the plan of a replay from a recorded run, and compares the two runs.
+//! Derives a replay's plan from a recorded run, and compares the two runs.
 //!
 //! A replay starts the faults at their recorded times and in their recorded order, and chooses the
-//! victims [`by_role`]. A listed fault that never began stays as planned, so that a replay cannot pass
-//! by testing less than the suite says.
+//! victims [`by_role`]. For example, if a kill was planned for 2 s but had to wait for a leader
+//! until 2.4 s, the replay kills the current leader at 2.4 s.
+//!
+//! A listed fault that never started stays as planned, so that a replay cannot pass by testing less
+//! than the suite says.
 
 mod by_role;
 mod recorded;
@@ -27,7 +30,7 @@ use splitbrain_runner::suite::stop::Stop;
 pub struct ReplayPlan {
     /// The plan, with its faults renumbered.
     pub plan: PlannedRun,
-    /// For each fault of the plan, its number in the recorded run.
+    /// For each fault in the plan, its number in the recorded run.
     recorded_ids: Vec<FaultId>,
     /// One line for each difference from the recorded run.
     pub notes: Vec<String>,
@@ -36,7 +39,7 @@ pub struct ReplayPlan {
 impl ReplayPlan {
     /// Plans a replay.
     pub fn new(recorded: &RecordedRun) -> ReplayPlan {
-        // A crash image fixes all that happened before the recovery.
+        // A crash image already determines everything that happened before the recovery.
         if recorded.plan.image().is_some() {
             return ReplayPlan::unchanged(&recorded.plan);
         }
@@ -48,14 +51,14 @@ impl ReplayPlan {
         ReplayPlan { plan: plan.clone(), recorded_ids, notes: Vec::new() }
     }
 
-    /// Returns the runs for `times` replays. With `fresh` each gets a new seed, which changes the
-    /// operations and the choice among followers, but not the times of the faults.
+    /// Returns the runs for `times` replays. With `fresh`, each gets a new seed, which changes the
+    /// operations and the choice of follower, but not the fault times.
     pub fn runs(&self, times: u32, fresh: bool, symptom: &Symptom) -> Vec<PlannedRun> {
         let mut plan = self.plan.clone();
         let mut names = vec![plan.name.clone()];
         if times > 1 {
             names = numbered_names(&plan.name, times).collect();
-            // Only the failure rate is measured, so a run can stop at the proof.
+            // We only measure the failure rate, so a run can stop as soon as the anomaly is proven.
             if let Symptom::Anomaly(kind) = symptom {
                 plan.stop = Stop::once_proven(*kind);
             }
@@ -68,7 +71,7 @@ impl ReplayPlan {
         names.into_iter().map(run).collect()
     }
 
-    /// Pairs the timing of each fault in the recorded run with that in the finished `replay`.
+    /// Pairs each fault's timing in the recorded run with its timing in the finished `replay`.
     pub fn compare(&self, recorded: &RecordedRun, replay: &RunDirectory) -> Vec<ReplayedFault> {
         let timings = schedule::fault_timings(&read_events(&replay.events()).unwrap_or_default());
         let faults = self.plan.faults.iter().zip(&self.recorded_ids);
@@ -83,7 +86,7 @@ impl ReplayPlan {
     }
 }
 
-/// Returns the time from the start of the load to the first operation that shows `symptom`.
+/// Returns how long after the workload started the first operation showed `symptom`.
 pub fn first_anomaly(
     run: &RunRecord,
     directory: &RunDirectory,

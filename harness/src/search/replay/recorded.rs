@@ -1,6 +1,7 @@
-//! Opens a recorded run: its plan, the timing of its faults, and its result.
+//! Opens a recorded run: its plan, its fault timings and its result.
 //!
-//! Only `plan.yaml` is required, so a run from another machine or from a killed harness also opens.
+//! Only `plan.yaml` is required, so we can also open a run that was copied from another machine, or
+//! whose harness was killed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,22 +19,23 @@ use splitbrain_targets::KnownTargets;
 
 use crate::search::from_yaml;
 
-/// A run of an earlier command.
+/// A run that an earlier command recorded.
 #[derive(Clone, Debug)]
 pub struct RecordedRun {
-    /// The directory of the run.
+    /// The run's directory.
     pub directory: RunDirectory,
     /// The plan from `plan.yaml`.
     pub plan: PlannedRun,
-    /// The times and victims of the faults, from `events.jsonl`. Empty if that file is missing.
+    /// Each fault's times and victims, from `events.jsonl`. Empty if that file is missing.
     pub faults: BTreeMap<FaultId, FaultTiming>,
-    /// The entry in the suite's summary. `None` if the directory was copied without it.
+    /// The run's entry in the suite summary, or `None` if the run directory was copied without the
+    /// summary.
     pub record: Option<RunRecord>,
 }
 
 impl RecordedRun {
-    /// Opens the directory of a run, or the run `only` in the directory of a suite. A suite with one
-    /// run needs no name.
+    /// Opens a run directory, or the run named `only` in a suite directory. If the suite has a
+    /// single run, `only` is optional.
     pub fn open(path: &Path, only: Option<&str>, kinds: &KnownTargets) -> anyhow::Result<Self> {
         let directory = find_directory(path, only)?;
 
@@ -54,19 +56,19 @@ impl RecordedRun {
         Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record })
     }
 
-    /// Returns the failure that a repetition must show to count as the same one.
+    /// Returns the symptom that a repetition must show to count as the same failure.
     pub fn symptom(&self) -> Symptom {
         self.record.as_ref().map_or(Symptom::Anything, rate::symptom_of)
     }
 }
 
-/// Returns the directory of the run that `path` and `only` name. It has a plan.
+/// Returns the run directory that `path` and `only` refer to, after checking that it has a plan.
 fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirectory> {
     if !path.exists() {
         return Err(not_a_run(path, "does not exist"));
     }
 
-    // A path such as `.` does not tell the run's name.
+    // A path such as `.` doesn't tell us the run's name.
     let resolved =
         if path.file_name().is_some() { resolve_latest(path) } else { path.canonicalize()? };
     let directory = match SuiteDirectory::open(&resolved) {
@@ -90,13 +92,13 @@ fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
     ))
 }
 
-/// Returns the entry of a run in the summary beside its directory, if there is one.
+/// Returns a run's entry in the summary next to its directory, if there is one.
 fn read_record(directory: &RunDirectory, name: &str) -> Option<RunRecord> {
     let suite = SuiteDirectory::at(directory.path().parent()?);
     suite.read_summary().ok()?.runs.into_iter().find(|run| run.name == name)
 }
 
-/// Returns the run of a suite that has the name `only`, or else its only run.
+/// Returns the suite's run named `only` or, without a name, the suite's single run.
 fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecord> {
     let runs = suite.read_summary()?.runs;
     let selected = match (only, &runs[..]) {
@@ -121,7 +123,7 @@ fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecor
     Err(usage(Diagnostic::new(message, suggest_runs(&runs))))
 }
 
-/// Returns help that lists the runs that did not pass, or all if there are none.
+/// Returns a help text that lists the runs that didn't pass, or all runs if they all passed.
 fn suggest_runs(runs: &[RunRecord]) -> String {
     let failed = runs.iter().filter(|run| run.result != RunResult::Pass);
     let failed: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
@@ -133,8 +135,8 @@ fn suggest_runs(runs: &[RunRecord]) -> String {
     format!("choose one with --only: {}", all.join(", "))
 }
 
-/// Follows a link in the last or the second last component. Reports name the recorded run, and
-/// `latest` will soon point elsewhere.
+/// Follows a symlink in the last or second-to-last path component. Reports name the recorded run by
+/// its path, and `latest` will soon point elsewhere.
 fn resolve_latest(path: &Path) -> PathBuf {
     let follow = |path: &Path| {
         let target = fs::read_link(path).ok()?;

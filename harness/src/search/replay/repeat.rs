@@ -11,16 +11,16 @@ use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::{fingerprint, to_yaml};
 
-/// The replays of one command.
+/// The replays that one command runs.
 pub struct Repetitions<'a> {
-    /// Their plans; at least one.
+    /// One plan per replay. There must be at least one.
     pub plans: &'a [PlannedRun],
-    /// Gets the records so far after each replay, and the time that the last one took.
+    /// Called after each replay, with the records so far and the time that the last replay took.
     pub progress: &'a dyn Fn(&[RunRecord], Micros),
 }
 
 impl Repetitions<'_> {
-    /// Returns the header of their log.
+    /// Returns the header for the campaign log.
     pub fn header(&self) -> Header {
         let first = &self.plans[0];
         let subject = format!("{} replays", self.plans.len());
@@ -32,7 +32,7 @@ impl Repetitions<'_> {
         )
     }
 
-    /// Runs those that are not in the log yet, and returns the summary of all.
+    /// Runs the replays that are not in the log yet, and returns a summary for all replays.
     pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<SuiteRecord> {
         campaign.run(&mut self, Duration::MAX)?;
 

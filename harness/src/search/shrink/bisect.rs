@@ -1,10 +1,12 @@
-//! Finds approximately the smallest value with which a plan still fails.
+//! Finds roughly the smallest value with which a plan still fails.
 //!
-//! It tries the minimum first, because that often fails, and then bisects. It assumes that every
-//! larger value fails too. It stops within a quarter of the answer, because each step costs real
-//! runs.
+//! We try the minimum first, because that often fails too, and then bisect. For example, if a plan
+//! fails with 12 clients, we try 1. If that passes we try 6, and so on.
+//!
+//! We assume that every larger value also fails. Each step costs real runs, so we stop once we are
+//! within 25% of the answer.
 
-/// The state of a bisection.
+/// A bisection in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Bisect {
     floor: u64,
@@ -21,7 +23,7 @@ impl Bisect {
         Bisect { floor, fails, passes: None, pending: None }
     }
 
-    /// Returns the next value to try, or `None` at the end.
+    /// Returns the next value to try, or `None` when we are done.
     pub(super) fn propose(&mut self) -> Option<u64> {
         if self.pending.is_none() {
             self.pending = match self.passes {

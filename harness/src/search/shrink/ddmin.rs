@@ -1,4 +1,8 @@
-//! Delta debugging: finds a minimal subset of a list that still causes a failure.
+//! Delta debugging, which finds a minimal subset of a list that still causes a failure.
+//!
+//! For example, suppose a run has faults 1 to 4, and only fault 3 matters. We try [1, 2], which
+//! passes, and then [3, 4], which fails. We split that in turn, and find that [3] fails on its own.
+//! Finally, we check that the empty list passes.
 //!
 //! This is ddmin from Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
 //! IEEE Transactions on Software Engineering 28 (2002), written as a state machine that the caller
@@ -12,13 +16,13 @@ use std::ops::Range;
 pub(super) struct Ddmin<T> {
     /// The smallest subset known to fail.
     smallest: Vec<T>,
-    /// The number of chunks into which `smallest` is split.
+    /// How many chunks we split `smallest` into.
     granularity: usize,
-    /// The index of the next test: first each chunk alone, then the complement of each.
+    /// The next test's index. We first test each chunk alone, and then each chunk's complement.
     next: usize,
-    /// All subsets proposed so far. None is proposed twice.
+    /// All subsets proposed so far, so that we never propose one twice.
     tested: BTreeSet<Vec<T>>,
-    /// The subset that awaits its answer.
+    /// The subset that is waiting for an answer.
     pending: Option<Subset<T>>,
 }
 
@@ -26,7 +30,7 @@ pub(super) struct Ddmin<T> {
 #[derive(Clone, Debug)]
 struct Subset<T> {
     elements: Vec<T>,
-    /// The granularity to continue with if it fails.
+    /// The granularity to continue with if this subset fails.
     granularity: usize,
 }
 
@@ -36,7 +40,8 @@ impl<T: Clone + Ord> Ddmin<T> {
         Ddmin { smallest: all, granularity: 2, next: 0, tested: BTreeSet::new(), pending: None }
     }
 
-    /// Returns the next subset to try, or `None` at the end. Repeats it until it is answered.
+    /// Returns the next subset to try, or `None` when we are done. Keeps returning the same subset
+    /// until it is answered.
     pub(super) fn propose(&mut self) -> Option<Vec<T>> {
         while self.pending.is_none() {
             let subset = self.next_subset()?;
@@ -57,12 +62,12 @@ impl<T: Clone + Ord> Ddmin<T> {
         }
     }
 
-    /// Returns the next subset of `smallest` to try: first each chunk alone, then everything but each chunk,
-    /// and then the same with twice as many chunks. Returns `None` after chunks of one element. The subset
-    /// may have been tested before.
+    /// Returns the next subset of `smallest` to try: first each chunk alone, then everything but
+    /// each chunk, and then the same again with twice as many chunks. Returns `None` once we have
+    /// tried single-element chunks. The subset may have been tested before.
     ///
-    /// `smallest` is the smallest list known to fail, and `granularity` the number of chunks into which it
-    /// is split. Each subset comes with the granularity to continue with if it fails too.
+    /// `smallest` is the smallest list known to fail, and `granularity` is how many chunks we split
+    /// it into. Each subset comes with the granularity to continue with if it fails too.
     fn next_subset(&mut self) -> Option<Subset<T>> {
         let length = self.smallest.len();
         // The original ddmin assumes that the empty input passes, but a run without faults can fail.
@@ -83,8 +88,8 @@ impl<T: Clone + Ord> Ddmin<T> {
                 return Some(Subset { elements, granularity: 2 });
             }
 
-            // The next `chunks` indices stand for the complements. With two chunks they are skipped, because
-            // each is the other chunk.
+            // The next `chunks` indices stand for the complements. We skip them if there are only
+            // two chunks, because each chunk is then the other's complement.
             if index < 2 * chunks && chunks > 2 {
                 let Range { start, end } = self.chunk(index - chunks, chunks);
                 let elements = [&self.smallest[..start], &self.smallest[end..]].concat();
@@ -99,7 +104,7 @@ impl<T: Clone + Ord> Ddmin<T> {
         }
     }
 
-    /// Returns the positions of one of the `chunks` into which `smallest` is split.
+    /// Returns the range that chunk `index` covers when we split `smallest` into `chunks` pieces.
     fn chunk(&self, index: usize, chunks: usize) -> Range<usize> {
         let length = self.smallest.len();
         index * length / chunks..(index + 1) * length / chunks

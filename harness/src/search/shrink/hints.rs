@@ -1,6 +1,7 @@
-//! Guesses from their timing which faults caused an anomaly. The minimizer tries these first.
+//! Uses timing to guess which faults caused an anomaly. The minimizer tries these guesses first.
 //!
-//! A hint is only a guess, which real runs then confirm or refute.
+//! For example, if a stale read happened at 12 s while only fault 5 was active, we first try fault
+//! 5 alone, and then faults 1 to 5. A hint is only a guess, which real runs then confirm or refute.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{FaultId, FaultRecord, Symptom};
@@ -8,7 +9,7 @@ use splitbrain_runner::run::evaluate::read_history;
 
 use crate::search::replay::RecordedRun;
 
-/// Returns the hints for the earliest anomaly of the symptom's kind. A broken gate gives no hints.
+/// Returns hints for the earliest anomaly that matches the symptom. A broken gate gives no hints.
 pub(super) fn suspect_faults(
     recorded: &RecordedRun,
     symptom: &Symptom,
@@ -26,12 +27,11 @@ pub(super) fn suspect_faults(
     Some(hints(&record.faults, culprit.invoked.at, ended))
 }
 
-/// Returns subsets of the faults to try first, for an anomalous operation that ran from `from` to
-/// `to`.
+/// Returns the fault subsets to try first, for an anomalous operation that ran from `from` to `to`.
 ///
-/// The first has the faults that were active then. If none was, it has the previous fault, whose
-/// heal may have left two leaders, and the next one, because a crash can lose recent writes. The
-/// second adds all earlier faults.
+/// The first subset has the faults that were active during the operation. If there were none, it
+/// has the previous fault, whose heal may have left two leaders, and the next fault, because a
+/// crash can lose recent writes. The second subset adds all earlier faults.
 fn hints(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<Vec<FaultId>> {
     let mut begun: Vec<&FaultRecord> =
         faults.iter().filter(|fault| fault.requested.is_some()).collect();
@@ -50,8 +50,8 @@ fn hints(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<Vec<FaultId>> 
     hints
 }
 
-/// Returns the faults that were active between `from` and `to`, or else the previous and the next one. `begun`
-/// is in the order of the starts.
+/// Returns the faults that were active between `from` and `to`, or else the previous and the next
+/// fault. `begun` must be sorted by start time.
 fn suspects(begun: &[&FaultRecord], from: Micros, to: Micros) -> Vec<FaultId> {
     let (earlier, later) =
         begun.split_at(begun.partition_point(|fault| fault.requested <= Some(to)));

@@ -1,10 +1,12 @@
-//! Proposes ever smaller plans, and learns from the caller whether each one fails.
+//! Proposes smaller and smaller plans, and learns from the caller whether each one fails.
 //!
-//! It first tries each workload alone, cuts the tail of the load and tries the hints. Then it removes
-//! faults by delta debugging, moves them closer together, and reduces duration, clients, keys and rate.
+//! We first try each workload alone, end the workload soon after the last fault, and try the hints.
+//! Then we remove faults by delta debugging, move them closer together, and reduce the duration,
+//! clients, keys and rate. For example, if only a partition at 41 s matters in a one-minute plan
+//! with thirty faults, we end up with that partition alone, near the start of a much shorter run.
 //!
-//! It is pure and deterministic: the same answers lead to the same plans. A search is therefore
-//! resumed by repeating the logged answers.
+//! The minimizer is pure and deterministic: the same answers lead to the same plans. So we can
+//! resume a search by replaying the logged answers.
 
 use std::collections::VecDeque;
 
@@ -21,28 +23,28 @@ use super::reduce;
 pub(super) struct Candidate {
     /// The plan. [`Minimizer::propose`] renumbers its faults.
     pub(super) plan: PlannedRun,
-    /// A short description of the reduction, such as "faults 3 7".
+    /// A short label for the reduction, such as "faults 3 7".
     pub(super) change: String,
 }
 
-/// The state of the search for the smallest failing plan.
+/// A search for the smallest failing plan.
 #[derive(Clone, Debug)]
 pub(super) struct Minimizer {
     /// The smallest plan known to fail. Its faults keep their original numbers.
     best: PlannedRun,
     pass: Pass,
-    /// Subsets of the faults to try first.
+    /// Fault subsets to try first.
     hints: VecDeque<Vec<FaultId>>,
-    /// Whether the load may end soon after the last fault.
+    /// Whether the workload may end soon after the last fault.
     cut_tails: bool,
-    /// The candidate that awaits its answer. Its faults keep their original numbers.
+    /// The candidate that is waiting for an answer. Its faults keep their original numbers.
     pending: Option<Candidate>,
 }
 
-/// The dimension that is being reduced. The passes run in this order.
+/// What we are currently reducing. The passes run in this order.
 #[derive(Clone, Debug)]
 enum Pass {
-    /// With the plans for single workloads that are still to be tried.
+    /// Tries each workload alone. Holds the single-workload plans that we have yet to try.
     Workloads(VecDeque<PlannedRun>),
     Tail,
     Hints,
@@ -57,8 +59,8 @@ enum Pass {
 }
 
 impl Minimizer {
-    /// Starts from a plan that is known to fail. `hints` are suspected subsets of its faults. They
-    /// are tried early, and a wrong one costs one trial.
+    /// Starts from a plan that is known to fail. `hints` are subsets of its faults that we suspect.
+    /// We try them early, and a wrong hint only costs one trial.
     pub(super) fn new(plan: PlannedRun, hints: Vec<Vec<FaultId>>) -> Minimizer {
         let hints = hints.into_iter().filter(|hint| hint.len() < plan.faults.len()).collect();
         let alone = if plan.alongside.is_empty() { Vec::new() } else { plan.by_workload() };
@@ -71,7 +73,8 @@ impl Minimizer {
         reduce::numbered(&self.best)
     }
 
-    /// Returns the next plan to try, or `None` at the end. Repeats it until it is answered.
+    /// Returns the next plan to try, or `None` when we are done. Keeps returning the same plan
+    /// until it is answered.
     pub(super) fn propose(&mut self) -> Option<Candidate> {
         while self.pending.is_none() && !matches!(self.pass, Pass::Done) {
             self.pending = self.next_candidate();
@@ -109,8 +112,9 @@ impl Minimizer {
         }
     }
 
-    /// Returns the next smaller plan to try in the current pass; `None` if that pass has no more. Each pass
-    /// reduces one property of `best`, the smallest plan that is known to fail.
+    /// Returns the next smaller plan to try in the current pass, or `None` if the pass is
+    /// exhausted. Each pass reduces one property of `best`, the smallest plan that is known to
+    /// fail.
     fn next_candidate(&mut self) -> Option<Candidate> {
         let best = &self.best;
         match &mut self.pass {
@@ -118,11 +122,11 @@ impl Minimizer {
                 let plan = untried.pop_front()?;
                 Some(Candidate { change: format!("only {}", plan.workload.name()), plan })
             }
-            // End the load soon after the last fault.
+            // End the workload soon after the last fault.
             Pass::Tail => self.without_tail(),
-            // Keep only the faults that are suspected because of their timing in the recorded run.
+            // Keep only the faults that we suspect from their timing in the recorded run.
             Pass::Hints => self.next_hint(),
-            // Shorten the gaps between the faults, once before and once after the pass `Faults`.
+            // Shorten the gaps between the faults, once before and once after the `Faults` pass.
             Pass::CloserBefore | Pass::CloserAfter => self.closer(),
             Pass::Faults(ddmin) => {
                 let faults = ddmin.propose()?;
@@ -153,7 +157,8 @@ impl Minimizer {
         }
     }
 
-    /// Returns the best plan with a load that ends soon after its last fault, if that saves enough.
+    /// Returns the best plan with its workload ending soon after the last fault, if that saves
+    /// enough time.
     fn without_tail(&self) -> Option<Candidate> {
         let plan = reduce::without_tail(&self.best);
         if !saves_enough(self.best.duration, plan.duration) {
@@ -162,7 +167,7 @@ impl Minimizer {
         Some(Candidate { change: format!("load ends at {}", plan.duration), plan })
     }
 
-    /// Returns the best plan with only the faults of the next hint.
+    /// Returns the best plan with only the next hint's faults.
     fn next_hint(&mut self) -> Option<Candidate> {
         let hint = self.hints.pop_front()?;
         let mut plan = self.with_faults(&hint);
@@ -172,7 +177,8 @@ impl Minimizer {
         Some(Candidate { plan, change: list_faults(&hint) })
     }
 
-    /// Returns the best plan with its faults closer together, if that is allowed and saves enough.
+    /// Returns the best plan with its faults closer together, if that is allowed and saves enough
+    /// time.
     fn closer(&self) -> Option<Candidate> {
         let plan = reduce::closer(&self.best);
         if !self.cut_tails || !saves_enough(self.best.duration, plan.duration) {
@@ -181,7 +187,7 @@ impl Minimizer {
         Some(Candidate { change: format!("faults closer, load {}", plan.duration), plan })
     }
 
-    /// Returns the pass that follows the current, exhausted one.
+    /// Returns the pass to run once the current pass is exhausted.
     fn next_pass(&self) -> Pass {
         let best = &self.best;
         match &self.pass {
@@ -214,7 +220,7 @@ fn bisect_duration(plan: &PlannedRun) -> Bisect {
     Bisect::new(reduce::shortest(plan).as_millis().into(), plan.duration.as_millis().into())
 }
 
-/// Returns whether a shorter load saves at least a tenth, and so is worth a trial.
+/// Returns whether a shorter duration saves at least 10%, which makes it worth a trial.
 fn saves_enough(before: Time, after: Time) -> bool {
     u64::from(after.as_millis()) * 10 <= u64::from(before.as_millis()) * 9
 }

@@ -1,8 +1,13 @@
-//! Shrinks a failing plan to the smallest one that still fails in the same way.
+//! Shrinks a failing plan to the smallest plan that still fails in the same way.
 //!
-//! The [`Minimizer`] proposes smaller plans and is pure. This module runs each of them until a
-//! sequential test decides whether it fails. The smallest plan so far is always in `shrunk.yaml`,
-//! and the log of the campaign lets an interrupted search continue.
+//! The [`Minimizer`] is pure, and only proposes smaller plans. This module runs each proposal until
+//! a sequential test decides whether it fails. For example, if the original plan loses a write in
+//! half its runs, one pass doesn't rule out a candidate, so we rerun it until we can tell whether
+//! it fails about as often. At the end we run the result ten more times to measure its failure
+//! rate.
+//!
+//! The smallest plan so far is always in `shrunk.yaml`, and the campaign log lets us resume an
+//! interrupted search.
 
 mod bisect;
 mod ddmin;
@@ -39,16 +44,16 @@ use minimizer::{Candidate, Minimizer};
 use sample::FailureSample;
 use sequential_test::SequentialTest;
 
-/// The number of failures of the original plan that suffice to estimate its failure rate.
+/// How many failures we need to estimate the original plan's failure rate.
 const ORIGINAL_FAILURES: u64 = 3;
 
-/// The maximum number of runs of the original plan. A rarer failure would take hours to shrink.
+/// How many times we run the original plan at most. A rarer failure would take hours to shrink.
 const ORIGINAL_RUNS: u64 = 10;
 
-/// The number of runs that measure the failure rate of the result.
+/// How many runs we use to measure the result's failure rate.
 const RESULT_RUNS: u64 = 10;
 
-/// The share of the budget for the search. The rest is for measuring the result.
+/// The fraction of our budget that goes to the search. We use the rest to measure the result.
 const SEARCH_SHARE: f64 = 0.8;
 
 /// A recorded failure to shrink.
@@ -56,21 +61,21 @@ pub struct RecordedFailure {
     recorded: RecordedRun,
     /// The anomaly or gate that a smaller plan must reproduce.
     pub symptom: Symptom,
-    /// The recorded plan, without the checks that do not concern the symptom.
+    /// The recorded plan, without the checks that are irrelevant to the symptom.
     pub plan: PlannedRun,
 }
 
-/// A step of the search, to be shown to the user.
+/// A search step to show to the user.
 pub enum Progress<'a> {
-    /// The failure rate of the original plan was measured.
+    /// We measured the original plan's failure rate.
     Original(HitRate),
-    /// A smaller plan was tried.
+    /// We tried a smaller plan.
     Step(ShrinkStep<'a>),
     /// The result never failed again, so the search falls back to the previous plan.
     Fallback(HitRate),
 }
 
-/// The result of a search.
+/// How a search ended.
 pub enum Outcome {
     /// The original plan did not fail in this many runs.
     NotReproduced(u64),
@@ -78,7 +83,7 @@ pub enum Outcome {
     Finished(Box<ShrinkReport>, ExitCode),
 }
 
-/// The reason why the search stopped proposing plans.
+/// Why the search stopped proposing plans.
 #[derive(Clone, Copy, PartialEq)]
 enum End {
     Minimal,
@@ -97,7 +102,7 @@ impl End {
 }
 
 impl RecordedFailure {
-    /// Prepares to shrink a run. Refuses a run that passed.
+    /// Prepares to shrink a run. Rejects a run that passed.
     pub fn new(recorded: RecordedRun) -> anyhow::Result<RecordedFailure> {
         let symptom = recorded.symptom();
         // A plan with fewer faults cannot meet the coverage requirements.
@@ -123,13 +128,14 @@ impl RecordedFailure {
         Ok(RecordedFailure { recorded, symptom, plan })
     }
 
-    /// Returns the header of the log.
+    /// Returns the header for the campaign log.
     pub fn header(&self) -> Header {
         let subject = format!("shrinking {}", self.plan.name);
         Header::new(Kind::Shrink, subject, fingerprint(&to_yaml(&self.plan)), self.plan.seed)
     }
 
-    /// Searches for a smaller plan. No run but the first starts after `budget`.
+    /// Searches for a smaller plan. Apart from the first run, no run starts after `budget` is
+    /// spent.
     pub fn shrink(
         &self,
         mut campaign: Campaign<'_>,
@@ -162,12 +168,12 @@ struct Shrinker<'a> {
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
     steps: u64,
-    /// A failed run of the smallest plan so far. All other runs are removed.
+    /// A failed run for the smallest plan so far. We remove all other runs.
     example: Option<RunDirectory>,
 }
 
 impl Shrinker<'_> {
-    /// Measures the original plan, searches for a smaller one, and measures that.
+    /// Measures the original plan, searches for a smaller plan, and measures the result.
     fn run(mut self) -> anyhow::Result<Outcome> {
         let before = self.measure_original()?;
         let Some(rate) = before.fraction().filter(|rate| *rate > 0.0) else {
@@ -179,8 +185,8 @@ impl Shrinker<'_> {
         self.conclude(before, confirmed, end)
     }
 
-    /// Tests the plans of the minimizer. Returns those that fail about as often as `rate`, the smallest last,
-    /// and the reason why the search has ended.
+    /// Tests the minimizer's proposals. Returns the plans that fail about as often as `rate`,
+    /// smallest last, along with the reason why the search ended.
     fn minimize(&mut self, rate: f64) -> anyhow::Result<(Vec<PlannedRun>, End)> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
         let hints = hints::suspect_faults(recorded, symptom).unwrap_or_default();
@@ -206,8 +212,8 @@ impl Shrinker<'_> {
         Ok((accepted, End::Minimal))
     }
 
-    /// Writes the smallest plan, and returns the report. `confirmed` is that plan with its failure rate, unless
-    /// it is the original one, whose rate is `before`.
+    /// Writes the smallest plan, and returns the report. `confirmed` is that plan with its failure
+    /// rate, or `None` if we found nothing smaller than the original plan, whose rate is `before`.
     fn conclude(
         self,
         before: HitRate,
@@ -222,7 +228,7 @@ impl Shrinker<'_> {
         } else if confirmed.is_some() {
             "a smaller plan also fails"
         } else if end == End::Minimal {
-            // The search ran to its end, and no smaller plan fails as often.
+            // The search finished, and no smaller plan fails as often.
             end.describe()
         } else {
             "no smaller plan was found in time"
@@ -285,7 +291,7 @@ impl Shrinker<'_> {
         };
         let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut is_decided)?;
 
-        // A plan that was given up counts as one that does not fail.
+        // If we gave up on a plan, we treat it as not failing.
         let answer = decision.or(sample.given_up.map(|_| false));
         match (answer, sample.example) {
             (Some(true), example) => self.replace_example(example)?,
@@ -304,8 +310,8 @@ impl Shrinker<'_> {
         Ok(answer)
     }
 
-    /// Measures the failure rate of the last accepted plan, and returns both. A plan that never
-    /// fails again was accepted by mistake, so the one before it is tried.
+    /// Measures the last accepted plan's failure rate, and returns the plan and the rate. If the
+    /// plan never fails again, we accepted it by mistake, so we try the previous plan.
     fn confirm(
         &mut self,
         mut accepted: Vec<PlannedRun>,
@@ -334,7 +340,7 @@ impl Shrinker<'_> {
         sample::take(&mut self.campaign, plan, &self.failure.symptom, deadline, enough)
     }
 
-    /// Takes a new example, if there is one, and removes the files of the old one.
+    /// Switches to a new example, if there is one, and removes the old example's files.
     fn replace_example(&mut self, example: Option<RunDirectory>) -> anyhow::Result<()> {
         if let Some(example) = example
             && let Some(old) = self.example.replace(example)
@@ -363,7 +369,7 @@ impl Shrinker<'_> {
     }
 }
 
-/// Returns the name of each dimension of a plan, with its value before and after shrinking.
+/// Returns each plan dimension's name, with its value before and after shrinking.
 fn compare(before: &PlannedRun, after: &PlannedRun) -> Vec<(&'static str, String, String)> {
     let row = |name, value: fn(&PlannedRun) -> String| (name, value(before), value(after));
     vec![

@@ -1,5 +1,5 @@
-//! Pure transformations that make a plan smaller: fewer faults, closer together, a shorter load,
-//! fewer clients, keys and operations.
+//! Pure transformations that make a plan smaller: fewer faults, shorter gaps between them, a
+//! shorter workload, and fewer clients, keys and operations.
 
 use serde_json::Value;
 use splitbrain_config::units::{Rate, Time};
@@ -7,11 +7,11 @@ use splitbrain_record::FaultId;
 use splitbrain_runner::suite::limits;
 use splitbrain_runner::suite::plan::{End, PlannedFault, PlannedRun, Start};
 
-/// The gap between two faults after moving them together: time for an election, and for writes that
-/// the second fault can lose.
+/// The gap that we leave between two faults when we move them together. It allows time for an
+/// election, and for writes that the second fault can lose.
 const GAP: Time = Time::from_secs(1);
 
-/// The minimum time between the start of the last fault and the end of the load.
+/// How long the workload must continue after the last fault starts.
 const ACTIVE_MIN: Time = Time::from_millis(200);
 
 /// Keeps only the given faults.
@@ -20,7 +20,7 @@ pub(super) fn keep(plan: &PlannedRun, faults: &[FaultId]) -> PlannedRun {
     PlannedRun { faults: kept.collect(), ..plan.clone() }
 }
 
-/// Ends the load soon after the last fault.
+/// Ends the workload soon after the last fault.
 pub(super) fn without_tail(plan: &PlannedRun) -> PlannedRun {
     let latest_end = plan.faults.iter().map(latest_end).max().unwrap_or(Time::ZERO);
     let duration = latest_end.max(limits::LEAD_IN).plus(limits::TAIL);
@@ -36,7 +36,8 @@ pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
     let mut allowed_gap = limits::LEAD_IN;
     let mut shift = Time::ZERO;
     for fault in &mut faults {
-        // Whatever exceeds the allowed gap moves this fault and all later ones forward.
+        // If the gap is longer than allowed, we move this fault and all later faults earlier by the
+        // excess.
         let gap = fault.start.earliest().minus(busy_until);
         shift = shift.plus(gap.minus(allowed_gap));
         busy_until = busy_until.max(latest_end(fault));
@@ -48,7 +49,7 @@ pub(super) fn closer(plan: &PlannedRun) -> PlannedRun {
     without_tail(&PlannedRun { faults, ..plan.clone() })
 }
 
-/// Sets the duration of the load, and limits the length of each fault to it.
+/// Sets the workload's duration, and limits each fault's length to it.
 pub(super) fn with_duration(plan: &PlannedRun, duration: Time) -> PlannedRun {
     let mut plan = PlannedRun { duration, ..plan.clone() };
     for fault in &mut plan.faults {
@@ -61,7 +62,7 @@ pub(super) fn with_duration(plan: &PlannedRun, duration: Time) -> PlannedRun {
     plan
 }
 
-/// Returns the shortest load in which every fault can take effect.
+/// Returns the shortest duration in which every fault can take effect.
 pub(super) fn shortest(plan: &PlannedRun) -> Time {
     let least = |fault: &PlannedFault| {
         let turns = fault.fault.min_duration(plan.target.nodes);
@@ -79,7 +80,7 @@ pub(super) fn with_rate(plan: &PlannedRun, rate: u32) -> PlannedRun {
     PlannedRun { rate: Rate::PerSecond(rate), ..plan.clone() }
 }
 
-/// Returns the number of keys of the workload, if it has that parameter.
+/// Returns the workload's key count, if it has that parameter.
 pub(super) fn keys(plan: &PlannedRun) -> Option<u64> {
     let mut workload = serde_json::to_value(&plan.workload).ok()?;
     keys_in(&mut workload)?.as_u64()
@@ -93,12 +94,12 @@ pub(super) fn with_keys(plan: &PlannedRun, keys: u64) -> Option<PlannedRun> {
     Some(PlannedRun { workload, ..plan.clone() })
 }
 
-/// Finds the parameter `keys` in a serialized workload. All workloads use this name.
+/// Finds the `keys` parameter in a serialized workload. All workloads use this name.
 fn keys_in(workload: &mut Value) -> Option<&mut Value> {
     workload.as_object_mut()?.values_mut().next()?.get_mut("keys")
 }
 
-/// Sorts the faults by their start and numbers them from one.
+/// Sorts the faults by start time and numbers them from one.
 pub(super) fn numbered(plan: &PlannedRun) -> PlannedRun {
     let mut plan = plan.clone();
     plan.faults.sort_by_key(|fault| fault.start.earliest());

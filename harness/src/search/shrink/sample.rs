@@ -1,7 +1,7 @@
-//! Runs one candidate of `shrink` until it is clear enough how often it fails.
+//! Runs one `shrink` candidate until we know well enough how often it fails.
 //!
-//! Runs that are in the log count first. The minimizer is deterministic, so a resumed search gets the same
-//! answers, and soon continues where it ended.
+//! We count the runs that are already in the log first. The minimizer is deterministic, so a
+//! resumed search gets the same answers, and quickly gets back to where it stopped.
 
 use std::time::Duration;
 
@@ -15,22 +15,22 @@ use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::{fingerprint, to_yaml};
 
-/// The number of consecutive undecided runs after which a plan is given up.
+/// We give up on a plan after this many undecided runs in a row.
 const UNDECIDED_MAX: u32 = 3;
 
-/// The results of several runs of one plan.
+/// The results from running one plan several times.
 #[derive(Default)]
 pub(super) struct FailureSample {
     pub failures: HitRate,
     /// The first run that failed.
     pub example: Option<RunDirectory>,
-    /// The reason of the last run, if the plan was given up after too many undecided runs.
+    /// If we gave up after too many undecided runs, the last run's reason.
     pub given_up: Option<String>,
     undecided_in_a_row: u32,
 }
 
-/// Runs a plan until `is_enough` returns true or `deadline` has passed. After each decided run, `is_enough` gets
-/// the failures so far and whether that run showed `symptom`.
+/// Runs a plan until `is_enough` returns true or `deadline` passes. After each decided run, we call
+/// `is_enough` with the failures so far and whether that run showed `symptom`.
 pub(super) fn take(
     campaign: &mut Campaign<'_>,
     plan: PlannedRun,
@@ -65,7 +65,7 @@ impl Strategy for Sampler<'_> {
     }
 
     fn assess(&mut self, _log: &Log, run: &mut FinishedRun) -> Files {
-        // A plan that has become too small to test anything has lost the failure.
+        // If a plan has become too small to test anything, we count it as no longer failing.
         run.trial.result = match rate::was_observed(self.symptom, &run.record) {
             Some(true) => RunResult::Fail,
             Some(false) => RunResult::Pass,

@@ -1,21 +1,21 @@
 //! Decides from repeated runs whether a plan still fails, when the failure is not deterministic.
 //!
 //! This is Wald's sequential probability ratio test ("Sequential Tests of Statistical Hypotheses",
-//! Annals of Mathematical Statistics 16, 1945) between a required failure rate and a much lower
-//! one. It accepts a plan that always fails after one run, and rejects one that never fails after
-//! two. Ruling out a failure rate of a quarter takes about ten runs.
+//! Annals of Mathematical Statistics 16, 1945), which weighs a required failure rate against a much
+//! lower one. For example, if the original plan always fails, we accept a candidate after one
+//! failure, and reject it after two passes. Ruling out a failure rate of 25% takes about ten runs.
 
-/// The share of the original failure rate that a smaller plan must reach. With 1, a plan as good as
-/// the original would be rejected half the time.
+/// A smaller plan must reach this fraction of the original failure rate. With 1, we would reject a
+/// plan as good as the original half the time.
 const REQUIRED_SHARE: f64 = 0.8;
 
-/// The upper limit of the required rate.
+/// The upper limit for the required rate.
 const REQUIRED_MAX: f64 = 0.9;
 
-/// The lower limit of the required rate. Below it, one test would take hundreds of runs.
+/// The lower limit for the required rate. Below it, one test would take hundreds of runs.
 const REQUIRED_MIN: f64 = 0.05;
 
-/// The ratio between the required rate and the rate of the alternative hypothesis.
+/// The ratio between the required rate and the alternative hypothesis's rate.
 const RATE_RATIO: f64 = 6.0;
 
 /// The nominal probability of each error: rejecting a good plan, which makes the result larger, and
@@ -23,28 +23,28 @@ const RATE_RATIO: f64 = 6.0;
 /// probabilities are below `ERROR / (1 - ERROR)`, or 18 %.
 const ERROR: f64 = 0.15;
 
-/// The number of runs after which a plan is rejected. The test can take long if the true rate is
-/// between the two hypotheses.
+/// We reject a plan after this many runs. The test can otherwise take a long time if the true rate
+/// lies between the two hypotheses.
 const RUNS_MAX: u32 = 100;
 
-/// The test of one plan.
+/// A sequential test for one plan.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SequentialTest {
     required: f64,
-    /// The log-likelihood ratio of the runs so far.
+    /// The log-likelihood ratio for the runs so far.
     log_ratio: f64,
     runs: u32,
 }
 
 impl SequentialTest {
-    /// Starts a test against the failure rate of the original plan, from 0 to 1.
+    /// Starts a test against the original plan's failure rate, from 0 to 1.
     pub(super) fn new(original: f64) -> SequentialTest {
         let required = (original * REQUIRED_SHARE).clamp(REQUIRED_MIN, REQUIRED_MAX);
         SequentialTest { required, log_ratio: 0.0, runs: 0 }
     }
 
-    /// Adds the outcome of one run. Once the test has decided, returns whether the plan fails often
-    /// enough.
+    /// Adds one run's outcome. Once the test reaches a decision, returns whether the plan fails
+    /// often enough.
     pub(super) fn observe(&mut self, failed: bool) -> Option<bool> {
         let too_rare = self.required / RATE_RATIO;
         self.runs += 1;
@@ -72,8 +72,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the share of tests that accept a plan with failure rate `rate`, and their mean
-    /// number of runs.
+    /// Returns the fraction of tests that accept a plan with failure rate `rate`, and the mean
+    /// number of runs per test.
     fn accepted(original: f64, rate: f64) -> (f64, f64) {
         let mut rng = Seed(11).stream("trials");
         let (mut accepted, mut runs) = (0.0, 0.0);

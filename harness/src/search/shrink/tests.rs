@@ -1,4 +1,4 @@
-//! Tests of the minimizer against deterministic and random oracles.
+//! Tests the minimizer against deterministic and random oracles.
 
 use rand::RngExt;
 use splitbrain_config::units::Time;
@@ -10,7 +10,7 @@ use splitbrain_runner::suite::testing::kinds;
 
 use super::{Minimizer, SequentialTest, reduce};
 
-/// Returns a plan of one minute with thirty faults, of which every fifth is a partition.
+/// Returns a one-minute plan with thirty faults. Every fifth fault is a partition.
 fn thirty() -> PlannedRun {
     let faults: String = (0..30)
         .map(|number| {
@@ -100,7 +100,7 @@ fn a_right_hint_saves_trials_and_a_wrong_one_costs_one() {
 
 #[test]
 fn everything_that_the_failure_needs_is_kept() {
-    // Three partitions, six clients, two keys and six seconds of load are needed.
+    // The failure needs three partitions, six clients, two keys and a six-second workload.
     let fails = |plan: &PlannedRun| {
         partitions(plan) >= 3
             && plan.clients >= 6
@@ -164,7 +164,7 @@ fn searches_with_the_same_answers_propose_the_same_plans() {
 
 #[test]
 fn a_random_failure_nearly_always_shrinks_to_its_cause() {
-    // Fails in three runs of ten when there is a partition, never without.
+    // The plan fails in three out of ten runs if it has a partition, and never otherwise.
     let rate = 0.3;
     let mut rng = Seed(3).stream("oracle");
     let (mut small, mut runs) = (0, 0);

@@ -1,4 +1,5 @@
-//! Sweeps over stall points: learns which functions run under load, and stalls a thread at each.
+//! The stall point sweep, which learns which functions run under load and stalls a thread at each
+//! one.
 //!
 //! ```text
 //! preparation.rs          points.rs         stalls.rs
@@ -6,7 +7,11 @@
 //! measure the failover
 //! ```
 //!
-//! Every run is an ordinary one with `stall` faults, so it is judged and replayed like any other.
+//! For example, say the leader checks its lease and then calls `read_local`. We stall it at that
+//! function until another node has taken over and acknowledged new writes. If the old leader then
+//! returns its old value, we have found a stale read.
+//!
+//! Every run is an ordinary run with `stall` faults, so we judge and replay it like any other.
 
 mod plans;
 mod points;
@@ -35,20 +40,21 @@ use super::campaign::trial::Trial;
 use super::findings;
 use super::subject::Subject;
 
-/// A pass allows one in this many points to be out of reach. Some functions run only at the first leader.
+/// A sweep can still pass if one in this many points is never reached. Some functions only run on
+/// the first leader.
 const UNREACHED_ONE_IN: usize = 10;
 
-/// The extent of a sweep.
+/// What a sweep covers.
 pub struct Scope {
     /// The functions to try; all if empty.
     pub functions: Vec<FunctionPattern>,
-    /// How often each point is tried; `None` for as often as the budget allows.
+    /// How many times to try each point, or `None` for as often as the budget allows.
     pub rounds: Option<u32>,
-    /// The share of the points that this machine tries.
+    /// This machine's share, if the sweep is split across machines.
     pub part: Option<Part>,
-    /// The time after which the sweep ends.
+    /// The time limit for the sweep.
     pub budget: Duration,
-    /// Whether the first finding ends the sweep, once its function is known.
+    /// Whether to stop at the first finding, once we know which function caused it.
     pub until_failure: bool,
 }
 
@@ -61,11 +67,11 @@ pub struct StallSweep<'a> {
 }
 
 impl<'a> StallSweep<'a> {
-    /// Prepares a sweep. `progress` gets each finished run.
+    /// Prepares a sweep. We call `progress` with each finished run.
     ///
     /// # Errors
     ///
-    /// If the store does not support stalls, or guarantees nothing under them.
+    /// Fails if the store does not support stalls, or guarantees nothing under them.
     pub fn new(
         subject: &'a Subject,
         scope: Scope,
@@ -74,19 +80,20 @@ impl<'a> StallSweep<'a> {
         Ok(StallSweep { subject, planner: Planner::new(subject)?, scope, progress })
     }
 
-    /// Returns a plan with the target and the needs of all runs.
+    /// Returns a representative plan, which has the same target and requirements as all the sweep's
+    /// runs.
     pub fn example(&self) -> &PlannedRun {
         &self.planner.example
     }
 
-    /// Returns the header of its log.
+    /// Returns the header for the campaign log.
     pub fn header(&self, seed: Seed) -> Header {
         let fingerprint = self.subject.fingerprint(&format!("{:?}", self.scope.functions));
         Header::new(Kind::StallSweep, self.planner.variant.describe(), fingerprint, seed)
             .with_part(self.scope.part)
     }
 
-    /// Records the functions, and tries them.
+    /// Records which functions run under load, and then stalls at each of them.
     pub fn run(&self, mut campaign: Campaign<'_>) -> anyhow::Result<StallSweepReport> {
         campaign.save_unfinished(campaign.log.empty_plan())?;
         campaign.run(&mut Preparation::new(self)?, self.scope.budget)?;
@@ -98,7 +105,8 @@ impl<'a> StallSweep<'a> {
         let mut points =
             points::from_recording(&recorded, &self.planner.victims, &self.scope, seed);
 
-        // A part can be empty although others are not, and then has nothing to doubt.
+        // One machine's share can be empty while the others are not. That is no reason to call it
+        // undecided.
         let is_any_selected = !points.is_empty();
         if let Some(part) = self.scope.part {
             points.retain(|point| part.has_name(&point.to_string()));
@@ -111,7 +119,7 @@ impl<'a> StallSweep<'a> {
         self.conclude(&campaign, &points, is_any_selected, notes)
     }
 
-    /// Shows a finished run, and saves a summary that does not pass if this process is killed.
+    /// Shows a finished run. Also saves a summary that cannot pass, in case this process is killed.
     fn announce(&self, campaign: &Campaign<'_>, trial: &Trial) -> anyhow::Result<()> {
         let parts = points::summary(&trial.parts);
         (self.progress)(&ExploreStep { plan: &parts.join(", "), ..trial.to_step() });
@@ -137,9 +145,9 @@ impl<'a> StallSweep<'a> {
         notes
     }
 
-    /// Ends a sweep over stall points: writes the summary, the list of points and the pages of the
-    /// findings, and returns the report. `points` is this machine's share under `--part`, which may be
-    /// empty. `is_any_selected` is whether the whole sweep has a point.
+    /// Finishes a sweep: writes the summary, the point list and each finding's page, and returns
+    /// the report. `points` is this machine's share under `--part`, which may be empty.
+    /// `is_any_selected` says whether the sweep as a whole has any points.
     fn conclude(
         &self,
         campaign: &Campaign<'_>,
@@ -178,8 +186,8 @@ impl<'a> StallSweep<'a> {
     }
 }
 
-/// Returns what a sweep must show: the store passes without faults, and with a stall at each point that its
-/// threads reach.
+/// Returns what a sweep must show: that the store passes without faults, and with a stall at each
+/// point that its threads reach.
 fn suite_plan(log: &Log, points: &[Point], is_any_selected: bool) -> SuitePlan {
     let mut plan = log.empty_plan();
     plan.add_goal(preparation::recording_goal(log));

@@ -1,4 +1,4 @@
-//! The plans of a sweep over stall points.
+//! Builds the plans for a stall point sweep.
 
 use serde_json::{Value as Json, json};
 use splitbrain_config::from_json;
@@ -15,29 +15,30 @@ use super::points::{Point, Victim};
 use crate::search::subject::{Subject, Variant};
 use crate::search::{exception, from_yaml};
 
-/// The load of each workload.
+/// The client count and operation rate for each workload.
 const CLIENTS: u16 = 12;
 const RATE: Rate = Rate::PerSecond(60);
 
-/// The timeout of the clients. It is short, so that they leave a stalled leader for its successor.
+/// The client timeout. It is short, so that clients leave a stalled leader for its successor.
 const TIMEOUT: Time = Time::from_millis(500);
 
-/// The longest recording. It ends as soon as it has the functions.
+/// The time limit for the recording, which ends as soon as it has found the functions.
 const RECORDING_MAX: Time = Time::from_secs(120);
 
-/// The longest wait for another leader.
+/// How long we wait for another leader at most.
 const FAILOVER_MAX: Time = Time::from_secs(20);
 
-/// The time that a new leader has to acknowledge writes, before the old one returns.
+/// How long a new leader gets to acknowledge writes before the old leader resumes.
 const AFTER_FAILOVER: Time = Time::from_millis(400);
 
-/// The length of a stall in a store that shows no failover.
+/// How long a stall lasts if the store shows no failover.
 const WITHOUT_FAILOVER: Time = Time::from_secs(1);
 
-/// The acknowledged writes before each fault, which show that the store serves again.
+/// How many acknowledged writes we wait for before each fault, to know that the store is serving
+/// again.
 const WRITES_BETWEEN: u32 = 8;
 
-/// The time that a run allows for each stall besides its length: to reach the function, and to recover.
+/// The extra time that we allow per stall, for reaching the function and for recovering.
 const TIME_AROUND: Time = Time::from_secs(5);
 
 /// Returns how long the other threads are frozen.
@@ -45,15 +46,16 @@ pub(super) fn length_of_stall(failover: Option<Time>) -> Time {
     failover.map_or(WITHOUT_FAILOVER, |failover| failover.plus(AFTER_FAILOVER))
 }
 
-/// Builds the plans for one guarantee of a store: the first that is about a cluster, or else the first.
+/// Builds the plans for one of a store's guarantees. We use the first guarantee with several nodes,
+/// or else the first guarantee.
 pub(super) struct Planner<'a> {
     subject: &'a Subject,
     pub variant: &'a Variant,
-    /// The roles that are stalled; at least one.
+    /// The roles that we stall. There is at least one.
     pub victims: Vec<Victim>,
-    /// A sentence on each role that is not.
+    /// A sentence for each role that we don't stall, saying why.
     pub left_out: Vec<String>,
-    /// Some plan with a stall.
+    /// An example plan with a stall.
     pub example: PlannedRun,
 }
 
@@ -83,14 +85,14 @@ impl<'a> Planner<'a> {
             return Err(usage(format!("--stall-points: {}", planner.left_out.join(" "))));
         };
 
-        // Planning one stall now reports an invalid plan early. Any function will do, and the length is
-        // the default for a store that shows no failover.
+        // Plan one stall now, so that we report an invalid plan early. Any function will do, and we
+        // use the default length for a store without failover.
         let point = Point { victim, function: "main".to_string() };
         planner.example = planner.stalls("example", &[point], WITHOUT_FAILOVER)?;
         Ok(planner)
     }
 
-    /// Returns whether a stall of the leader can cause a failover.
+    /// Returns whether stalling the leader can cause a failover.
     pub(super) fn has_failover(&self) -> bool {
         self.victims.contains(&Victim::Leader) && self.example.target.nodes > 1
     }
@@ -114,7 +116,7 @@ impl<'a> Planner<'a> {
         self.plan(name, FAILOVER_MAX.plus(TIME_AROUND), vec![json!({ "pause": pause })])
     }
 
-    /// Returns a run that stalls at each of the points in turn.
+    /// Returns a run that stalls at each point in turn.
     pub(super) fn stalls(
         &self,
         name: &str,
@@ -137,8 +139,8 @@ impl<'a> Planner<'a> {
         self.in_turn(name, "pause", points.iter().map(pause).collect(), length)
     }
 
-    /// Plans a run with `faults` of one `kind`, each lasting `length`. A fault begins when the one before it
-    /// is healed and the store has acknowledged some writes again.
+    /// Plans a run with `faults` of one `kind`, each lasting `length`. Each fault starts once the
+    /// previous fault is healed and the store has acknowledged some writes again.
     fn in_turn(
         &self,
         name: &str,
@@ -172,7 +174,7 @@ impl<'a> Planner<'a> {
         self.plan(name, duration, scheduled)
     }
 
-    /// Plans a run through its text, so that it is validated like any suite.
+    /// Plans a run by way of its YAML text, so that it is validated like any suite.
     fn plan(&self, name: &str, duration: Time, faults: Vec<Json>) -> anyhow::Result<PlannedRun> {
         let base = &self.variant.base;
         let mut plan = PlannedRun {
@@ -198,7 +200,8 @@ impl<'a> Planner<'a> {
         from_yaml(name, &suite::write(&suite, &[]), &self.subject.kinds)
     }
 
-    /// Returns a workload whose writes stay visible until the end, and registers, which show stale reads.
+    /// Returns a workload whose writes stay visible until the end, plus the register workload,
+    /// which reveals stale reads.
     fn workloads(&self) -> (WorkloadSpec, Vec<WorkloadSpec>) {
         let variant = self.variant;
         let lasting = variant.first_supported(&json!([
@@ -218,7 +221,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Returns the roles that the nodes of a variant can have.
+/// Returns the roles that a variant's nodes can have.
 fn roles(variant: &Variant) -> Vec<Victim> {
     let description = &variant.description;
     let has_known_leader = description.general.leaders.is_one() && description.reports_leader();
@@ -231,7 +234,8 @@ fn roles(variant: &Variant) -> Vec<Victim> {
     }
 }
 
-/// Checks that the store supports a stall of this role, and makes its guarantee under the pause that it includes.
+/// Checks that the store supports stalling this role. A stall includes a pause, so the guarantee
+/// must hold under a pause too.
 fn check_allowed(variant: &Variant, victim: Victim) -> Result<(), String> {
     let stall = FaultSpec::with("stall", &json!({ "node": victim.name(), "function": "main" }))?;
     let pause = FaultSpec::with("pause", &json!({ "node": victim.name() }))?;

@@ -1,4 +1,7 @@
-//! The points of a sweep: their order, and what the log says about each.
+//! A sweep's stall points: the order in which we try them, and what the log says about each.
+//!
+//! A point is a role plus a function, such as `leader at apply_entry`. We would try that point
+//! before `leader at parse_header`, because its name suggests replication code.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -12,24 +15,25 @@ use splitbrain_reports::text::{StallOutcome, StallRow};
 use super::Scope;
 use crate::search::campaign::log::Log;
 
-/// Functions with one of these in their names are tried first. A budget is often too short for all.
+/// We try functions with one of these words in their names first, because the budget is often too
+/// short to try them all.
 const REPLICATION_WORDS: [&str; 10] =
     ["raft", "paxos", "repl", "leader", "elect", "quorum", "commit", "apply", "lease", "snapshot"];
 
-/// The first part of a trial that tries many points, before those.
+/// Marks a trial that tries many points. It comes first in the trial's parts, before the points.
 pub(super) const IN_TURN: &str = "in-turn";
 
-/// The role of the node that is stalled.
+/// Which node we stall, by role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Victim {
     Leader,
     Follower,
-    /// In a store without a known leader.
+    /// Any node, for a store without a known leader.
     Random,
 }
 
 impl Victim {
-    /// Returns its selector in a suite.
+    /// Returns the selector that a suite uses for this role.
     pub(super) fn name(self) -> &'static str {
         match self {
             Victim::Leader => "leader",
@@ -49,7 +53,7 @@ impl Victim {
     }
 }
 
-/// A function at which a thread is stalled. Its text is a part of a trial.
+/// A function at which we stall a thread. We store its text form in a trial's parts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Point {
     pub victim: Victim,
@@ -57,7 +61,8 @@ pub(super) struct Point {
 }
 
 impl Point {
-    /// Returns the point of a fault, if that is a stall. A plan has replaced `random` by a node.
+    /// Returns a fault's stall point, if it is a stall. Planning replaces `random` with a specific
+    /// node, so we map that back.
     pub(super) fn from_fault(fault: &AnyFault) -> Option<Point> {
         let AnyFault::Stall(stall) = fault else { return None };
         let victim = Victim::named(&stall.node.to_string()).unwrap_or(Victim::Random);
@@ -69,7 +74,7 @@ impl Point {
         REPLICATION_WORDS.iter().any(|word| name.contains(word))
     }
 
-    /// Returns the point that a part of a trial names, if it names one.
+    /// Parses a trial part as a point. Returns `None` if the part is something else.
     pub(super) fn parse(part: &str) -> Option<Point> {
         let (victim, function) = part.split_once(" at ")?;
         Some(Point { victim: Victim::named(victim)?, function: function.to_string() })
@@ -82,12 +87,12 @@ impl fmt::Display for Point {
     }
 }
 
-/// Returns the points at which a sweep stalls the store. A point is a function of the store and a role,
-/// such as the leader, in which a node ran it in the `recorded` run. `victims` are the roles that may be
-/// stalled.
+/// Returns the points at which a sweep stalls the store. A point is one of the store's functions,
+/// plus the role (such as leader) that a node had when it ran the function in the `recorded` run.
+/// `victims` are the roles that we may stall.
 ///
-/// The points are in the order in which they are tried: functions about replication first, and then by
-/// role. The caller picks this machine's share of them (`scope.part`).
+/// The points are in the order in which we try them: replication functions first, and then by role.
+/// The caller picks this machine's share (`scope.part`).
 pub(super) fn from_recording(
     recorded: &[EventRecord],
     victims: &[Victim],
@@ -108,14 +113,14 @@ pub(super) fn from_recording(
         }
     }
 
-    // The sort is stable, so points of the same rank stay in their random order.
+    // The sort is stable, so points with the same rank stay in their random order.
     let mut points = Vec::from_iter(distinct);
     points.shuffle(&mut seed.stream("stall-points"));
     points.sort_by_cached_key(|point| (!point.is_about_replication(), point.victim));
     points
 }
 
-/// Shortens the parts of a trial for a line of progress.
+/// Shortens a trial's parts for a progress line.
 pub(super) fn summary(parts: &[String]) -> Vec<String> {
     match parts {
         [first, points @ ..] if first == IN_TURN => {
@@ -125,16 +130,16 @@ pub(super) fn summary(parts: &[String]) -> Vec<String> {
     }
 }
 
-/// The runs in which the turn of one point has come.
+/// Counts the runs that tried one point.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Attempts {
-    /// Those in which a thread was stalled there.
+    /// How many runs stalled a thread at the point.
     pub stalled: u32,
-    /// Those of them that passed.
+    /// How many runs stalled a thread at the point and passed.
     pub passed: u32,
-    /// Those in which no thread reached it.
+    /// How many runs tried the point, but no thread reached it.
     pub missed: u32,
-    /// Whether a run with only this point has failed.
+    /// Whether a run with only this point failed.
     pub fails_alone: bool,
 }
 
@@ -174,7 +179,7 @@ impl<'a> Tally<'a> {
         self.0.get(point.to_string().as_str()).copied().unwrap_or_default()
     }
 
-    /// Returns the row of a point in the report.
+    /// Returns a point's row in the report.
     pub(super) fn row(&self, point: &Point) -> StallRow {
         StallRow {
             victim: point.victim.name(),
@@ -183,7 +188,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Returns the number of stalls. The repeated ones of a run with a single point count as one.
+    /// Returns the total number of stalls. When a run repeats a single point, that counts as one
+    /// stall.
     pub(super) fn stalls(&self) -> u32 {
         self.0.values().map(|attempts| attempts.stalled).sum()
     }

@@ -1,4 +1,5 @@
-//! The first runs of a sweep: one records the functions, and some measure the failover.
+//! A sweep's first runs. One records which functions run under load, and a few more measure the
+//! failover time.
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{EventRecord, Goal, RunResult};
@@ -13,13 +14,13 @@ use crate::search::findings;
 
 const RECORDING: &str = "recording";
 
-/// The part of a trial whose faults are plain pauses.
+/// The trial part that marks a run whose faults are plain pauses.
 pub(super) const PAUSE: &str = "pause";
 
-/// The number of failovers that are measured. Election timeouts are random, and the longest counts.
+/// How many failovers we measure. Election timeouts are random, so we use the longest.
 const FAILOVERS: usize = 3;
 
-/// How often a recording is tried that does not pass.
+/// How many times we try a recording that doesn't pass.
 const ATTEMPTS: usize = 2;
 
 pub(super) struct Preparation<'a> {
@@ -71,13 +72,13 @@ impl Strategy for Preparation<'_> {
     }
 }
 
-/// Returns the longest failover that was measured.
+/// Returns the longest failover that we measured.
 pub(super) fn failover(log: &Log) -> Option<Time> {
     log.trials.iter().filter_map(|trial| trial.failover).max()
 }
 
-/// Returns the events of the recording; none unless it has passed. After any other, a run could not tell what
-/// its stalls have caused.
+/// Returns the recording's events, or nothing unless it passed. If the store fails without faults,
+/// we can't blame later failures on a stall.
 pub(super) fn recorded(campaign: &Campaign<'_>) -> anyhow::Result<Vec<EventRecord>> {
     let Some(recording) = passed_recording(&campaign.log) else { return Ok(Vec::new()) };
     read_events(&campaign.runs.run(&recording.name).events())

@@ -1,4 +1,9 @@
-//! The strategy of a sweep: tries many points on each cluster, and each of them alone if that fails.
+//! The sweep's strategy. Starting a cluster is slow, so we try many points on each cluster, and
+//! only try them one by one if that run fails.
+//!
+//! For example, suppose `stalls-3` tries twelve points and fails. We first rerun it with plain
+//! pauses, in case the bug doesn't need a stall at all. We then try each point alone, six times in
+//! a row, to find the function that is to blame.
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{Effect, FaultRecord, RunResult, Symptom};
@@ -12,19 +17,22 @@ use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use crate::search::findings;
 
-/// The names of runs with many points begin with this. A run that tries one of them alone adds a suffix.
+/// The name prefix for runs with many points. A run that tries one of those points alone adds a
+/// suffix.
 const PREFIX: &str = "stalls-";
 
-/// The points on one cluster. More would save little, and take longer to try alone after a failure.
+/// How many points we try on one cluster. More would save little time, and take longer to narrow
+/// down after a failure.
 const POINTS_OF_RUN: usize = 12;
 
-/// The stalls of a point that is tried alone. A race does not go the same way each time.
+/// How many times we stall at a point when we try it alone. A race doesn't go the same way every
+/// time.
 const REPETITIONS: usize = 6;
 
-/// The number of runs with one symptom whose points are tried alone.
+/// How many failed runs with the same symptom we narrow down to a single point.
 const NARROWED_OF_SYMPTOM: usize = 4;
 
-/// How often a point is tried that no thread reaches.
+/// How many times we try a point that no thread reaches.
 const MISSES_MAX: u32 = 2;
 
 pub(super) struct Stalls<'a> {
@@ -34,8 +42,8 @@ pub(super) struct Stalls<'a> {
 }
 
 impl Stalls<'_> {
-    /// Proposes a run that stalls the store at several points in turn: those that were tried least often.
-    /// Returns `None` if every point that needs another attempt is in a run in progress.
+    /// Proposes a run that stalls the store at several points in turn, choosing the least-tried
+    /// points. Returns `None` if every point that needs another attempt is already being tried.
     fn many_points(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let tally = Tally::from_log(&campaign.log);
         let running = campaign.running_parts();
@@ -54,33 +62,36 @@ impl Stalls<'_> {
 
         points.sort_by_cached_key(|point| {
             let attempts = tally.attempts_at(point);
-            // An attempt has missed if no thread reached the point in its turn.
+            // An attempt is a miss if no thread reached the point while we waited for it.
             attempts.stalled + attempts.missed
         });
         points.truncate(POINTS_OF_RUN);
 
         let mut names = (1..).map(|number| format!("{PREFIX}{number}"));
         let name = names.find(|name| campaign.is_untried(name))?;
-        // The parts of a proposal are labels that go into the log: here `IN_TURN`, which marks a run with
-        // several points, and then the points. `Tally` and `running_parts` read them back.
+        // A proposal's parts are labels that go into the log. Here they are `IN_TURN`, which marks
+        // a run with several points, followed by the points. `Tally` and `running_parts` read them
+        // back.
         let parts = std::iter::once(IN_TURN.to_string()).chain(points.iter().map(Point::to_string));
         Some(Proposal { plan: self.plan(&name, &points), parts: parts.collect() })
     }
 
     fn is_due(&self, Attempts { stalled, passed, missed, fails_alone }: Attempts) -> bool {
-        // A point gets one more attempt if it has shared a run that did not pass.
+        // A point gets one extra attempt if it shared a run that didn't pass.
         let has_rounds_left =
             |rounds: u32| passed < rounds && stalled <= rounds && missed < rounds + MISSES_MAX;
         let is_out_of_reach = stalled == 0 && missed >= MISSES_MAX;
         !fails_alone && !is_out_of_reach && self.sweep.scope.rounds.is_none_or(has_rounds_left)
     }
 
-    /// Returns the next run that looks for the cause of a failed one: with plain pauses, or with one point.
+    /// Returns the next run that narrows down a failure's cause, using either plain pauses or a
+    /// single point.
     fn narrowing(&self, campaign: &Campaign<'_>) -> Option<Proposal> {
         to_narrow(&campaign.log).into_iter().find_map(|failed| self.narrow(campaign, failed))
     }
 
-    /// Returns the next untried variation of a failed run: first with pauses, then with each point alone.
+    /// Returns a failed run's next untried variation: first with pauses, then with each point
+    /// alone.
     fn narrow(&self, campaign: &Campaign<'_>, failed: &Trial) -> Option<Proposal> {
         let points: Vec<Point> =
             failed.parts.iter().filter_map(|part| Point::parse(part)).collect();
@@ -109,7 +120,8 @@ impl Stalls<'_> {
         plan.expect("it differs from the example only in its functions")
     }
 
-    /// Returns whether no further points are tried.
+    /// Returns whether we should stop trying new points, because the user only wants the first
+    /// finding and we have it.
     fn has_first_finding(&self, campaign: &Campaign<'_>) -> bool {
         self.sweep.scope.until_failure
             && campaign.log.trials.iter().any(|trial| trial.result == RunResult::Fail)
@@ -148,7 +160,8 @@ impl Strategy for Stalls<'_> {
     }
 }
 
-/// Keeps only the points at which a thread was stalled as the parts of a trial, and notes which it missed.
+/// Reduces a trial's parts to the points where we actually stalled a thread, and notes which points
+/// we missed.
 fn separate_missed_points(run: &mut FinishedRun) {
     let stalled = points_with(run, FaultRecord::took_effect);
     let mut missed = points_with(run, |fault| matches!(fault.effect, Effect::None(_)));
@@ -158,13 +171,13 @@ fn separate_missed_points(run: &mut FinishedRun) {
     let (kept, others) = run.trial.parts.drain(..).partition(is_kept);
     run.trial.parts = kept;
 
-    // A run that ends before its first stall has missed all its points. Otherwise it would be planned again
-    // and again.
+    // If a run ends before its first stall, we count all its points as missed. Otherwise we would
+    // plan it again and again.
     let has_begun = !stalled.is_empty() || !missed.is_empty();
     run.trial.missed = if has_begun { missed } else { others };
 }
 
-/// Returns the points of the stalls of a run that meet a condition.
+/// Returns the points for the run's stalls that meet a condition.
 fn points_with(run: &FinishedRun, condition: impl Fn(&FaultRecord) -> bool) -> Vec<String> {
     let mut points = Vec::new();
     for (planned, record) in run.plan.faults.iter().zip(&run.record.faults) {
@@ -195,8 +208,8 @@ fn to_narrow(log: &Log) -> Vec<&Trial> {
     selected
 }
 
-/// Returns whether a failed run shows the cause of a failure with `many` points: it is a variation of that
-/// run, or it has the same symptom with plain pauses.
+/// Returns whether the `failed` run explains a failure with `many` points. It does if it is a
+/// variation of that run, or shows the same symptom with plain pauses.
 fn explains(failed: &Trial, many: &Trial) -> bool {
     let is_variation = failed.plan.starts_with(&format!("{}-", many.plan));
     is_variation || (failed.has_part(PAUSE) && worst_symptom(failed) == worst_symptom(many))

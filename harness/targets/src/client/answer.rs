@@ -1,5 +1,9 @@
-//! Converts the fields of a store's answer to an outcome. HTTP clients and drivers share this code,
-//! so their answers are interpreted alike.
+//! Converts the fields in a store's response to an outcome. HTTP clients and drivers share this
+//! code, so that we interpret their responses the same way.
+//!
+//! For example, a read that returns `value: "7"` succeeds with the value 7, and `value: null` means
+//! that the key is absent. `value: "abc"` is an invalid response, because we only ever write
+//! integers.
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
@@ -12,7 +16,7 @@ use splitbrain_results::secret;
 
 use crate::template::plain;
 
-/// The fields of a successful answer. Numbers may be given as strings.
+/// The fields in a successful response. Numbers may be given as strings.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Answer {
@@ -22,24 +26,25 @@ pub(super) struct Answer {
     /// The key's value, or its value before a compare-and-set; `null` if absent.
     #[serde(deserialize_with = "some")]
     pub value: Option<Json>,
-    /// The values of a list, as an array or as JSON text; `null` if empty.
+    /// A list's values, as an array or as JSON text; `null` if the list is empty.
     #[serde(deserialize_with = "some")]
     pub values: Option<Json>,
-    /// The context of a read of siblings. Anything but a string is passed on as JSON text.
+    /// The causal context from reading siblings. Anything but a string is passed on as JSON text.
     pub context: Option<Json>,
-    /// The fencing token of a lock.
+    /// A lock's fencing token.
     pub token: Option<Json>,
-    /// The holder of a lock.
+    /// A lock's holder.
     pub holder: Option<Json>,
-    /// The result of each step of a transaction.
+    /// A transaction's results, one per step.
     pub results: Json,
-    /// The events of a watch, each with `revision`, `key` and `value`.
+    /// A watch's events, each with `revision`, `key` and `value`.
     pub events: Option<Json>,
-    /// The oldest revision that can be watched, if the watch began or fell behind it.
+    /// The oldest revision that can still be watched, if the watch started before it or fell behind
+    /// it.
     pub(crate) compacted: Option<Json>,
-    /// The offset of a sent message.
+    /// The offset that the store assigned to a sent message.
     pub offset: Option<Json>,
-    /// The messages of a poll, each with `offset` and `value`.
+    /// The polled messages, each with `offset` and `value`.
     pub messages: Option<Json>,
 }
 
@@ -48,8 +53,8 @@ fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::E
     Json::deserialize(deserializer).map(Some)
 }
 
-/// Returns the outcome for an answer that reports success but has the wrong form. `text` is the
-/// whole answer.
+/// Returns the outcome for a response that reports success but is malformed. `text` is the whole
+/// response.
 pub(crate) fn malformed(text: &str) -> Outcome {
     let text: String = secret::masked(text).trim().chars().take(200).map(printable).collect();
     Outcome::invalid(InvalidAnswer::Form, if text.is_empty() { "an empty body" } else { &text })
@@ -59,22 +64,22 @@ fn printable(c: char) -> String {
     if c.is_control() { c.escape_default().to_string() } else { c.to_string() }
 }
 
-/// The reason why an answer is not a valid reply.
+/// Why a response is not a valid reply.
 enum Invalid {
-    /// This value was returned instead of an integer.
+    /// The store returned this value instead of an integer.
     Value(Json),
     /// A field is missing or has the wrong type.
     Form,
 }
 
 impl Answer {
-    /// Returns the answer to a list, a watch or a poll that found nothing.
+    /// Returns the response for a list, watch or poll that found nothing.
     pub(super) fn empty_collection() -> Answer {
         let empty = || Some(Json::Array(Vec::new()));
         Answer { values: empty(), events: empty(), messages: empty(), ..Answer::default() }
     }
 
-    /// Returns the outcome of `op`. `text` is the whole answer, for messages. A queue operation
+    /// Returns `op`'s outcome. `text` is the whole response, for error messages. A queue operation
     /// must have been sent as [`queue::encoded`].
     pub(super) fn outcome(&self, op: &Op, text: &str) -> Outcome {
         let is_mismatch =
@@ -97,14 +102,15 @@ impl Answer {
         required(&self.done)?.as_bool().ok_or(Invalid::Form)
     }
 
-    /// Converts the fields of a successful answer to the reply that `op` has. Fails if a field that it needs
-    /// is missing or invalid.
+    /// Converts a successful response's fields to the kind of reply that `op` expects. Fails if a
+    /// required field is missing or invalid.
     fn reply(&self, op: &Op) -> Result<Reply, Invalid> {
         Ok(match op {
             Op::Read { .. } | Op::ReadGuarded { .. } => {
                 Reply::Read(key_value(required(&self.value)?)?)
             }
-            // `done: false` means that the store rejected the fencing token. Without `done`, it has written.
+            // `done: false` means that the store rejected the fencing token. Without `done`, the
+            // write succeeded.
             Op::WriteGuarded { .. } if self.done.is_some() && !self.is_done()? => Reply::StaleToken,
             Op::Write { .. } | Op::WriteGuarded { .. } => Reply::Written,
             Op::CompareAndSet { expect, .. } => self.compared(*expect)?,
@@ -125,10 +131,10 @@ impl Answer {
             Op::Poll { .. } => {
                 Reply::Polled(items(&self.messages)?.iter().map(message).collect::<Result<_, _>>()?)
             }
-            // An idempotency key does not change the answer to the write that it wraps.
+            // An idempotency key doesn't change how the store responds to the wrapped write.
             Op::Once { op, .. } => self.reply(op)?,
             Op::Enqueue { .. } | Op::Dequeue { .. } | Op::ReadQueue { .. } => {
-                // The store got this operation as a transaction or a list, so its answer is to that.
+                // We sent this operation as a transaction or a list, so parse the response as one.
                 let sent = queue::encoded(op).expect("it is an operation on a queue");
                 queue::decoded(op, self.reply(&sent)?).ok_or(Invalid::Form)?
             }
@@ -183,7 +189,7 @@ impl Answer {
     }
 }
 
-/// Parses the result of one step of a transaction.
+/// Parses one transaction step's result.
 fn step_reply(step: &Step, result: &Json) -> Result<StepReply, Invalid> {
     Ok(match step {
         Step::Read(_) => StepReply::Read(key_value(result)?),
@@ -193,14 +199,14 @@ fn step_reply(step: &Step, result: &Json) -> Result<StepReply, Invalid> {
     })
 }
 
-/// Parses an event of a watch.
+/// Parses a watch event.
 fn event(item: &Json) -> Result<Event, Invalid> {
     let key = Key::new(item["key"].as_str().ok_or(Invalid::Form)?);
     let revision = unsigned(&item["revision"])?;
     Ok(Event { revision, key, value: key_value(&item["value"])? })
 }
 
-/// Parses a message of a poll.
+/// Parses a polled message.
 fn message(item: &Json) -> Result<Message, Invalid> {
     Ok(Message { offset: unsigned(&item["offset"])?, value: number(&item["value"])? })
 }
@@ -218,9 +224,10 @@ fn unsigned(value: &Json) -> Result<u64, Invalid> {
     number(value).ok().and_then(|number| u64::try_from(number.0).ok()).ok_or(Invalid::Form)
 }
 
-/// Parses an integer, also from a string or from `7.0`: some stores keep all numbers as doubles.
+/// Parses an integer. Also accepts a string, or a float like `7.0`, because some stores keep all
+/// numbers as doubles.
 fn number(value: &Json) -> Result<Value, Invalid> {
-    /// Doubles are exact up to here (IEEE 754).
+    /// Doubles represent integers exactly up to this limit (IEEE 754).
     const EXACT: f64 = (1_u64 << 53) as f64;
     let whole = value.as_f64().filter(|double| double.fract() == 0.0 && double.abs() < EXACT);
     let number = value.as_i64().or(whole.map(|double| double as i64));

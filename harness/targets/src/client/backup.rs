@@ -1,10 +1,10 @@
-//! Answers the final reads of a workload from the restored copy of a backup.
+//! Serves a workload's final reads from a restored backup, instead of from the live store.
 
 use std::collections::BTreeMap;
 
 use splitbrain_history::operation::{Key, Op, Reply, Value};
 
-/// Answers a read from the copy; `None` if a copy cannot answer that kind of read.
+/// Serves a read from the restored copy. Returns `None` if a copy can't serve this kind of read.
 pub fn answer(copy: &BTreeMap<Key, Value>, read: &Op) -> Option<Reply> {
     match read {
         Op::Read { key, .. } => Some(Reply::Read(copy.get(key).copied())),
@@ -16,7 +16,7 @@ pub fn answer(copy: &BTreeMap<Key, Value>, read: &Op) -> Option<Reply> {
     }
 }
 
-/// Returns whether a copy can answer all these final reads.
+/// Returns whether a restored copy can serve all these final reads.
 pub fn can_answer(reads: &[Op]) -> bool {
     reads.iter().all(|read| answer(&BTreeMap::new(), read).is_some())
 }

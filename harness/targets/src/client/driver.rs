@@ -1,14 +1,15 @@
 //! The client for stores without an HTTP API. A driver is an external program that reads operations
-//! and writes answers as JSON lines. Many requests can be in flight, and answers can come in any
-//! order:
+//! and writes responses as JSON lines. Many requests can be in flight, and responses can arrive in
+//! any order:
 //!
 //! ```text
 //! > {"id":7,"node":"127.1.2.3:7001","timeout_ms":1000,"write":{"key":"r0","value":3}}
 //! < {"id":7,"ok":true}    or {"id":7,"failed":"not leader"}    or {"id":7,"unknown":"timeout"}
 //! ```
 //!
-//! docs/guides/drivers.md has the protocol. A protocol violation makes the outcome unknown and is blamed
-//! on the driver. The contents of a successful answer are attributed to the store.
+//! docs/guides/drivers.md describes the protocol. If a response violates it, we blame the driver
+//! and record the outcome as unknown. We hold the store responsible for the contents of a
+//! successful response.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -36,33 +37,33 @@ use crate::description::request::Response;
 use crate::program::find_program;
 use crate::{Child, Client, Launcher, RequestError, Topology};
 
-/// Extra time after a request's timeout, in which the driver can still report `unknown`.
+/// Extra time after a request's timeout, so that the driver can still report `unknown`.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// The maximum length of an answer. Listing a large set takes a few megabytes, and a runaway driver
-/// must not exhaust the memory.
+/// The maximum response length. Listing a large set takes a few megabytes, but a runaway driver
+/// must not exhaust our memory.
 const LINE_MAX: u64 = 64 << 20;
 
-/// The number of consecutive unanswered requests that makes a driver broken. A busy machine causes
-/// one or two.
+/// We consider a driver broken after this many consecutive requests get no response. A busy machine
+/// causes only one or two.
 const SILENCES_MAX: u64 = 20;
 
-/// A running driver, shared by all clients of a run.
+/// A running driver, shared by all clients in a run.
 pub struct Driver {
     process: Box<dyn Child>,
-    /// The FIFOs for its standard input and output.
+    /// The FIFOs for the driver's standard input and output.
     pipes: [PathBuf; 2],
     requests: tokio::sync::Mutex<pipe::Sender>,
-    /// The callers that wait for an answer, by the ID of their request.
+    /// The callers waiting for a response, by request ID.
     waiting: Mutex<HashMap<u64, oneshot::Sender<Json>>>,
     next_id: AtomicU64,
     /// With `urls`: the connection string for each address that a request can name.
     urls: Mutex<HashMap<SocketAddr, String>>,
-    /// The number of consecutive requests that it did not answer in time.
+    /// How many consecutive requests the driver didn't respond to in time.
     silences: AtomicU64,
-    /// Its first protocol violation.
+    /// The driver's first protocol violation.
     fault: Mutex<Option<String>>,
-    /// The task that reads answers. It never sees end-of-file, because we also hold the FIFO open
+    /// The task that reads responses. It never sees end-of-file, because we also hold the FIFO open
     /// for writing.
     reader: AbortHandle,
 }
@@ -94,8 +95,8 @@ impl Driver {
         let command = redirected_command(argv);
         let process = launcher.spawn(&command, &directory, &directory.join("driver.log")).await?;
 
-        // The `Driver` and its reader task refer to each other. So the task is spawned first, and gets the
-        // `Driver` through this channel.
+        // The `Driver` and its reader task refer to each other, so we spawn the task first and then
+        // send it the `Driver` through this channel.
         let (started, when_started) = oneshot::channel();
         let reader = tokio::spawn(read_answers(answers, when_started));
         let driver = Arc::new(Driver {
@@ -113,19 +114,19 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Returns a client of the node at `address` that follows no redirects. `limit` is the timeout
-    /// of an operation.
+    /// Returns a client for the node at `address` that doesn't follow redirects. `limit` is the
+    /// timeout per operation.
     pub fn client(self: &Arc<Self>, address: SocketAddr, limit: Duration) -> Box<dyn Client> {
         Box::new(DriverClient::new(self.clone(), address, None, limit))
     }
 
-    /// Makes the driver connect to `url` for the requests that name `address`, which then only tells
-    /// its clients apart.
+    /// Makes the driver connect to `url` for requests that name `address`. The address then only
+    /// serves to tell the driver's clients apart.
     pub fn route(&self, address: SocketAddr, url: String) {
         self.urls.lock().insert(address, url);
     }
 
-    /// Returns the connection string that [`Driver::route`] has set for an address.
+    /// Returns the connection string that [`Driver::route`] set for an address.
     pub fn url_of(&self, address: SocketAddr) -> Option<String> {
         self.urls.lock().get(&address).cloned()
     }
@@ -156,7 +157,7 @@ impl Driver {
         self.process.pid()
     }
 
-    /// Passes a line of the driver's output to the caller that waits for it.
+    /// Passes one line of driver output to the caller that is waiting for it.
     fn dispatch(&self, line: &str) {
         let answer: Json = serde_json::from_str(line).unwrap_or_default();
         let Some(id) = answer["id"].as_u64() else {
@@ -176,12 +177,12 @@ impl Driver {
         }
     }
 
-    /// Records a protocol violation, unless there was an earlier one.
+    /// Records a protocol violation. We only keep the first.
     fn blame(&self, what: String) {
         self.fault.lock().get_or_insert(what);
     }
 
-    /// Returns how the driver exited or violated the protocol, if it did.
+    /// Describes how the driver exited or violated the protocol, if it did.
     pub fn fault(&self) -> Option<String> {
         let fault = self.fault.lock().clone();
         let ended = || Some(format!("it exited unexpectedly ({})", self.process.exit_status()?));
@@ -197,8 +198,8 @@ impl Driver {
         }
     }
 
-    /// Sends a request that is no operation, such as `status`. The error quotes an unsuccessful
-    /// answer.
+    /// Sends a request that isn't a workload operation, such as `status`. On failure, the error
+    /// quotes the response.
     pub async fn query(
         &self,
         address: SocketAddr,
@@ -221,8 +222,8 @@ impl Driver {
         }
     }
 
-    /// Sends a request, and waits for the answer until shortly after `limit`; `None` if none comes. Too many
-    /// unanswered requests in a row count as a protocol violation.
+    /// Sends a request, and waits for the response until shortly after `limit`. Returns `None` on
+    /// timeout. Too many timeouts in a row count as a protocol violation.
     async fn exchange(
         &self,
         address: SocketAddr,
@@ -241,7 +242,7 @@ impl Driver {
         self.waiting.lock().insert(id, caller);
         let asking = async {
             // A write of up to PIPE_BUF bytes is atomic (pipe(7)), so a timeout leaves no partial
-            // line. A write error is ignored: a driver that has exited is detected by the timeout.
+            // line. We ignore write errors: if the driver has exited, the timeout detects it.
             self.requests.lock().await.write_all(format!("{request}\n").as_bytes()).await.ok();
             answer.await
         };
@@ -258,8 +259,8 @@ impl Driver {
         Some(answer)
     }
 
-    /// Executes one operation at the address of a node or a proxy. `is_final` marks a final read,
-    /// which needs the newest value.
+    /// Executes one operation at `address`, which is a node or its proxy. `is_final` marks a final
+    /// read, which must return the newest value.
     pub async fn ask(
         &self,
         address: SocketAddr,
@@ -272,7 +273,7 @@ impl Driver {
         self.outcome(op, answer)
     }
 
-    /// Returns the outcome for the driver's answer to `op`, or for the lack of one.
+    /// Converts the driver's response to `op` into an outcome. `None` means that it didn't respond.
     fn outcome(&self, op: &Op, answer: Option<Json>) -> Outcome {
         let Some(answer) = answer else {
             return Outcome::Info(Reason::new("driver-silent"));
@@ -286,7 +287,7 @@ impl Driver {
     }
 }
 
-/// Creates a FIFO, in place of any file at its path.
+/// Creates a FIFO, replacing any existing file at that path.
 fn create_fifo(path: &Path) -> anyhow::Result<()> {
     std::fs::remove_file(path).ok();
     mkfifo(path, Mode::S_IRWXU).with_context(|| format!("cannot create {}", path.display()))
@@ -294,9 +295,10 @@ fn create_fifo(path: &Path) -> anyhow::Result<()> {
 
 /// Wraps a driver's command line in a shell that connects its input and output to the FIFOs.
 fn redirected_command(argv: &[String]) -> Vec<String> {
-    // A shell would not look for the program in splitbrain's own directory.
+    // Find the program ourselves, because the shell wouldn't look in splitbrain's own directory.
     let program = find_program(&argv[0]).map_or(argv[0].clone(), |at| at.display().to_string());
-    // A connection string can name a certificate by a path that is relative to the user's directory.
+    // Pass on the user's directory, because a connection string can name a certificate relative to
+    // it.
     let cwd = format!("SPLITBRAIN_CWD={}", std::env::current_dir().unwrap_or_default().display());
 
     let shell = ["env", &cwd, "sh", "-c", "exec \"$@\" <driver.in >driver.out", "sh", &program];
@@ -320,7 +322,7 @@ async fn read_answers(answers: pipe::Receiver, when_started: oneshot::Receiver<W
 fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
     let encoded = queue::encoded(op);
     let mut request = match encoded.as_ref().unwrap_or(op) {
-        // The values that the client saw are for the checker only.
+        // Don't send the values that the client saw; only the checker needs them.
         Op::WriteSiblings { key, value, seen } => {
             let context = Some(&seen.context).filter(|context| !context.is_empty());
             json!({ "write-siblings": { "key": key, "value": value, "context": context } })
@@ -340,11 +342,11 @@ fn encode_operation(op: &Op, is_final: bool, seen: u64) -> Json {
     request
 }
 
-/// Returns the outcome that a driver's answer to `op` reports, such as `{"id":7,"failed":"not leader"}`;
-/// `None` if the answer violates the driver protocol. `text` is the whole answer, for messages.
+/// Decodes a driver's response to `op`, such as `{"id":7,"failed":"not leader"}`. Returns `None` if
+/// the response violates the driver protocol. `text` is the whole response, for error messages.
 fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
-    // Take out the fields of the protocol, so that only the operation's own remain, such as `value`.
-    // The first three say nothing about the outcome, and are read elsewhere.
+    // Remove the protocol fields, leaving only the operation's own, such as `value`. `id`, `seen`
+    // and `by` say nothing about the outcome, and are read elsewhere.
     let mut remove = |name: &str| answer.as_object_mut().and_then(|map| map.remove(name));
     remove("id");
     remove("seen");
@@ -353,7 +355,7 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
     let outcome_fields = ["ok", "failed", "unknown", "malformed"].map(remove);
 
     if is_no_replica {
-        // The node has no replica of the key. That is a valid answer only to a read of its local data.
+        // The node has no replica for the key. That is only a valid response to a local read.
         return if op.is_local() {
             Some(Outcome::Fail(Reason::new(Reason::NO_REPLICA)))
         } else {
@@ -362,29 +364,30 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
     }
 
     let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
-    // An answer must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
+    // A response must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
     match outcome_fields {
         [Some(Json::Bool(true)), None, None, None] => {
             serde_json::from_value::<Answer>(answer).ok().map(|fields| fields.outcome(op, text))
         }
-        // Any other value, such as `false` or `null`, does not say that the operation failed. As a failure,
-        // it could hide a write that took effect.
+        // `failed: false` or `failed: null` doesn't say that the operation failed. Treating it as a
+        // failure could hide a write that took effect.
         [None, Some(why @ (Json::String(_) | Json::Bool(true))), None, None] => {
             Some(Outcome::Fail(reason(&why)))
         }
         [None, None, Some(why), None] => Some(Outcome::Info(reason(&why))),
-        // The store has reported success, but with this text, which the driver could not parse.
+        // The store reported success, but the driver couldn't parse its response, and quotes it
+        // here.
         [None, None, None, Some(Json::String(quoted))] => Some(malformed(&quoted)),
         _ => None,
     }
 }
 
-/// Returns the beginning of a line with secrets masked, for messages.
+/// Returns a line's first 300 characters with secrets masked, for error messages.
 fn excerpt(line: &str) -> String {
     format!("{:.300}", secret::masked(line))
 }
 
-/// An item of `nodes` in a request, with which a driver follows redirects.
+/// An entry in a request's `nodes` table, which the driver uses to follow redirects.
 #[derive(Debug, Serialize)]
 pub(crate) struct DriverNode {
     name: NodeId,
@@ -395,7 +398,7 @@ pub(crate) struct DriverNode {
 }
 
 impl DriverNode {
-    /// Returns an item for each of a client's routes.
+    /// Builds the table, with one entry for each of the client's routes.
     pub(crate) fn table(
         topology: &Topology,
         routes: &BTreeMap<NodeId, SocketAddr>,
@@ -413,18 +416,18 @@ impl DriverNode {
     }
 }
 
-/// One logical client of a driver.
+/// One logical client that sends its operations through a driver.
 pub(crate) struct DriverClient {
     driver: Arc<Driver>,
     address: SocketAddr,
     /// `None` unless the driver follows redirects.
     nodes: Option<Vec<DriverNode>>,
     limit: Duration,
-    /// The node that the last answer names in `by`.
+    /// The node that the last response named in `by`.
     redirected_to: Option<NodeId>,
-    /// The driver's answer to the last operation.
+    /// The driver's response to the last operation.
     last: Option<Json>,
-    /// The highest position in this client's answers. Session reads send it back.
+    /// The highest position that this client has seen in a response. Session reads send it back.
     seen: u64,
 }
 
@@ -456,7 +459,8 @@ impl Client for DriverClient {
 }
 
 impl DriverClient {
-    /// Creates a client of the node at `address`. With `nodes`, the driver follows redirects.
+    /// Creates a client for the node at `address`. If `nodes` is given, the driver follows
+    /// redirects.
     pub(crate) fn new(
         driver: Arc<Driver>,
         address: SocketAddr,

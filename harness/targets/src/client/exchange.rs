@@ -1,4 +1,4 @@
-//! One HTTP request and its response, for clients and for probes.
+//! Sends one HTTP request and reads its response, for both clients and probes.
 
 use std::error::Error;
 use std::io;
@@ -10,15 +10,15 @@ use splitbrain_results::secret;
 use super::answer::malformed;
 use crate::description::request::Response;
 
-/// The most bytes of a response body that are read. An endless one would exhaust our memory.
+/// The largest response body that we read. An endless body would exhaust our memory.
 const BODY_MAX: usize = 64 << 20;
 
 /// Sends a request and reads the whole response.
 ///
 /// # Errors
 ///
-/// An indefinite outcome if there was no response. Behind a proxy even a refused connection proves
-/// nothing; the caller asks the proxy whether the request was sent.
+/// An unknown outcome if there was no response. Behind a proxy, even a refused connection proves
+/// nothing, so the caller asks the proxy whether the request was sent.
 pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
 
@@ -42,7 +42,8 @@ pub async fn send(request: RequestBuilder) -> Result<Response, Outcome> {
     Ok(Response { is_close_delimited, location, ..answer })
 }
 
-/// Appends a chunk to a body. Beyond [`BODY_MAX`] the outcome is unknown, because the limit is ours.
+/// Appends a chunk to a body. Beyond [`BODY_MAX`] we record an unknown outcome, because that limit
+/// is ours and not the store's fault.
 pub(super) fn extend_body(body: &mut Vec<u8>, chunk: &[u8]) -> Result<(), Outcome> {
     if body.len() + chunk.len() > BODY_MAX {
         return Err(Outcome::Info(Reason::new("response-too-large")));
@@ -51,13 +52,14 @@ pub(super) fn extend_body(body: &mut Vec<u8>, chunk: &[u8]) -> Result<(), Outcom
     Ok(())
 }
 
-/// Returns the header `Location`, which `redirect: location` follows; `None` if it is missing or not ASCII.
+/// Returns the `Location` header, which `redirect: location` follows; `None` if it is missing or
+/// not ASCII.
 pub(super) fn location_of(response: &reqwest::Response) -> Option<String> {
     let header = response.headers().get(reqwest::header::LOCATION)?;
     header.to_str().ok().map(str::to_string)
 }
 
-/// Returns the outcome of a request that got no complete response.
+/// Returns the outcome for a request that got no complete response.
 pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
     if error.is_builder() {
         return Outcome::Fail(Reason::new("invalid-url-or-header"));
@@ -72,8 +74,8 @@ pub(super) fn indefinite(error: &reqwest::Error) -> Outcome {
     Outcome::Info(Reason::new(reason))
 }
 
-/// Returns whether a cause of `error` shows that the response is not valid HTTP. hyper reports a broken
-/// header as a parse error, and a broken chunk of a body as invalid input.
+/// Returns whether `cause` shows that the response behind `error` is not valid HTTP. hyper reports
+/// a broken header as a parse error, and a broken body chunk as invalid input.
 fn is_protocol_error(error: &reqwest::Error, cause: &(dyn Error + 'static)) -> bool {
     let is_broken_header = cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse);
     let is_invalid_input = cause.downcast_ref::<io::Error>().is_some_and(|cause| {

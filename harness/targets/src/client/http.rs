@@ -1,8 +1,12 @@
-//! The client for stores with an HTTP API. It turns operations into requests, with the values from
-//! `placeholders`, and has `response` extract the answers.
+//! The client for stores with an HTTP API. It turns operations into requests, using the values from
+//! `placeholders`, and `response` interprets what comes back.
 //!
-//! It never retries, follows only the redirects that the description declares, ignores proxy
-//! settings in the environment, and shares no connection with another client.
+//! For example, with `write: { PUT: "/keys/{key}", body: "{value}" }`, writing 3 to `r0` sends `PUT
+//! /keys/r0` with the body `3`. A 200 response means success. After a timeout, the outcome is
+//! unknown.
+//!
+//! We never retry, follow only the redirects that the target declares, ignore proxy settings in the
+//! environment, and never share a connection between clients.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,7 +29,7 @@ use crate::description::request::{Request, Response};
 use crate::description::{ClientSpec, Description, REDIRECT_BY_LOCATION};
 use crate::{Client, Topology, template};
 
-/// The deadline in a request that is printed as a `curl` command.
+/// The deadline that we put into a request when printing it as a `curl` command.
 const MANUAL_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Creates an HTTP client with its own connection pool. Fails if the client certificate cannot be
@@ -41,12 +45,12 @@ pub fn client(limit: Duration, description: &Description) -> anyhow::Result<reqw
         .no_proxy()
         .http1_only()
         .tcp_nodelay(true)
-        // One logical client has one operation open at a time, so one idle connection suffices.
+        // A logical client runs one operation at a time, so one idle connection is enough.
         .pool_max_idle_per_host(1)
         .connect_timeout(limit)
         .timeout(limit)
-        // A certificate cannot name the addresses of our proxies. This also keeps reqwest from
-        // loading the root certificates of the system, which a container may lack.
+        // The store's certificate can't name our proxies' addresses. This also keeps reqwest from
+        // loading the system's root certificates, which a container may lack.
         .danger_accept_invalid_certs(true);
     if let Some(file) = &description.client.certificate {
         builder = builder.identity(identity(file)?);
@@ -67,12 +71,13 @@ pub(crate) struct HttpClient {
     pub settings: Arc<BTreeMap<String, String>>,
     pub client: reqwest::Client,
     pub address: SocketAddr,
-    /// This client's proxies by node, for redirects. The address in a redirect would bypass them.
+    /// This client's proxy for each node. We follow redirects through them, because the address in
+    /// a redirect would bypass the proxies.
     pub routes: BTreeMap<NodeId, SocketAddr>,
-    /// The node to which the last request was redirected.
+    /// The node that the last request was redirected to.
     pub(crate) redirected_to: Option<NodeId>,
     pub limit: Duration,
-    /// The session position from the last answer. A session read must not return older data.
+    /// The session position from the last response. A session read must not return older data.
     pub seen: Option<String>,
     /// The token from the login request.
     pub login: Option<Json>,
@@ -131,10 +136,10 @@ impl Client for HttpClient {
 }
 
 impl HttpClient {
-    /// Executes an operation and extracts the fields of its answer. If there is no successful answer, the
-    /// error is the outcome of the operation.
+    /// Executes an operation and extracts the fields from its response. If it doesn't succeed, the
+    /// error is the operation's outcome.
     async fn execute(&mut self, op: &Op, until: Instant) -> Result<Answer, Outcome> {
-        // Do not report an earlier response for an operation that gets none.
+        // Clear the last response, so that we don't report it if this operation gets none.
         self.last = Response::default();
         self.redirected_to = None;
 
@@ -147,8 +152,9 @@ impl HttpClient {
             self.log_in(login, op, until).await?;
         }
 
-        // Some stores cannot compare the value of a key, but only its version. Then the request has the
-        // placeholder `{version}`, and a read must first find the version that has the expected value.
+        // Some stores can only compare a key's version, not its value. Their request uses the
+        // `{version}` placeholder, so we must first read the key to find the expected value's
+        // version.
         let mut version = Json::Null;
         if let Op::CompareAndSet { key, expect, .. } = op
             && request.names().contains(&"version")
@@ -178,7 +184,8 @@ impl HttpClient {
         answer
     }
 
-    /// Sends the login request and keeps its token. If that fails, `op` fails, because it is not sent.
+    /// Sends the login request and saves its token. If the login fails, `op` definitely fails too,
+    /// because we never send it.
     async fn log_in(&mut self, login: &Request, op: &Op, until: Instant) -> Result<(), Outcome> {
         let not_logged_in = |_| Outcome::Fail(Reason::new("not-logged-in"));
         let response = self.ask(login, op, &Json::Null, until).await.map_err(not_logged_in)?;
@@ -187,9 +194,9 @@ impl HttpClient {
         Ok(())
     }
 
-    /// Prepares a compare-and-set for a store that compares the version of a key instead of its value.
-    /// Reads the key, and returns its version if it has the value `expect`, or else the answer of a
-    /// compare-and-set that did not match. If the read fails, the error is the compare-and-set's outcome.
+    /// Prepares a compare-and-set for a store that compares versions instead of values. Reads the
+    /// key, and returns its version if its value is `expect`. Otherwise returns the response for a
+    /// mismatched compare-and-set. If the read fails, the error is the compare-and-set's outcome.
     async fn read_version(
         &mut self,
         key: &Key,
@@ -207,7 +214,7 @@ impl HttpClient {
             Outcome::Ok(Reply::Read(value)) if value == expect => {
                 let version =
                     request.version.as_ref().map(|at| response.find(at)).unwrap_or_default();
-                // A key without a version, such as an absent one, gets the version 0.
+                // A key without a version, such as an absent key, gets version 0.
                 Ok(VersionRead::Expected(if version.is_null() { json!(0) } else { version }))
             }
             Outcome::Ok(_) => {
@@ -217,7 +224,7 @@ impl HttpClient {
         }
     }
 
-    /// Takes the session position from a response, if it has one.
+    /// Saves the session position from a response, if it has one.
     fn advance_session(&mut self, response: &Response) {
         let Some(at) = &self.description.client.seen else { return };
         let seen = response.find(at);
@@ -226,9 +233,9 @@ impl HttpClient {
         }
     }
 
-    /// Fills in the template `request` for `op` and sends it, with `version` as the value of `{version}`.
-    /// Follows redirects for as long as they name a node that was not asked yet, and returns the last
-    /// response. If there is none by the deadline `until`, the error is the outcome of the request.
+    /// Fills in the `request` template for `op` and sends it, with `version` as `{version}`.
+    /// Follows redirects as long as they name a node that we haven't tried yet, and returns the
+    /// last response. If none arrives by the deadline `until`, the error is the request's outcome.
     async fn ask(
         &mut self,
         request: &Request,
@@ -256,7 +263,8 @@ impl HttpClient {
         self.redirected_to = redirected_to;
         let response = answer?;
 
-        // The kernel closes the sockets of a dying process, which looks like the regular end of such a body.
+        // This body has no declared length, so it ends when the connection closes. The kernel also
+        // closes a dying process's sockets, so if a process exited, the body may be cut short.
         if response.may_be_truncated()
             && let Some(exits) = &self.topology.exits
             && exits.has_exit_since(sent).await
@@ -266,7 +274,7 @@ impl HttpClient {
         Ok(response)
     }
 
-    /// Expands the request for `op` to the node at `address`.
+    /// Builds the request that sends `op` to the node at `address`.
     fn build(
         &self,
         request: &Request,
@@ -288,7 +296,8 @@ impl HttpClient {
         built.ok_or(Outcome::Fail(Reason::new(Reason::NOT_OFFERED)))
     }
 
-    /// Returns the node that an answer redirects to, if the request definitely had no effect.
+    /// Returns the node that a response redirects to, but only if the request definitely had no
+    /// effect.
     fn redirect(&self, request: &Request, answer: &Response) -> Option<NodeId> {
         let name = match self.description.client.redirect.as_deref()? {
             REDIRECT_BY_LOCATION => answer.location.clone()?,
@@ -298,35 +307,38 @@ impl HttpClient {
     }
 }
 
-/// The result of the read that precedes a compare-and-set by version.
+/// The result of reading a key before a version-based compare-and-set.
 enum VersionRead {
     /// The key has the expected value, with this version.
     Expected(Json),
-    /// The key has another value. This is the answer to the compare-and-set.
+    /// The key has a different value. We use this as the compare-and-set's response.
     Mismatch(Box<Answer>),
 }
 
-/// Returns the outcome of a compare-and-set whose preceding read has not succeeded, given that of the read.
+/// Returns a compare-and-set's outcome when the read before it didn't succeed. `read` is that
+/// read's outcome.
 ///
-/// Nothing is written yet, so even after a timeout the compare-and-set has definitely failed. Only an
-/// invalid answer keeps its outcome, because the history must show it.
+/// We haven't written anything yet, so the compare-and-set definitely failed, even if the read
+/// timed out. Only an invalid response keeps its outcome, because the history must show it.
 fn after_failed_read(read: Outcome) -> Outcome {
     if read.as_invalid().is_some() { read } else { not_read() }
 }
 
-/// Returns the failure of a compare-and-set that was not sent, because its key could not be read.
+/// Returns the outcome for a compare-and-set that we never sent, because we couldn't read its key.
 fn not_read() -> Outcome {
     Outcome::Fail(Reason::new("not-read"))
 }
 
-/// Sends the built form of `request`, and reads the response.
+/// Sends `built`, which was built from `request`, and reads the response.
 async fn send(built: RequestBuilder, request: &Request, op: &Op) -> Result<Response, Outcome> {
-    // The operation does not decide this: the login of a watching client is an ordinary request.
+    // Decide by the request, not the operation: a watch may first send a login, which is an
+    // ordinary request.
     let is_watch = request.revision.is_some();
     if is_watch { stream::receive(built, op.wait()).await } else { exchange::send(built).await }
 }
 
-/// Returns the words of a `curl` command that sends a request; `None` if a header is not text.
+/// Returns the arguments for a `curl` command that sends this request; `None` if a header is not
+/// text.
 fn curl_words(request: &reqwest::Request, spec: &ClientSpec) -> Option<Vec<String>> {
     let mut words = vec!["curl".to_string()];
     if spec.tls {
@@ -351,7 +363,7 @@ fn curl_words(request: &reqwest::Request, spec: &ClientSpec) -> Option<Vec<Strin
     Some(words)
 }
 
-/// Returns the description's request for an operation, if it has one.
+/// Returns the target's request template for an operation, if it has one.
 pub(super) fn request_of<'d>(description: &'d Description, op: &Op) -> Option<&'d Request> {
     let kind = match op.kind() {
         OpKind::ReadTransaction => OpKind::Transaction,

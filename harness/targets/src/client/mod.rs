@@ -5,9 +5,12 @@
 //! Op ---------------------------------- driver ---------------------------> Answer --answer--> Outcome
 //! ```
 //!
-//! `http` and [`driver`] implement [`Client`](super::Client), and `prefix` wraps either to keep the keys
-//! of different runs apart. `omissions` finds the parts of an operation that a description's request does
-//! not send, and `backup` answers final reads from a restored copy instead of the store.
+//! For example, reading `r0` over HTTP may send `GET /keys/r0` and receive `{"value":"7"}`. The
+//! target's pointer `/value` extracts `"7"` into an `Answer`, which becomes a successful read of 7.
+//!
+//! `http` and [`driver`] implement [`Client`](super::Client), and `prefix` wraps either one to keep
+//! different runs' keys apart. `omissions` finds operation arguments that a target's request
+//! doesn't send, and `backup` serves final reads from a restored backup instead of the store.
 
 pub(crate) mod answer;
 pub mod backup;

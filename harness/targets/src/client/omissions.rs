@@ -1,6 +1,8 @@
-//! The parts of an operation that the HTTP request of a description does not send to the store.
+//! Finds operation arguments that a target's HTTP request doesn't send to the store.
 //!
-//! A store cannot honor what it is never told, so such an omission would be blamed on a correct store.
+//! A store can't honor what we never tell it. For example, if the `compare-and-set` request has
+//! neither `{expect}` nor `{version}`, the store doesn't know what to compare with, and we would
+//! blame a correct store for the result. We reject such a test before it runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +15,13 @@ use crate::description::Description;
 use crate::description::request::Request;
 use crate::template;
 
-/// Placeholders of which a request needs at least one. The first is the usual one.
+/// A set of alternative placeholders, at least one of which a request must use. The first is the
+/// usual choice.
 type Need = &'static [&'static str];
 
 const KEY: Need = &["key", "prefix", "lock", "resource"];
 
-/// A placeholder that the request for a kind of operation lacks.
+/// A placeholder that is missing from an operation's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Omission {
     /// The operation whose request is incomplete.
@@ -27,7 +30,8 @@ pub struct Omission {
     pub placeholder: &'static str,
 }
 
-/// Returns the placeholders that a valid `workload` needs on a cluster of `nodes`, but that are not sent.
+/// Returns the placeholders that `workload` needs on a cluster with `nodes` nodes, but that the
+/// target doesn't send. The workload must be valid.
 pub fn find(description: &Description, workload: &WorkloadSpec, nodes: u16) -> BTreeSet<Omission> {
     let mut examples = workload.first_operations();
     // With one node or many leaders, every read is local.
@@ -63,8 +67,8 @@ fn sent_kind(op: &Op) -> OpKind {
     queue::encoded(op).as_ref().unwrap_or(op).kind()
 }
 
-/// Returns the arguments without which no store can execute an operation. The preflight tries those of
-/// plain writes and transactions, which depend on the workload.
+/// Returns the arguments that any store needs to execute an operation. We leave plain writes and
+/// transactions to the preflight check, because their arguments depend on the workload.
 fn arguments_of(description: &Description, kind: OpKind) -> &'static [Need] {
     match kind {
         OpKind::Append | OpKind::Send => &[&["value"]],
@@ -79,19 +83,21 @@ fn arguments_of(description: &Description, kind: OpKind) -> &'static [Need] {
     }
 }
 
-/// Returns whether the store's locks have named holders. Others have only tokens.
+/// Returns whether the store's locks have named holders. Some stores have only tokens.
 fn has_holders(description: &Description) -> bool {
     let mut requests = description.client.http.values();
     requests.any(|request| request.holder.is_some() || request.names().contains(&"holder"))
 }
 
-/// Returns what a weak read must send to differ from an ordinary one. No response would reveal its absence.
+/// Returns the placeholder that distinguishes a weak read from an ordinary one. If it were missing,
+/// we couldn't tell from the responses.
 fn level_of(description: &Description, op: &Op) -> Option<Need> {
     let client = &description.client;
     let level = |name| client.consistency.get(name);
 
     match op {
-        // A description can send session reads as local ones on purpose, to show what the token is for.
+        // A target may deliberately send session reads as local reads, to show what the token is
+        // for.
         Op::Read { consistency: Consistency::Session, .. } => {
             (client.seen.is_some() && level("session") != level("local")).then_some(&["seen"])
         }
@@ -101,8 +107,9 @@ fn level_of(description: &Description, op: &Op) -> Option<Need> {
     }
 }
 
-/// Returns the kinds of operation that address several logs, lists, counters or locks. The preflight takes
-/// a request without a key to mean that the store has only one.
+/// Returns the kinds of operation that the workload uses on more than one log, list, counter or
+/// lock. Their requests must send the key. The preflight check won't catch this: it assumes that a
+/// request without a key means that the store has only one such object.
 fn kinds_with_several_objects(examples: &[Op]) -> impl Iterator<Item = OpKind> {
     use OpKind::*;
 
@@ -110,17 +117,17 @@ fn kinds_with_several_objects(examples: &[Op]) -> impl Iterator<Item = OpKind> {
     let others = examples
         .iter()
         .filter(move |op| *first_keys.entry(op.kind()).or_insert(op.key()) != op.key());
-    // A set needs no keys for its elements, and a token can identify a lock.
+    // A set's elements need no keys, and a token can identify a lock.
     others.map(Op::kind).filter(|kind| !matches!(kind, Read | Write | List | Renew | Release))
 }
 
-/// Returns whether a pointer selects from the response by one of these placeholders, as `/{key}` does.
+/// Returns whether a response pointer uses one of these placeholders, as `/{key}` does.
 fn selects_by(request: &Request, need: Need) -> bool {
     let pointers = [&request.value, &request.values, &request.results].into_iter().flatten();
     pointers.flat_map(|pointer| template::names(pointer)).any(|name| need.contains(&name))
 }
 
-/// Returns whether `request` is sent with none of these placeholders.
+/// Returns whether `request` sends none of these placeholders.
 fn lacks(description: &Description, request: &Request, need: Need) -> bool {
     let client = &description.client;
     let mut sent = request.names();

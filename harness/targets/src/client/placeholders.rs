@@ -1,4 +1,7 @@
-//! The values of the placeholders in a client's HTTP request, such as `{key}` and `{timeout-ms}`.
+//! Supplies the placeholder values in a client's HTTP request, such as `{key}` and `{timeout-ms}`.
+//!
+//! For example, for a compare-and-set of `r0` from 3 to 4, `{key}` is `r0`, `{expect}` is `3` and
+//! `{value}` is `4`.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -10,8 +13,9 @@ use crate::loading::spec::VALUE_SIZE;
 use crate::template;
 
 impl HttpClient {
-    /// Returns the value of the placeholder `name` in the request for `op`; `None` if it has none. `version`
-    /// is the one that was read before a compare-and-set, and `until` is the deadline of the operation.
+    /// Returns the value for the placeholder `name` in `op`'s request, or `None` if it has no
+    /// value. `version` is the version that we read before a compare-and-set, and `until` is the
+    /// operation's deadline.
     pub(super) fn value(
         &self,
         name: &str,
@@ -19,7 +23,8 @@ impl HttpClient {
         version: &Json,
         until: Instant,
     ) -> Option<Json> {
-        // `Once` wraps a write with an idempotency key. That key goes into a header, not a placeholder.
+        // `Once` wraps a write with an idempotency key, which goes into a header rather than a
+        // placeholder.
         let op = if let Op::Once { op, .. } = op { op } else { op };
         let text = |text: &dyn ToString| Some(Json::String(text.to_string()));
 
@@ -34,7 +39,7 @@ impl HttpClient {
                 | Op::WriteSiblings { value, .. }
                 | Op::WriteGuarded { value, .. },
             ) => text(&self.padded(*value)),
-            // The end of the range of keys with this prefix: `k0` for `k/`.
+            // The first key after this prefix's range: `k0` for `k/`.
             ("after", Op::List { prefix, .. } | Op::Watch { prefix, .. }) => {
                 text(&range_end(prefix))
             }
@@ -45,7 +50,7 @@ impl HttpClient {
             }
             ("version", _) => Some(version.clone()),
             ("by", Op::Increment { by, .. } | Op::Add { by, .. }) => text(by),
-            // The causal context of an earlier read; empty for a blind write.
+            // The causal context from an earlier read; empty for a blind write.
             ("context", Op::WriteSiblings { seen, .. }) => match seen.context.as_str() {
                 "" => Some(Json::Null),
                 context => text(&context),
@@ -69,7 +74,7 @@ impl HttpClient {
             ("then", Op::Transaction(transaction)) => self.steps(op, &transaction.then),
             ("else", Op::Transaction(transaction)) => self.steps(op, &transaction.otherwise),
             ("consistency", op) => self.consistency(op),
-            // The token from this client's login, and the store's position in its answers so far.
+            // This client's login token, and the latest store position that it has seen.
             ("login", _) => self.login.clone(),
             ("seen", _) => self.seen.as_ref().and_then(|seen| text(seen)),
             ("timeout-ms", _) => text(&time_left(until).as_millis().max(1)),
@@ -78,7 +83,7 @@ impl HttpClient {
         }
     }
 
-    /// Writes a value with as many leading zeros as the setting `value-size` asks for.
+    /// Formats a value, padded with leading zeros to the `value-size` setting.
     fn padded(&self, value: Value) -> String {
         let size = self.settings.get(VALUE_SIZE).and_then(|size| size.parse().ok());
         let digits = value.0.unsigned_abs().to_string();
@@ -86,7 +91,7 @@ impl HttpClient {
         format!("{}{zeros}{digits}", if value.0 < 0 { "-" } else { "" })
     }
 
-    /// Returns the value of a placeholder that is constant during a run.
+    /// Returns the value for a placeholder that stays constant during a run.
     fn constant(&self, name: &str) -> Option<Json> {
         Some(Json::String(match name {
             "cluster" => self.topology.token.clone(),
@@ -95,11 +100,13 @@ impl HttpClient {
         }))
     }
 
-    /// Returns the value of the placeholder `{consistency}`: the description's template for the level of a
-    /// read, filled in. `None` if `op` is no read, or if there is no such template.
+    /// Returns the value for `{consistency}`, by filling in the target's template for the read's
+    /// consistency level. Returns `None` if `op` isn't a read, or there is no template for its
+    /// level.
     ///
-    /// An example of a template is `session&after={seen}`. `seen` is the store's position in the last
-    /// answer to this client, and a session read must not return older data.
+    /// For example, the template for session reads may be `session&after={seen}`. `seen` is the
+    /// store's position in its last response to this client, and a session read must not return
+    /// older data.
     fn consistency(&self, op: &Op) -> Option<Json> {
         let (Op::Read { consistency, .. }
         | Op::List { consistency, .. }
@@ -162,7 +169,7 @@ impl HttpClient {
         Some(Json::Array(list))
     }
 
-    /// Expands the template of one condition or step of a transaction.
+    /// Expands the template for one transaction condition or step.
     fn expand_item(&self, form: &Json, key: &Key, value: Option<String>) -> Json {
         let values = |name: &str| match name {
             "key" => Some(json!(key.to_string())),
@@ -186,7 +193,7 @@ fn time_left(until: Instant) -> Duration {
     until.saturating_duration_since(Instant::now())
 }
 
-/// Converts a deadline to wall-clock time. One that has passed becomes the current time.
+/// Converts a deadline to wall-clock time. An expired deadline becomes the current time.
 fn since_epoch(until: Instant) -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     now + time_left(until)

@@ -1,7 +1,8 @@
-//! Gives the keys of each run a prefix of their own, for stores whose data may outlive a run.
+//! Gives each run's keys a unique prefix, for stores whose data may outlive a run. Otherwise a
+//! value left by an earlier run would look like a phantom.
 //!
-//! A value of an earlier run would look like a phantom. The prefix is added before a request is encoded,
-//! and the history does not show it.
+//! For example, a write to `r0` reaches the store as a write to `sb0123abcd-r0`. We add the prefix
+//! just before encoding the request, so the history still says `r0`.
 
 use async_trait::async_trait;
 use splitbrain_history::operation::{
@@ -11,12 +12,12 @@ use splitbrain_results::hash::sha256;
 
 use crate::Client;
 
-/// The prefix of one run, such as `sb0123abcd-`. It is short, because stores limit the length of keys.
+/// One run's key prefix, such as `sb0123abcd-`. We keep it short, because stores limit key length.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyPrefix(u32);
 
 impl KeyPrefix {
-    /// Returns the prefix of the run with this `{cluster}`.
+    /// Derives a run's prefix from its `{cluster}` token.
     pub(crate) fn for_cluster(token: &str) -> KeyPrefix {
         let hash = sha256(token);
         KeyPrefix(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
@@ -27,20 +28,20 @@ impl KeyPrefix {
         Key::new(format!("sb{:08x}-{key}", self.0))
     }
 
-    /// Returns a key of the store without the prefix; `None` if it is not of this run.
+    /// Strips the prefix from a stored key. Returns `None` if the key belongs to another run.
     pub fn remove(self, key: &Key) -> Option<Key> {
         key.as_str().strip_prefix(self.prepend_to(&Key::new("")).as_str()).map(Key::new)
     }
 
-    /// Returns the number under which the store sees an idempotency key. The store may remember those of
-    /// earlier runs too, but a number cannot have a prefix. So the 32 bits of the prefix are combined with
-    /// its bits 20 to 51, by XOR, which keeps different numbers different.
+    /// Makes an idempotency key unique to this run, since the store may remember earlier runs' keys
+    /// too. A number can't take a prefix, so we XOR the prefix's 32 bits into the number's bits 20
+    /// to 51. Distinct numbers stay distinct.
     fn add_to_idempotency_key(self, number: u64) -> u64 {
         number ^ (u64::from(self.0) << 20)
     }
 
-    /// Adds this run's prefix to every key of an operation, so that it does not meet the data that earlier
-    /// runs have left in the store.
+    /// Adds this run's prefix to every key in an operation, so that it doesn't touch data left by
+    /// earlier runs.
     fn add_to(self, op: &mut Op) {
         match op {
             Op::Read { key, .. }
@@ -90,7 +91,7 @@ impl KeyPrefix {
     }
 }
 
-/// A client that adds the prefix to all keys that it sends, and removes it from those that it gets.
+/// A client that adds the prefix to the keys it sends, and strips it from the keys it receives.
 pub(crate) struct PrefixedClient {
     pub prefix: KeyPrefix,
     pub client: Box<dyn Client>,
@@ -105,7 +106,8 @@ impl PrefixedClient {
 
     fn received(&self, mut outcome: Outcome) -> Outcome {
         if let Outcome::Ok(Reply::Watched(watched)) = &mut outcome {
-            // A key that was not watched stays as it is, for the checker to find.
+            // Leave a key without our prefix unchanged. We didn't watch it, and the checker should
+            // see that.
             for event in &mut watched.events {
                 event.key = self.prefix.remove(&event.key).unwrap_or_else(|| event.key.clone());
             }

@@ -1,5 +1,9 @@
-//! Interprets an HTTP response with the checks and pointers of a description: whether the operation
-//! failed, may have failed or succeeded, and what the fields of its [`Answer`] are.
+//! Interprets an HTTP response using the target's matchers and pointers. We decide whether the
+//! operation succeeded, failed or has an unknown outcome, and extract the fields for its
+//! [`Answer`].
+//!
+//! For example, with `fails: [{ text: "not leader" }]`, a 503 response that says "not leader" is a
+//! definite failure. Any other 503 is unknown, because the write may still have happened.
 
 use std::time::Instant;
 
@@ -14,8 +18,8 @@ use crate::description::request::{NO_CONTENT, Request, Response, ResponseCheck, 
 use crate::template;
 
 impl HttpClient {
-    /// Extracts the fields of a response. The error is the outcome of an unsuccessful or malformed
-    /// one.
+    /// Extracts a response's fields. If the response is unsuccessful or malformed, the error is the
+    /// operation's outcome.
     pub(super) fn fields(
         &self,
         request: &Request,
@@ -33,8 +37,8 @@ impl HttpClient {
 
     /// Returns whether a response proves that the request did not and will not take effect.
     pub(super) fn has_failed(&self, request: &Request, response: &Response) -> bool {
-        // Only these statuses ask for the same request again. 302 and 303 can follow a success
-        // (RFC 9110, section 15.4).
+        // Only 307 and 308 ask us to resend the same request. 302 and 303 can follow a success (RFC
+        // 9110, section 15.4).
         let is_redirect = self.description.client.redirect.as_deref() == Some(REDIRECT_BY_LOCATION)
             && [307, 308].contains(&response.status);
         let mut fails = request.fails.iter().chain(&self.description.client.fails);
@@ -42,7 +46,7 @@ impl HttpClient {
     }
 }
 
-/// A response, with the request that it answers.
+/// A response, together with its request.
 struct ResponseReader<'a> {
     client: &'a HttpClient,
     request: &'a Request,
@@ -50,45 +54,47 @@ struct ResponseReader<'a> {
     response: &'a Response,
     /// Whether the response says that the key does not exist.
     is_absent: bool,
-    /// Whether it matches `refused`. That is a valid answer, although its status is an error.
+    /// Whether the response matches `refused`. A refusal is a valid result, even with an error
+    /// status.
     is_refused: bool,
 }
 
 impl ResponseReader<'_> {
-    /// Returns the fields of the answer, or else the outcome of an operation that failed, may have failed, or
-    /// got a malformed response.
+    /// Returns the response's fields. The error is the outcome if the operation failed, may have
+    /// failed, or got a malformed response.
     fn read(&self) -> Result<Answer, Outcome> {
-        // The response proves a failure, as the description defines it, or leaves a delete uncertain.
+        // First check for a failure that the target declares, or a delete whose effect is
+        // uncertain.
         if let Some(outcome) = self.failure() {
             return Err(outcome);
         }
-        // An absent key or an empty collection is a valid answer, even with a status such as 404.
+        // An absent key or an empty collection is a valid result, even with a status such as 404.
         if let Some(answer) = self.empty_answer() {
             return Ok(answer);
         }
 
-        // So is a response that matches the request's `refused`, such as that for a lock that is held.
+        // A response that matches `refused` is valid too, such as "the lock is already held".
         if self.is_refused {
             return self.extract_answer();
         }
 
-        // The status is 2xx, but the body is not the JSON that it should be.
+        // The status is 2xx, but the body isn't the JSON that we expect.
         if let Some(outcome) = self.unparsable() {
             return Err(outcome);
         }
         if self.is_conflict() {
-            // A compare-and-set that found another value is a valid answer too.
+            // A compare-and-set that found a different value is a valid result too.
             let value = self.field(&self.request.value);
             return Ok(Answer { done: Some(false.into()), value, ..Answer::default() });
         }
-        // Any other error leaves it unknown whether the operation took effect.
+        // After any other error, we don't know whether the operation took effect.
         if !self.success_check().accepts(self.response) {
             return Err(Outcome::Info(self.reason()));
         }
         self.extract_answer()
     }
 
-    /// Returns the fields of a response that is a success or a refusal.
+    /// Extracts the fields from a success or a refusal.
     fn extract_answer(&self) -> Result<Answer, Outcome> {
         match self.op {
             Op::Watch { .. } => Ok(self.watch_answer()),
@@ -97,8 +103,8 @@ impl ResponseReader<'_> {
         }
     }
 
-    /// Returns the outcome of a response that the description declares as a failure, or that leaves
-    /// the effect of a delete open.
+    /// Returns the outcome if the target declares this response a failure, or if it leaves a
+    /// delete's effect uncertain.
     fn failure(&self) -> Option<Outcome> {
         let description = &self.client.description;
         let no_replica = &description.client.no_replica;
@@ -109,7 +115,7 @@ impl ResponseReader<'_> {
             return Some(Outcome::Fail(self.reason()));
         }
 
-        // Another node may have the key, and the answer does not say whether it is deleted there.
+        // Another node may have the key, and the response doesn't say whether it was deleted there.
         let is_delete = self.op.kind() == OpKind::Delete;
         if is_delete && self.is_absent && !description.general.leaders.is_one() {
             return Some(Outcome::Info(Reason::new(Reason::ABSENT)));
@@ -117,9 +123,10 @@ impl ResponseReader<'_> {
         None
     }
 
-    /// Returns the answer for a response that reports an absent key or an empty collection.
+    /// Returns an empty `Answer` if the response reports an absent key or an empty collection.
     fn empty_answer(&self) -> Option<Answer> {
-        // A bare 404 is not enough for a collection, because a wrong path has that status too.
+        // A bare 404 doesn't prove that a collection is empty, because a wrong path returns 404
+        // too.
         let is_empty = self.response.status == NO_CONTENT
             || (self.request.absent.is_given() && self.is_absent);
 
@@ -139,21 +146,22 @@ impl ResponseReader<'_> {
         }
     }
 
-    /// Returns the request's own `ok`, or else that of the description.
+    /// Returns the request's own `ok` matcher, falling back to the target's.
     fn success_check(&self) -> &ResponseCheck {
         let own = &self.request.ok;
         if own.is_given() { own } else { &self.client.description.client.ok }
     }
 
-    /// Returns whether the status means a mismatch of a compare-and-set that has no `refused`.
+    /// Returns whether the status means a compare-and-set mismatch. Only applies if the request has
+    /// no `refused` matcher.
     fn is_conflict(&self) -> bool {
         self.op.kind() == OpKind::CompareAndSet
             && !self.request.refused.is_given()
             && [409, 412].contains(&self.response.status)
     }
 
-    /// Returns the outcome of a 2xx response whose body should be JSON but is not. Pointers match
-    /// nothing in such a body, which would be mistaken for "absent" or "not done".
+    /// Returns the outcome for a 2xx response whose body should be JSON but isn't. Our pointers
+    /// would match nothing in that body, and we would mistake that for "absent" or "not done".
     fn unparsable(&self) -> Option<Outcome> {
         let ResponseReader { op, response, .. } = *self;
         if !(200..300).contains(&response.status) || response.is_json() || response.is_an_error() {
@@ -167,7 +175,8 @@ impl ResponseReader<'_> {
             return Some(Outcome::Info(Reason::new("connection-lost")));
         }
 
-        // An empty body is one way to say that a key is absent. The checkers notice if it is not.
+        // Some stores report an absent key with an empty body. If the key does exist, the checkers
+        // notice.
         let means_absent = is_empty
             && op.is_read()
             && op.kind() != OpKind::Poll
@@ -178,7 +187,7 @@ impl ResponseReader<'_> {
         None
     }
 
-    /// Returns whether a pointer or a check of the request needs a JSON body in this response.
+    /// Returns whether the request's pointers or matchers need this response to have a JSON body.
     fn needs_json(&self) -> bool {
         let Request { value, values, token, results, offset, done, .. } = self.request;
         // A compare-and-set needs to return the current value only after a mismatch.
@@ -200,9 +209,9 @@ impl ResponseReader<'_> {
         Answer { messages, ..Answer::default() }
     }
 
-    /// Extracts the answer to any operation but a watch or a poll, with the JSON pointers that the
-    /// description gives in `request`. Its `done` says whether a conditional operation, such as a
-    /// compare-and-set, took effect. The error is the outcome of a malformed response.
+    /// Extracts the fields for any operation except a watch or a poll, using the JSON pointers in
+    /// `request`. The `done` matcher says whether a conditional operation, such as a
+    /// compare-and-set, took effect. The error is the outcome for a malformed response.
     fn ordinary_answer(&self) -> Result<Answer, Outcome> {
         let ResponseReader { request, response, is_refused, .. } = *self;
         let kind = self.op.kind();
@@ -212,8 +221,8 @@ impl ResponseReader<'_> {
             (at, _) => self.field(at),
         };
 
-        // An empty value normally means an absent key. But if the description says in `absent` how the
-        // store reports that, any other response to a read must have a value.
+        // An empty value normally means an absent key. But if the target's `absent` says how the
+        // store reports that, any other read response must have a value.
         let lacks_value = matches!(kind, OpKind::Read | OpKind::ReadGuarded)
             && request.absent.is_given()
             && value.as_ref().is_some_and(|value| template::plain(value).is_empty());
@@ -235,7 +244,7 @@ impl ResponseReader<'_> {
         })
     }
 
-    /// Returns the `value` of each item of `results`; `null` if there is no such list.
+    /// Returns the `value` from each item in `results`; `null` if there is no such list.
     fn step_results(&self) -> Json {
         let Some(Json::Array(results)) = self.field(&self.request.results) else {
             return Json::Null;
@@ -244,7 +253,7 @@ impl ResponseReader<'_> {
         results.iter().map(|result| find(result, at)).collect()
     }
 
-    /// Converts each item of `results` to a [`record`]; `None` if `results` is not a list.
+    /// Converts each item in `results` to a [`record`]; `None` if `results` is not a list.
     fn records(&self, fields: &[(&str, &Option<String>)]) -> Option<Json> {
         match self.field(&self.request.results).unwrap_or_default() {
             Json::Array(items) => Some(items.iter().map(|item| record(item, fields)).collect()),
@@ -261,7 +270,7 @@ impl ResponseReader<'_> {
         Some(self.response.find(&pointer(at, &values)))
     }
 
-    /// Returns the reason of an error response as a short slug, for counting.
+    /// Returns an error response's reason as a short slug, so that we can count errors by reason.
     fn reason(&self) -> Reason {
         let response = self.response;
         let field = match &self.client.description.client.reason {

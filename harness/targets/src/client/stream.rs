@@ -1,4 +1,8 @@
-//! Reads the response to a watch: one JSON document after a long poll, or an endless stream of them.
+//! Reads a watch response, which is either one JSON document after a long poll, or an endless
+//! stream of documents.
+//!
+//! For example, if a stream delivers two complete documents and breaks in the middle of a third, we
+//! drop the third and return the events from the first two.
 
 use std::time::Duration;
 
@@ -12,13 +16,13 @@ use super::answer::Answer;
 use super::exchange::{extend_body, indefinite, location_of};
 use crate::description::request::{NO_CONTENT, Response};
 
-/// Sends the request of a watch, whose response is a possibly endless stream of JSON documents. Reads it
-/// until it ends, or for `wait` after its first document. The documents that arrived before a stream broke
-/// are a valid response.
+/// Sends a watch request, whose response is a possibly endless stream of JSON documents. We read
+/// until the stream ends, or for `wait` after its first document. If the stream breaks, the
+/// documents received so far are still a valid response.
 ///
 /// # Errors
 ///
-/// An indefinite outcome if the response broke before its first document.
+/// An unknown outcome if the stream broke before its first document.
 pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<Response, Outcome> {
     let mut response = request.send().await.map_err(|error| indefinite(&error))?;
     let location = location_of(&response);
@@ -27,11 +31,11 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     }
 
     let mut bytes = Vec::new();
-    // The length of the complete documents at the start of `bytes`; 0 until the first has arrived.
+    // How many leading bytes in `bytes` form complete documents; 0 until the first one arrives.
     let mut complete_length = 0;
     let mut deadline = None;
     loop {
-        // Reaching the deadline counts as the end of the body, which is `Ok(None)`.
+        // Treat the deadline like the end of the body, which is `Ok(None)`.
         let chunk = match deadline {
             Some(deadline) => timeout_at(deadline, response.chunk()).await.unwrap_or(Ok(None)),
             None => response.chunk().await,
@@ -48,8 +52,8 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
         }
     }
 
-    // A broken connection can look like the regular end of a body. So a last document that is cut off is
-    // dropped, and a success that is empty or has only part of a document counts as lost.
+    // A broken connection can look like a body that ended normally. So we drop a truncated last
+    // document, and treat a successful response without any complete document as a lost connection.
     if is_unfinished_json(&bytes[complete_length..]) && response.status().is_success() {
         if complete_length == 0 {
             return Err(Outcome::Info(Reason::new("connection-lost")));
@@ -61,7 +65,7 @@ pub(super) async fn receive(request: RequestBuilder, wait: Duration) -> Result<R
     Ok(Response { location, ..Response::new(response.status().as_u16(), text) })
 }
 
-/// Returns the length of the complete JSON documents at the start of `bytes`.
+/// Returns how many leading bytes in `bytes` form complete JSON documents.
 fn length_of_documents(bytes: &[u8]) -> usize {
     let mut documents = Deserializer::from_slice(bytes).into_iter::<IgnoredAny>();
     let mut length = 0;
@@ -71,16 +75,16 @@ fn length_of_documents(bytes: &[u8]) -> usize {
     length
 }
 
-/// Returns whether `bytes` are blank, or only the beginning of a JSON document, such as `{"a`.
+/// Returns whether `bytes` is blank, or an incomplete JSON document such as `{"a`.
 fn is_unfinished_json(bytes: &[u8]) -> bool {
     serde_json::from_slice::<IgnoredAny>(bytes).is_err_and(|error| error.is_eof())
 }
 
-/// Returns one answer with all events of a watch, whose response can be a sequence of JSON documents.
-/// `fields` reads a single document, and fails if that reports an error or is invalid.
+/// Merges the events from all JSON documents in a watch response into one `Answer`. `fields` reads
+/// a single document, and fails if the document reports an error or is invalid.
 ///
-/// An error ends the watch, and the events before it are the answer. The whole watch fails only if the
-/// error comes first, or if the document is invalid, which the history must show.
+/// An error ends the watch, and we return the events before it. The whole watch only fails if the
+/// error comes first, or if a document is invalid, because the history must show that.
 pub(super) fn events(
     response: &Response,
     fields: impl Fn(&Response) -> Result<Answer, Outcome>,
@@ -103,10 +107,11 @@ pub(super) fn events(
 
         match answer.events {
             Some(Json::Array(more)) => events.extend(more),
-            // Without a list of events the answer is malformed, which its outcome will report.
+            // A response without an event list is malformed. Return it, so that its outcome says
+            // so.
             _ => return Ok(answer),
         }
-        // A document may name the oldest revision that can still be watched. The last such one counts.
+        // A document may name the oldest revision that can still be watched. We keep the last one.
         if let Some(revision) = answer.compacted
             && !revision.is_null()
         {
@@ -124,7 +129,8 @@ mod tests {
     use super::*;
     use crate::description::Description;
 
-    /// Returns what is received from a server that sends `raw`. With `breaks` it then closes the connection.
+    /// Returns what we receive from a server that sends `raw`. If `breaks` is set, the server then
+    /// closes the connection.
     async fn response_from(raw: String, breaks: bool) -> Result<Response, Outcome> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -140,7 +146,8 @@ mod tests {
         response
     }
 
-    /// Returns what is received of a chunked body that never ends. With `breaks` its connection is closed.
+    /// Returns what we receive from a chunked body that never ends. If `breaks` is set, the server
+    /// closes the connection.
     async fn received(body: &str, breaks: bool) -> Result<String, Outcome> {
         let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
         let raw = format!("{head}{:x}\r\n{body}\r\n", body.len());

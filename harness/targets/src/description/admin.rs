@@ -1,4 +1,4 @@
-//! The part of a description about administration.
+//! The target keys for administering a cluster.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::task::Task;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Administration {
-    /// The command line of an interactive client, such as `kv-cli --port {client.port}`.
+    /// The command line for an interactive client, such as `kv-cli --port {client.port}`.
     /// `splitbrain cluster up` prints it.
     pub console: Option<String>,
     /// The command that backs up the store, restores a copy, and prints the copy's data.
@@ -23,11 +23,11 @@ pub struct Administration {
     pub progress: Option<bool>,
     /// `false` for a store that accepts no write after a fault until an operator acts.
     pub final_write: Option<bool>,
-    /// The failure that the data survives when it hits all nodes at once: `power-failure`, `kill` or
-    /// `nothing`. The final audit tests that. By default `power-failure`, or `nothing` if the target
-    /// never uses `{data}`.
+    /// The worst failure of all nodes at once that the data survives: `power-failure`, `kill` or
+    /// `nothing`. The final audit tests this. By default `power-failure`, or `nothing` if the
+    /// target never uses `{data}`.
     pub survives: Option<Restart>,
-    /// The request that makes a node the leader, for the fault `promote`.
+    /// The request that makes a node the leader, for the `promote` fault.
     pub promote: Option<Request>,
     /// The request that makes the node `{member}` a member.
     pub add: Option<Request>,
@@ -35,12 +35,12 @@ pub struct Administration {
     pub promote_learner: Option<Request>,
     /// The request that removes the node `{member}` from the cluster.
     pub remove: Option<Request>,
-    /// The exit codes with which a member may exit after its removal was requested. Any other exit
-    /// fails the `no-crash` gate.
+    /// The exit codes that a member may use after we request its removal. Any other exit fails the
+    /// `no-crash` gate.
     pub exits_when_removed: Vec<i32>,
-    /// Whether a removed member cannot come back with its data. It then loses its data, and starts with
-    /// the command line of `spare`.
+    /// Whether a removed member must rejoin without its data. Its data is then deleted, and it
+    /// starts with the `spare` command line.
     pub rejoin_empty: bool,
-    /// The operator tasks that the fault `task` can run, by name.
+    /// The operator tasks that the `task` fault can run, by name.
     pub tasks: BTreeMap<String, Task>,
 }

@@ -1,4 +1,4 @@
-//! The part of a description about clients.
+//! The target keys for clients.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use splitbrain_history::operation::{Capability, OpKind};
 use super::conformance::Configuration;
 use super::request::{Request, ResponseCheck};
 
-/// How clients send operations and read the answers.
+/// How clients send operations and read the responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ClientSpec {
@@ -19,7 +19,7 @@ pub struct ClientSpec {
     pub http: BTreeMap<OpKind, Request>,
     /// Headers sent with every request.
     pub headers: BTreeMap<String, String>,
-    /// The first request of each client. Its `value` becomes `{login}`.
+    /// The request that each client sends first. Its `value` becomes `{login}`.
     pub login: Option<Request>,
     /// Whether clients use TLS. They accept any server certificate.
     pub tls: bool,
@@ -34,21 +34,22 @@ pub struct ClientSpec {
     pub ok: ResponseCheck,
     /// Responses that mean that the operation did not and will not take effect.
     pub fails: Vec<ResponseCheck>,
-    /// The response to a local read at a node that is not a replica of the key. That node is not
-    /// compared for that key. It must differ from the response for an absent key.
+    /// The response to a local read at a node that doesn't replicate the key. That node is left out
+    /// when comparing the key's replicas. It must differ from the response for an absent key.
     pub no_replica: ResponseCheck,
     /// A pointer to the reason in an error response; by default `/error` or `/message`.
     pub reason: Option<String>,
     /// How clients follow redirects: a pointer to the node that a failed response names, `location`
-    /// for the header of a status 307 or 308, or `driver`.
+    /// for a 307 or 308 response's header, or `driver`.
     pub redirect: Option<String>,
     /// Which clients move to the leader.
     pub routing: Routing,
     /// A pointer to the node's position in a response. Session reads send it back as `{seen}`.
     pub seen: Option<String>,
-    /// Whether the keys of each run get a prefix; by default with `compose`, `addresses` and `urls`.
+    /// Whether each run's keys get a unique prefix. On by default with `compose`, `addresses` and
+    /// `urls`.
     pub key_prefix: Option<bool>,
-    /// The command line of a driver, which executes the operations and replaces `http`; see
+    /// The command line for a driver, which executes the operations and replaces `http`; see
     /// docs/guides/drivers.md.
     pub driver: Option<String>,
     /// The driver's capabilities in addition to reads and writes.
@@ -57,11 +58,11 @@ pub struct ClientSpec {
     pub conformance: Vec<Configuration>,
 }
 
-/// Which clients move to the leader of a store that has one.
+/// Which clients move to the leader, if the store has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Routing {
-    /// If followers refuse writes, all but one client for each node. Otherwise none.
+    /// If followers refuse writes, all clients except one per node move. Otherwise none do.
     #[default]
     Mixed,
     /// None: every client stays at one node.

@@ -1,4 +1,4 @@
-//! The key `conformance` of a description: the configurations in which its driver is tested.
+//! A target's `conformance` key: the configurations in which we test its driver.
 
 use std::collections::BTreeMap;
 
@@ -20,15 +20,17 @@ pub struct Configuration {
     pub set: BTreeMap<String, String>,
     /// The level that the store guarantees with these settings; by default the strongest.
     pub consistency: Option<Level>,
-    /// The names of the loads to run; by default all that the driver supports.
+    /// The loads to run, by name; by default all that the driver supports.
     pub loads: Vec<String>,
     /// The length of each load, for a store that serves too few operations in the usual time.
     pub duration: Option<Time>,
 }
 
 impl Description {
-    /// Returns those of `conformance`, or else the default configuration. For each listed value of
-    /// a setting in the driver's command line that none of them has, it adds a copy of the first.
+    /// Returns the configurations to test: the ones in `conformance`, or else the default one.
+    ///
+    /// We also cover every allowed value of each setting in the driver's command line. If no
+    /// configuration uses a value, we add a copy of the first configuration with that value.
     pub fn configurations(&self) -> Vec<Configuration> {
         let mut all = self.client.conformance.clone();
         if all.is_empty() {

@@ -1,4 +1,4 @@
-//! The part of a description about containers.
+//! The target keys for containers.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub struct Containers {
     /// addresses. With `compose` it is the port inside the container, unless the service has only one.
     /// If the nodes have different ports, list one for each.
     pub client_port: Option<ClientPort>,
-    /// The other services of the Compose file that faults can hit. They are numbered after the nodes.
+    /// Other services in the Compose file that faults can hit. They are numbered after the nodes.
     pub dependencies: Vec<String>,
 }
 
@@ -29,7 +29,7 @@ pub enum ClientPort {
 }
 
 impl Containers {
-    /// Returns a node's `client-port`, if the description gives one.
+    /// Returns a node's `client-port`, if the target gives one.
     pub fn client_port(&self, node: NodeId) -> Option<u16> {
         match self.client_port.as_ref()? {
             ClientPort::Shared(port) => Some(*port),

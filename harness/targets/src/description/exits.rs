@@ -1,4 +1,4 @@
-//! The exits that a description declares to be by design.
+//! Process exits that a target declares to be intentional.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,10 +12,11 @@ use splitbrain_config::as_text;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct ExitsByDesign {
-    /// After a disk error or damage to its data, in addition to ordinary error codes. A panic or a signal
-    /// such as `SIGABRT` is allowed only then, and other exits under any fault.
+    /// Exits after a disk error or data damage, in addition to ordinary error codes. A panic or a
+    /// signal such as `SIGABRT` is allowed only in that case; other exits are allowed under any
+    /// fault.
     pub disk_error: Vec<AllowedExit>,
-    /// After it has lost its peers or its lease. Allowed under any fault.
+    /// Exits after a node loses its peers or its lease. Allowed under any fault.
     pub cut_off: Vec<AllowedExit>,
 }
 
@@ -31,7 +32,7 @@ impl ExitsByDesign {
 pub enum AllowedExit {
     /// The process returns this code.
     Code(u8),
-    /// The process dies of this signal.
+    /// The process is killed by this signal.
     Signal(Signal),
 }
 

@@ -1,4 +1,4 @@
-//! The key `explore` of a description: what the store guarantees with which settings, and its known bugs.
+//! A target's `explore` key: what the store guarantees with which settings, and its known bugs.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ pub struct Exploration {
     /// The guarantees that the plans test in turn. By default there is one: the strongest, under all
     /// faults.
     pub guarantees: Vec<Guarantee>,
-    /// How much slower or faster than real time the steady clock of a node may run without breaking a
-    /// guarantee. Without it, only wall clocks are skewed.
+    /// How much slower or faster than real time a node's monotonic clock may run without breaking a
+    /// guarantee. Without this key, only wall clocks are skewed.
     #[serde(rename = "max-drift")]
     pub max_drift: Option<Percent>,
-    /// The known bugs, which the search adds to the `known` of each plan.
+    /// The known bugs, which the search adds to each plan's `known`.
     pub known: Vec<KnownBug>,
 }
 
@@ -31,16 +31,17 @@ pub struct Exploration {
 pub struct Guarantee {
     /// The name in reports.
     pub name: Option<String>,
-    /// The additional settings that it needs.
+    /// The additional settings that this guarantee needs.
     pub set: BTreeMap<String, String>,
-    /// The cluster sizes for which it holds, the usual one first; by default 3, 1 and 5.
+    /// The cluster sizes for which this guarantee holds, the usual one first; by default 3, 1 and
+    /// 5.
     pub nodes: Vec<u16>,
     /// The consistency level; by default the strongest, or `eventual` without a single leader.
     pub consistency: Option<Level>,
-    /// The workloads for which it holds; by default all that the store supports.
+    /// The workloads for which this guarantee holds; by default all that the store supports.
     pub workloads: Vec<String>,
-    /// The faults under which it does not hold, each with the reason: `KIND`, `KIND of leader` or
-    /// `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
+    /// The faults under which this guarantee does not hold, each with the reason: `KIND`, `KIND of
+    /// leader` or `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
     pub except: BTreeMap<String, String>,
     /// The shapes and parts of plans that do not apply to the store, each with the reason.
     pub skip: BTreeMap<String, String>,

@@ -1,4 +1,4 @@
-//! The part of a description about an external cluster.
+//! The target keys for an external cluster.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Kubernetes;
 
-/// The keys for nodes that another program has started.
+/// The keys for nodes that another program starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct External {
@@ -25,12 +25,12 @@ pub struct External {
     pub pause: Option<String>,
     /// The command that resumes an external node.
     pub resume: Option<String>,
-    /// The command that prints an ID of an external node's current process, such as a container ID, on
-    /// its standard output. It prints nothing if the node has no process. A kill is proven if the ID
-    /// has changed.
+    /// The command that prints an ID for an external node's current process, such as a container
+    /// ID, on its standard output. It prints nothing if the node has no process. A changed ID
+    /// proves a kill.
     pub process: Option<String>,
     /// The command that succeeds only while an external node is paused.
     pub paused: Option<String>,
-    /// The command that prints the log of an external node.
+    /// The command that prints an external node's log.
     pub logs: Option<String>,
 }

@@ -1,5 +1,5 @@
-//! The selection of the files that a disk fault damages: by glob pattern, or by a role for which
-//! the description gives the pattern.
+//! Selects the files that a disk fault damages: either by glob pattern, or by a role such as `log`,
+//! which the target maps to a pattern.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-/// The purpose of a file in a data directory.
+/// What a file in a data directory is for.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -19,7 +19,7 @@ pub enum FileRole {
     Log,
     /// The current state.
     Data,
-    /// The state at some position of the log.
+    /// The state at some log position.
     Snapshot,
     /// Other bookkeeping, such as manifests and votes.
     Metadata,
@@ -47,22 +47,23 @@ impl FileRole {
 pub struct Snapshots {
     /// The settings with which a node saves a snapshot after about 50 writes.
     pub set: BTreeMap<String, String>,
-    /// The number of writes that a follower must miss to be sent a snapshot; 200 by default.
+    /// How many writes a follower must miss to be sent a snapshot; 200 by default.
     pub behind: Option<u32>,
-    /// Whether the other nodes are restarted meanwhile, because that makes them drop old entries.
+    /// Whether to restart the other nodes while the follower lags, to make them drop old entries.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart_others: bool,
-    /// Whether snapshots become rare as the number of keys grows. A search then avoids `set` in such plans.
+    /// Whether snapshots become rare as the number of keys grows. A search then avoids the `set`
+    /// workload in plans that need snapshots.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub few_keys: bool,
-    /// Text from the line that a node logs when it installs a snapshot from another node. With it, a search
-    /// notices when a node caught up without one, and lets the next one fall further behind.
+    /// Text that a node logs when it installs a snapshot from another node. This lets a search
+    /// notice when a node caught up without a snapshot, and make it fall further behind next time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<String>,
 }
 
 impl Snapshots {
-    /// Returns the number of writes that a follower must miss, as described or by default.
+    /// Returns how many writes a follower must miss, falling back to the default.
     pub fn behind(&self) -> u32 {
         self.behind.unwrap_or(200)
     }

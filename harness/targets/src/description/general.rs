@@ -1,4 +1,4 @@
-//! The part of a description about the store as a whole.
+//! The target keys for the store as a whole.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::exploration::Exploration;
 use super::timeouts::TimeoutsSpec;
 use crate::template;
 
-/// The name, size and settings of the store, and the limits of waits on it.
+/// The store's name, size, settings and timeouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct General {
@@ -24,8 +24,8 @@ pub struct General {
     pub like: Option<String>,
     /// One line for `splitbrain list targets`.
     pub about: Option<String>,
-    /// The number of nodes, from 1 to 9, unless a suite sets it. By default 3, or the number that
-    /// `kinds`, `addresses`, `urls` or the `services` of a Compose file imply.
+    /// The number of nodes, from 1 to 9, unless a suite sets it. By default 3, or the number
+    /// implied by `kinds`, `addresses`, `urls` or the Compose `services`.
     pub nodes: Option<u16>,
     /// The number of leaders. With `many` or `none`, roles and positions in the status are ignored.
     pub leaders: Leaders,
@@ -38,21 +38,21 @@ pub struct General {
     pub timeouts: TimeoutsSpec,
     /// The command that prints the version, for the report.
     pub version: Option<String>,
-    /// The name under which `splitbrain install` knows the store. The installed programs take precedence
-    /// over those on `PATH`, and the setting `version` selects among the installed versions.
+    /// The store's name in `splitbrain install`. Installed programs take precedence over programs
+    /// on `PATH`, and the `version` setting selects among the installed versions.
     pub package: Option<String>,
     /// Installation instructions for a store without `package`, shown when its program is missing.
     pub install: Option<String>,
     /// A command that fails if the settings are invalid. It runs before the first run, and not in
-    /// `validate`. It may print `{"progress": true}`, and `{"invariants": false}` if they do not hold
-    /// with these settings.
+    /// `validate`. It may print `{"progress": true}`, or `{"invariants": false}` if the invariants
+    /// do not hold with these settings.
     pub check: Option<String>,
     /// The settings, guarantees and known bugs for `splitbrain explore`; see
     /// docs/reference/search.md.
     pub explore: Exploration,
     /// Faults that the store does not support, with the reason.
     pub refuses: BTreeMap<String, String>,
-    /// The switches of the built-in store, which it reports itself; `None` for other stores.
+    /// The built-in store's switches, which it reports itself; `None` for other stores.
     #[serde(skip)]
     pub switches: Option<Vec<String>>,
 }
@@ -66,7 +66,7 @@ pub struct Setting {
     pub default: String,
     /// The allowed values; empty for any.
     pub values: Vec<String>,
-    /// The quantity that the value counts, which limits it by the cluster size.
+    /// What the value counts, such as nodes. The cluster size then limits the value.
     pub counts: Option<Quantity>,
     /// One line for `splitbrain list targets`.
     pub about: String,

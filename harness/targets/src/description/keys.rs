@@ -1,7 +1,11 @@
-//! The scope of each key of a description, which determines the placeholders that it can have.
+//! Assigns a scope to each key in a target description. The scope determines which placeholders the
+//! key can use.
 //!
-//! [`scope`] decides this for every key. An unlisted key can have only settings, so no placeholder
-//! is silently ignored.
+//! For example, `run` is expanded once per node, so it can use `{client}`. A client's `read`
+//! request is expanded once per operation, so it can use `{key}`.
+//!
+//! [`scope`] decides this for every key. A key that it doesn't list can only use settings, so no
+//! placeholder is silently ignored.
 
 use serde_json::Value as Json;
 use splitbrain_history::operation::OpKind;
@@ -13,43 +17,44 @@ use super::services;
 pub enum Scope {
     /// Not expanded: documentation, or a patch that is checked after it is applied.
     Prose,
-    /// The value of a setting.
+    /// A setting's value.
     Setting,
     /// Expanded once, when the target is opened, except for the listed names, which get values
     /// later.
     Constant(&'static [&'static str]),
     /// A command that runs before any node exists.
     BeforeCluster,
-    /// Expanded for one node, with the listed names in addition.
+    /// Expanded for one node. The listed names are available too.
     Node(&'static [&'static str]),
     /// A client's request for one kind of operation, or for any if `None`.
     Client(Option<OpKind>),
-    /// A condition or a step of a transaction.
+    /// A transaction's condition or step.
     Step,
-    /// An entry of `consistency`.
+    /// An entry in `consistency`.
     Consistency,
 }
 
-/// The scope of the commands of faults.
+/// The scope for fault commands.
 pub const FAULT: Scope = Scope::Node(&["pid"]);
 
-/// The scope of the user's own workload.
+/// The scope for the user's own workload.
 pub const WORKLOAD: Scope = Scope::Node(&["scratch"]);
 
-/// The scope of the user's checks.
+/// The scope for the user's checks.
 pub const CHECK: Scope = Scope::Node(&["run"]);
 
-/// Returns whether a key of a request holds a part of what is sent over HTTP.
+/// Returns whether this request key holds something that we send over HTTP.
 fn is_sent(key: &str) -> bool {
     ["GET", "POST", "PUT", "PATCH", "DELETE", "headers", "body", "form"].contains(&key)
 }
 
-/// Returns the scope of the string at a path of keys in a description, which decides the placeholders that
-/// it can have. In the patterns, `_` is a name or a position in a list, and `key` is a key of a request.
+/// Returns the scope for the string at `path` in a target description, which decides the
+/// placeholders that it can use. In the patterns below, `_` is a name or a list index, and `key` is
+/// a key within a request.
 ///
-/// `Prose` is not expanded, `Constant` is expanded once with the settings, `Node` for each node, and
-/// `Client` for each operation; [`Scope`] explains the others. A list such as `["folder"]` has further
-/// placeholders that are allowed.
+/// `Prose` is not expanded, `Constant` is expanded once with the settings, `Node` for each node,
+/// and `Client` for each operation; [`Scope`] explains the others. A list such as `["folder"]`
+/// names additional placeholders that are allowed.
 pub fn scope(path: &[&str]) -> Scope {
     match path {
         [
@@ -67,7 +72,7 @@ pub fn scope(path: &[&str]) -> Scope {
         | ["tasks", _, "observe"]
         | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
         ["process" | "paused"] | ["kubernetes", "url"] => Scope::Node(&[]),
-        // The commands of faults: like `Node`, with `{pid}` in addition.
+        // Fault commands are like `Node`, plus `{pid}`.
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
         ["add" | "promote-learner" | "remove", key, ..] => {
             scope_in_node_request(key, &["timeout-ms", "member"])
@@ -89,7 +94,8 @@ pub fn scope(path: &[&str]) -> Scope {
     }
 }
 
-/// Returns the scope of a key of a probe or an administrative request, which can also have `more` names.
+/// Returns the scope for a key in a probe or an administrative request. `more` lists additional
+/// placeholders that it can use.
 fn scope_in_node_request(key: &str, more: &'static [&'static str]) -> Scope {
     if is_sent(key) || ["command", "log"].contains(&key) {
         Scope::Node(more)
@@ -98,7 +104,7 @@ fn scope_in_node_request(key: &str, more: &'static [&'static str]) -> Scope {
     }
 }
 
-/// Returns the scope of a key of a client's request for a kind of operation.
+/// Returns the scope for a key in a client's request for this kind of operation.
 fn scope_in_client_request(key: &str, kind: Option<OpKind>) -> Scope {
     match key {
         "value" | "values" | "context" | "token" | "holder" | "results" => Scope::Client(kind),
@@ -108,8 +114,8 @@ fn scope_in_client_request(key: &str, kind: Option<OpKind>) -> Scope {
     }
 }
 
-/// Returns the scope of the keys of the map at a path. Only keys in JSON that is sent share the
-/// scope of their values.
+/// Returns the scope for the keys (rather than the values) in the map at `path`. Keys only share
+/// their values' scope inside JSON that we send to the store.
 fn scope_of_keys(path: &[&str]) -> Scope {
     let is_json = |key: &&str| ["body", "condition", "missing", "steps"].contains(key);
     match scope(path) {
@@ -119,20 +125,20 @@ fn scope_of_keys(path: &[&str]) -> Scope {
     }
 }
 
-/// Returns whether the string at a path, which has this scope, is a command line.
+/// Returns whether the string at `path`, which has this `scope`, is a command line.
 pub(crate) fn is_command_line(path: &[&str], scope: Scope) -> bool {
     let is_data = matches!(path, ["env" | "vars" | "files" | "kubernetes", ..] | [.., "log"])
         || path.iter().any(|key| is_sent(key));
     matches!(scope, Scope::Node(_) | Scope::BeforeCluster) && !is_data
 }
 
-/// Calls `visit` for every string of a description, including the keys of maps.
+/// Calls `visit` for every string in a target description, including map keys.
 pub fn visit(description: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
     visit_at(&[], description, visit);
 }
 
 fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
-    // A service that is a target has placeholders of its own.
+    // Skip a service that is itself a target, because it has its own placeholders.
     if matches!(path, ["services", name] if name.parse::<usize>().is_err())
         && services::is_target(json)
     {

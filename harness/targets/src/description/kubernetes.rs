@@ -1,4 +1,4 @@
-//! The part of a target that selects running pods.
+//! The target keys that select running Kubernetes pods.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -36,9 +36,9 @@ pub struct Kubernetes {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OtherPods {
-    /// Their namespace; by default the store's.
+    /// The pods' namespace; by default the store's.
     pub namespace: Option<String>,
-    /// Their label selector.
+    /// The pods' label selector.
     pub pods: String,
 }
 

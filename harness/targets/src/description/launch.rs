@@ -1,4 +1,4 @@
-//! The part of a description about the processes of its nodes.
+//! The target keys for the nodes' processes.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -13,30 +13,30 @@ use super::node_kinds::NodeKind;
 use super::request::{self, Request};
 use super::services::Services;
 
-/// How the processes of the nodes are started and stopped, and where they keep their data.
+/// How the nodes' processes are started and stopped, and where they keep their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Launch {
-    /// The command line of a node, at its first start and after every kill.
+    /// A node's command line, for its first start and every restart.
     pub run: Option<String>,
     /// Extra arguments for the very first start of `n1`, such as `--bootstrap`.
     pub first: Option<String>,
-    /// The command line of a spare node, which joins later. The target also needs the setting
-    /// `spares`, which is their number.
+    /// The command line for a spare node, which joins later. The target also needs the `spares`
+    /// setting, which says how many there are.
     pub spare: Option<String>,
     /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
     pub kinds: Vec<NodeKind>,
-    /// The names of the ports that each node, sidecar and service has in addition to `{client}` and
+    /// Names for the ports that each node, sidecar and service has in addition to `{client}` and
     /// `{peer}`, such as `[gossip, bus]`.
     pub ports: Vec<String>,
-    /// The command lines of extra processes of each node, such as an agent, by name. A fault on the
+    /// Command lines for each node's extra processes, such as an agent, by name. A fault on the
     /// node also hits its sidecars.
     pub sidecars: BTreeMap<String, String>,
-    /// What all nodes share, by name: a process, or any target, as in `db: store`. Services start
-    /// first. With `compose`, the list of the services that are the nodes.
+    /// Services that all nodes share, by name: a process, or any target, as in `db: store`.
+    /// Services start first. With `compose`, this instead lists the services that are the nodes.
     #[schemars(with = "Either<BTreeMap<String, Either<Service, serde_json::Value>>, Vec<String>>")]
     pub services: Services,
-    /// Environment variables of the nodes, sidecars and services, or of the Compose file.
+    /// Environment variables for the nodes, sidecars and services, or for the Compose file.
     pub env: BTreeMap<String, String>,
     /// Files to write into each node's directory before its first start, from name to contents. The
     /// contents can contain placeholders.
@@ -51,12 +51,12 @@ pub struct Launch {
     pub vars: BTreeMap<String, String>,
     /// Commands that run once for each node, before its first start. Their output is in `before.log`.
     pub before: Vec<String>,
-    /// Requests and commands that run once, for `n1`, after the first start of all nodes. Each is
-    /// repeated until it succeeds or times out. Their output is in `after.log`.
+    /// Requests and commands that run once, for `n1`, after all nodes first start. Each is retried
+    /// until it succeeds or times out. Their output is in `after.log`.
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub after: Vec<Request>,
-    /// Like `after`, but each step runs for every node, after all steps of `after`.
+    /// Like `after`, but each step runs for every node, once all `after` steps are done.
     #[serde(deserialize_with = "request::steps")]
     #[schemars(with = "Vec<Either<String, Request>>")]
     pub after_each: Vec<Request>,
@@ -68,11 +68,11 @@ pub struct Launch {
     pub host: Option<Ipv4Addr>,
     /// How nodes reach each other.
     pub links: Links,
-    /// The signal for a graceful shutdown by the faults `stop`, `rolling-restart` and `upgrade`;
-    /// `SIGTERM` by default.
+    /// The signal that the `stop`, `rolling-restart` and `upgrade` faults send for a graceful
+    /// shutdown; `SIGTERM` by default.
     pub stop: Option<String>,
-    /// The allowed exit codes after the signal `stop`, such as `[0, 143]`. Any other fails the
-    /// `no-crash` gate. By default every code is allowed that does not indicate a crash.
+    /// The allowed exit codes after the `stop` signal, such as `[0, 143]`. Any other code fails the
+    /// `no-crash` gate. By default, any code that does not indicate a crash is allowed.
     pub exits: Vec<i32>,
     /// The exits that are the store's intended reaction to a fault.
     pub exits_by_design: ExitsByDesign,
@@ -87,7 +87,7 @@ pub struct Launch {
     pub snapshots: Option<Snapshots>,
 }
 
-/// The path of the traffic between nodes.
+/// How traffic travels between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Links {
@@ -95,7 +95,7 @@ pub enum Links {
     /// localhost. Otherwise `proxies`.
     #[default]
     Auto,
-    /// Each node is configured with the addresses of proxies.
+    /// Each node is configured with proxy addresses.
     Proxies,
     /// Each node has its own network namespace, and a packet switch connects them.
     Namespaces,
@@ -136,12 +136,12 @@ impl Default for OneByOne {
 }
 
 impl OneByOne {
-    /// Returns whether the first start is one by one.
+    /// Returns whether nodes start one by one the first time.
     pub fn at_first_start(self) -> bool {
         self != OneByOne::Always(false)
     }
 
-    /// Returns whether restarts are one by one too.
+    /// Returns whether nodes also restart one by one.
     pub fn at_restarts(self) -> bool {
         self == OneByOne::Always(true)
     }

@@ -1,7 +1,8 @@
-//! Patches a description, for `like` and `when`.
+//! Patches a target description, for `like` and `when`.
 //!
 //! This is JSON Merge Patch (RFC 7396): maps are merged, `null` removes a key, and any other value
-//! replaces the old one. In addition, a key replaces its alternatives, as `PUT` replaces `POST`.
+//! replaces the old one. In addition, a key replaces its alternatives. For example, patching
+//! `write: { POST: /a, body: x }` with `write: { PUT: /b }` gives `write: { PUT: /b, body: x }`.
 
 use serde_json::{Map, Value as Json, json};
 
@@ -15,13 +16,13 @@ pub(crate) fn merge(description: &mut Json, patch: &Json) {
 fn merge_at(path: &[&str], value: &mut Json, patch: &Json) {
     match (path, patch) {
         (_, Json::Object(patch)) => merge_map(path, value, patch),
-        // The short form of a setting only changes its default.
+        // A setting's short form only changes its default.
         (["set", _], default) => merge_at(path, value, &json!({ "default": default })),
         _ => *value = patch.clone(),
     }
 }
 
-/// Applies a patch that is a map. Any other `value` is first replaced by an empty map.
+/// Applies a patch that is a map. If `value` isn't a map, we first replace it with an empty one.
 fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     if !value.is_object() {
         *value = Json::Object(Map::new());
@@ -34,7 +35,7 @@ fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     }
 
     for (key, patch) in patch {
-        // Below `when`, a `null` belongs to a patch that is applied later.
+        // Keep a `null` below `when`, because it belongs to a patch that we apply later.
         if patch.is_null() && !matches!(path, ["when", _, _, ..]) {
             map.remove(key);
         } else {
@@ -44,7 +45,7 @@ fn merge_map(path: &[&str], value: &mut Json, patch: &Map<String, Json>) {
     }
 }
 
-/// Returns the mutually exclusive keys of the map at a path.
+/// Returns the mutually exclusive keys in the map at `path`.
 fn alternatives(path: &[&str]) -> &'static [&'static str] {
     match path {
         [] => &["run", "addresses", "urls", "compose", "kubernetes"],

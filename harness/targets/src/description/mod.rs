@@ -1,13 +1,20 @@
-//! The description of a store: how to start its processes, probe them and send requests.
-//! docs/reference/keys.md explains every key.
+//! The target description, which says how to start a store's processes, probe them and send
+//! requests. docs/reference/keys.md explains every key.
 //!
-//! A description needs `run` (or `compose`, or `addresses` for an external cluster) and a client
-//! (`http` or `driver`). The other keys enable more faults, workloads and gates.
+//! A target needs `run` (or `compose`, or `addresses` for an external cluster) and a client (`http`
+//! or `driver`). The other keys enable more faults, workloads and gates. Here is a minimal target:
 //!
-//! A [`Description`] is one map in YAML. Its keys are grouped into parts with a file each, such as
-//! [`General`], [`Launch`] and [`ClientSpec`]; keys with a larger value, such as a request, have a file
-//! too. `keys` says which placeholders each key can have, `merge` applies the patches of `like` and
-//! `when`, and `unset` omits unset keys when a description is written.
+//! ```text
+//! run: ./kv --http {client} --peers {others.dial} --dir {data}
+//! http:
+//!   read: { GET: "/keys/{key}" }
+//!   write: { PUT: "/keys/{key}", body: "{value}" }
+//! ```
+//!
+//! A [`Description`] is a single map in YAML. We group its keys into parts with one file each, such
+//! as [`General`], [`Launch`] and [`ClientSpec`]; complex values such as requests have their own
+//! file too. `keys` says which placeholders each key can use, `merge` applies the `like` and `when`
+//! patches, and `unset` omits unset keys when we write a description.
 
 mod admin;
 mod client;
@@ -68,13 +75,13 @@ use splitbrain_config::{DocumentError, from_json};
 /// The script that assigns [`Launch::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
 
-/// The value of [`ClientSpec::redirect`] for the header `Location`.
+/// The [`ClientSpec::redirect`] value for following the `Location` header.
 pub(super) const REDIRECT_BY_LOCATION: &str = "location";
 
-/// The value of [`ClientSpec::redirect`] for a driver that follows redirects.
+/// The [`ClientSpec::redirect`] value for a driver that follows redirects itself.
 pub(super) const REDIRECT_BY_DRIVER: &str = "driver";
 
-/// The keys that have a meaning only for nodes that are local processes.
+/// The keys that only make sense when the nodes are local processes.
 pub(super) const LOCAL_KEYS: [&str; 8] =
     ["run", "first", "spare", "ports", "sidecars", "one-by-one", "links", "disk"];
 
@@ -83,32 +90,32 @@ pub(super) const LOCAL_KEYS: [&str; 8] =
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(deny_unknown_fields, extend("x-docs" = "docs/reference/targets.md"))]
 pub struct Description {
-    /// The name, size and settings of the store, and the limits of waits on it.
+    /// The store's name, size, settings and timeouts.
     #[serde(flatten)]
     pub general: General,
-    /// How the processes of the nodes are started and stopped, and where they keep their data.
+    /// How the nodes' processes are started and stopped, and where they keep their data.
     #[serde(flatten)]
     pub launch: Launch,
     /// The keys for nodes that Docker Compose starts.
     #[serde(flatten)]
     pub containers: Containers,
-    /// The keys for nodes that another program has started.
+    /// The keys for nodes that another program starts.
     #[serde(flatten)]
     pub external: External,
-    /// How a node is asked for its status, and where the answer has each value.
+    /// How to ask a node for its status, and where to find each value in the response.
     #[serde(flatten)]
     pub status: Status,
     /// What an operator can do to the cluster, and when the cluster needs one.
     #[serde(flatten)]
     pub admin: Administration,
-    /// How clients send operations and read the answers.
+    /// How clients send operations and read the responses.
     #[serde(flatten)]
     pub client: ClientSpec,
 }
 
 impl<'de> Deserialize<'de> for Description {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Description, D::Error> {
-        // Our reader of YAML takes a tuple of structs from one map, and keeps the paths of errors.
+        // Our YAML reader can fill a tuple of structs from one map, while keeping error paths.
         let (general, launch, containers, external, status, admin, client) =
             Deserialize::deserialize(deserializer)?;
 
@@ -117,12 +124,13 @@ impl<'de> Deserialize<'de> for Description {
 }
 
 impl Description {
-    /// Reads a description without following `like`.
+    /// Parses a target description without following `like`.
     pub fn parse(text: &str) -> Result<Description, DocumentError> {
         splitbrain_config::parse("target", text).map(|(description, _)| description)
     }
 
-    /// Returns whether it says how to send operations. Without that, only the user's commands can test it.
+    /// Returns whether the target says how to send operations. If not, only the user's commands can
+    /// test it.
     pub fn has_client(&self) -> bool {
         self.client.driver.is_some() || !self.client.http.is_empty()
     }
@@ -133,7 +141,7 @@ impl Description {
             return Vec::new();
         }
 
-        // With many leaders every node answers from its own data, so an ordinary read is local.
+        // With many leaders, every node responds from its own data, so an ordinary read is local.
         let is_always_local = self.general.leaders == Leaders::Many;
         if self.client.driver.is_some() {
             let mut capabilities = self.client.can.clone();
@@ -176,13 +184,13 @@ impl Description {
         self.client.driver.is_some() || request.is_some_and(|request| request.create.is_some())
     }
 
-    /// Returns `name`, or else the name of the node program.
+    /// Returns `name`, falling back to the node program's name.
     pub fn name(&self) -> String {
         let name = self.general.name.clone().or_else(|| self.program_name());
         name.unwrap_or_else(|| "cluster".to_string())
     }
 
-    /// Returns the file name of the node program, or of its script if the program is an interpreter.
+    /// Returns the node program's file name, or its script's name if the program is an interpreter.
     fn program_name(&self) -> Option<String> {
         const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
         let line = self.node_commands().next()?;
@@ -195,20 +203,20 @@ impl Description {
         Some(program.file_name()?.to_str()?.to_string())
     }
 
-    /// Returns the command lines of the members: `run`, and those of the kinds.
+    /// Returns the members' command lines: the top-level `run`, and each kind's `run`.
     pub fn node_commands(&self) -> impl Iterator<Item = &str> {
         let of_kinds = self.launch.kinds.iter().filter_map(|kind| kind.run.as_deref());
         self.launch.run.as_deref().into_iter().chain(of_kinds)
     }
 
-    /// Returns whether `key` is a top-level key of descriptions.
+    /// Returns whether `key` is a valid top-level key in a target description.
     pub fn has_key(key: &str) -> bool {
         static KEYS: LazyLock<Json> =
             LazyLock::new(|| serde_json::to_value(Description::default()).expect("plain data"));
         KEYS.get(key).is_some()
     }
 
-    /// Returns whether nodes have a separate port for peers, which is so if a template names it.
+    /// Returns whether nodes have a separate peer port, which they do if any template mentions it.
     pub fn has_peer_port(&self) -> bool {
         self.mentions(|name| name.split('.').any(|part| part == "peer"))
     }
@@ -247,7 +255,7 @@ impl Description {
         to_json(self).to_string().contains(&format!("{{{name}.client"))
     }
 
-    /// Returns the base URL of a node.
+    /// Returns a node's base URL.
     pub(super) fn base(&self, address: SocketAddr) -> String {
         format!("{}://{address}", if self.client.tls { "https" } else { "http" })
     }
@@ -262,7 +270,7 @@ impl Description {
         (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
     }
 
-    /// Returns the names of the processes or containers that all nodes share.
+    /// Returns the names of all shared services, whether processes or containers.
     pub fn service_names(&self) -> impl Iterator<Item = &String> {
         let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::service_names);
         self.launch.services.keys().chain(&self.containers.dependencies).chain(of_pods)
@@ -273,7 +281,7 @@ impl Description {
         !self.is_external() && self.containers.compose.is_none()
     }
 
-    /// Returns the hardest restart of all nodes that the store's data must survive.
+    /// Returns the harshest whole-cluster restart that the store's data must survive.
     pub fn survives(&self) -> Restart {
         let has_data = self.mentions(|name| name == "data");
         self.admin.survives.unwrap_or(if has_data {
@@ -283,7 +291,7 @@ impl Description {
         })
     }
 
-    /// Returns whether another program has started the nodes.
+    /// Returns whether another program starts the nodes.
     pub fn is_external(&self) -> bool {
         !self.external.addresses.is_empty() || !self.external.urls.is_empty() || self.has_pods()
     }
@@ -293,7 +301,7 @@ impl Description {
         self.external.kubernetes.is_some()
     }
 
-    /// Returns the template of every pod's connection string, if there is one.
+    /// Returns the template for the pods' connection strings, if there is one.
     pub fn pod_url(&self) -> Option<&String> {
         self.external.kubernetes.as_ref()?.url.as_ref()
     }
@@ -314,7 +322,8 @@ impl Description {
             || (self.status.applied.is_some() && self.status.committed.is_some())
     }
 
-    /// Returns `invariants`, or else those that the status has the fields for.
+    /// Returns the invariants to check: `invariants` if given, or else all that the status has
+    /// fields for.
     pub(super) fn checked_invariants(&self) -> Vec<Invariant> {
         match &self.status.invariants {
             Some(listed) => listed.clone(),
@@ -330,12 +339,13 @@ impl Description {
         match invariant {
             Invariant::ElectionSafety => epoch.is_some() && self.reports_leader(),
             Invariant::MonotonicEpoch => epoch.is_some(),
-            // One field for both is only the end of the node's log, which a new leader may cut off.
+            // If one field serves as both, it is just the end of the node's log, which a new leader
+            // may truncate.
             Invariant::MonotonicCommit => committed.is_some() && committed != applied,
         }
     }
 
-    /// Returns the default number of nodes, if the description implies one.
+    /// Returns the default number of nodes, if the target implies one.
     pub fn size(&self) -> Option<u16> {
         let External { addresses, urls, .. } = &self.external;
         let longest_list = addresses.len().max(urls.len()).max(self.launch.services.nodes().len());
@@ -344,11 +354,11 @@ impl Description {
     }
 
     /// Expands settings and environment variables in the keys that are the same for every node and
-    /// request, such as pointers and checks.
+    /// request, such as pointers and matchers.
     ///
     /// # Errors
     ///
-    /// If an environment variable that any key uses is not set, or a value is invalid for its key.
+    /// If any key uses an environment variable that is not set, or a value is invalid for its key.
     pub(super) fn with_constants(
         &self,
         settings: &BTreeMap<String, String>,
@@ -359,7 +369,7 @@ impl Description {
 
         let mut json = to_json(self);
         keys::visit(&mut json, &mut |_, scope, text| {
-            // The visitor cannot fail, so the first error is kept for later.
+            // The visitor can't fail, so save the first error for later.
             if environment.is_ok() && !matches!(scope, Scope::Prose | Scope::Setting) {
                 environment = template::require_environment(text);
             }
@@ -372,8 +382,8 @@ impl Description {
         from_json(&json)
     }
 
-    /// Applies the patches of `when` that match the settings, completes each `create` request, and
-    /// removes the keys that have a meaning only with one leader.
+    /// Applies the `when` patches that match the settings, and completes each `create` request.
+    /// Unless the store has a single leader, also removes the keys that need one.
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
         let mut json = to_json(self);
         for (name, value) in settings {
@@ -400,7 +410,7 @@ impl Description {
         Ok(whole)
     }
 
-    /// Returns the patch of `when` for the value of a setting. `*` matches any value but the empty one.
+    /// Returns the `when` patch for a setting's value. `*` matches any non-empty value.
     fn patch_for(&self, setting: &str, value: &str) -> Option<&Json> {
         let patches = self.general.when.get(setting)?;
         match patches.get(value) {
@@ -420,7 +430,7 @@ impl Description {
     }
 }
 
-/// Expands a template, but keeps the placeholders with the names in `later`.
+/// Expands a template, but leaves the placeholders named in `later` unexpanded.
 fn expand_except(text: &str, values: Values<'_>, later: &[&str]) -> String {
     template::replace(text, |placeholder| {
         if later.contains(&placeholder.name) {
@@ -436,7 +446,7 @@ pub fn to_json(description: &Description) -> Json {
     let mut json = serde_json::to_value(description).expect("plain data");
     strip(&mut json);
 
-    // These two keys have a default that is not empty.
+    // These two keys have non-empty defaults, so `strip` doesn't remove them.
     if let Json::Object(keys) = &mut json {
         if description.general.leaders == Leaders::One {
             keys.retain(|key, _| key != "leaders");

@@ -1,24 +1,29 @@
-//! What a description requires of the network between its nodes.
+//! Works out what a target needs from the network between its nodes.
+//!
+//! For example, a store that uses `{others.peer}` connects to its peers' real addresses, so it
+//! would bypass our proxies and needs a network namespace per node. A store that names
+//! `127.0.0.1:6379` expects to find something there, so its nodes must share the machine's network.
 
 use std::collections::BTreeSet;
 
 use super::{Description, Links};
 use crate::template;
 
-/// The names of the loopback interface, each followed by the colon before a port.
+/// Ways to write the loopback address, each followed by the colon before a port.
 const LOCALHOST: [&str; 4] = ["127.0.0.1:", "localhost:", "[::1]:", "::1:"];
 
-/// A placeholder for the real addresses of peers, at which no proxy can be.
+/// A placeholder that expands to peers' real addresses, where we can't put a proxy.
 pub(crate) struct RealAddress<'a> {
-    /// The key of the command line that has it.
+    /// The key whose command line contains the placeholder.
     pub key: &'static str,
     pub name: &'a str,
-    /// What would work with proxies.
+    /// What the user could write instead to make proxies work.
     pub(crate) advice: String,
 }
 
 impl Description {
-    /// Returns the part of the description that works only if each node has a network of its own.
+    /// Describes the part of the target that only works if each node has its own network, if there
+    /// is one.
     pub fn needs_own_networks(&self) -> Option<String> {
         if self.launch.links == Links::Namespaces {
             return Some("`links: namespaces`".to_string());
@@ -29,7 +34,7 @@ impl Description {
         self.real_addresses().first().map(|address| format!("`{{{}}}`", address.name))
     }
 
-    /// Returns why the nodes must share the network of the machine, if they must.
+    /// Returns why the nodes must share the machine's network, if they must.
     pub fn needs_shared_network(&self) -> Option<String> {
         if self.launch.links == Links::Proxies {
             return Some("the target has `links: proxies`".to_string());
@@ -37,14 +42,15 @@ impl Description {
         if let Some(host) = self.launch.host {
             return Some(format!("the target has `host: {host}`"));
         }
-        // The usual port of a service that is a target is forwarded from each node's localhost.
+        // If a service is a target, we forward its usual port from each node's localhost.
         if self.needs_own_networks().is_some() || self.launch.services.targets().next().is_some() {
             return None;
         }
         self.localhost_with_port().map(|host| format!("the target names a port at {host}"))
     }
 
-    /// In its own namespace, a node would find neither another node nor a service of the machine there.
+    /// Returns the loopback name if the target mentions a port on localhost. In its own namespace,
+    /// a node wouldn't find other nodes or the machine's services there.
     fn localhost_with_port(&self) -> Option<&'static str> {
         let text = self.text_without_prose();
         let is_port =
@@ -52,8 +58,8 @@ impl Description {
         LOCALHOST.into_iter().find(|host| text.split(host).skip(1).any(is_port))?.strip_suffix(':')
     }
 
-    /// Returns the ports at localhost that the description gives as numbers. Where a placeholder completes
-    /// the number, as in `700{id}`, the digits before it stand for all of those ports.
+    /// Returns the localhost ports that the target hardcodes. If a placeholder completes the
+    /// number, as in `700{id}`, the leading digits (700) stand for that whole family of ports.
     pub fn fixed_local_ports(&self) -> BTreeSet<u16> {
         let text = self.text_without_prose();
         LOCALHOST
@@ -72,7 +78,7 @@ impl Description {
         keys.to_string()
     }
 
-    /// Returns the placeholders for real addresses of peers in the command lines of nodes.
+    /// Returns the placeholders in the nodes' command lines that expand to peers' real addresses.
     pub(crate) fn real_addresses(&self) -> Vec<RealAddress<'_>> {
         let of_kinds = self.launch.kinds.iter().map(|kind| ("kinds", &kind.run));
         let lines =
@@ -89,7 +95,8 @@ impl Description {
         found
     }
 
-    /// Returns what to write for proxies, if a placeholder stands for the real addresses of peers.
+    /// If this placeholder expands to peers' real addresses, returns what to write instead to use
+    /// proxies.
     fn proxied_form(&self, name: &str) -> Option<String> {
         let (nodes, rest) = name.split_once('.')?;
         let is_kind = self.launch.kinds.iter().any(|kind| kind.name == nodes);

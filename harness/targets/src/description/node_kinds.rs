@@ -1,6 +1,8 @@
-//! Clusters whose nodes are of different kinds, such as routers, controllers and data nodes.
+//! Clusters with different kinds of nodes, such as routers, controllers and data nodes.
 //!
-//! The nodes are numbered `n1` to `nN` in the order of the kinds.
+//! Nodes are numbered in the order that their kinds are listed. For example, in a four-node cluster
+//! with `kinds: [{ name: router, nodes: 1 }, { name: server }]`, `n1` is the router and `n2` to
+//! `n4` are servers.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,24 +14,25 @@ use super::request::Request;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeKind {
-    /// The value of `{kind}`. It is also a list like `all` in templates: `{server.id}` has the IDs of
-    /// all nodes of the kind `server`.
+    /// The value of `{kind}`. Templates can also use it as a list, like `all`: `{server.id}` lists
+    /// the IDs of all `server` nodes.
     pub name: String,
-    /// The number of nodes of this kind. One kind may omit it, and gets the rest of the cluster. If
-    /// none does, the size of the cluster is their sum.
+    /// The number of nodes of this kind. One kind may omit it, and gets the remaining nodes. If
+    /// none does, the cluster size is the sum.
     pub nodes: Option<u16>,
-    /// The command line of these nodes.
+    /// The command line for this kind of node.
     pub run: Option<String>,
-    /// The request that succeeds when such a node is ready.
+    /// The request that succeeds when this kind of node is ready.
     pub ready: Option<Request>,
-    /// The request that returns the status of such a node.
+    /// The status request for this kind of node.
     pub status: Option<Request>,
     /// `false` if clients send no operations to these nodes. They get no final reads either, so their
     /// data is not compared.
     #[serde(default = "yes")]
     pub clients: bool,
-    /// `false` if these nodes hold no replica. They must respond, but have no role or position. They
-    /// get the target's `status` only to test readiness, if there is no other request for that.
+    /// `false` if these nodes hold no replica. They must respond, but have no role or position. The
+    /// target's `status` is only sent to them to test readiness, and only if no other request does
+    /// that.
     #[serde(default = "yes")]
     pub data: bool,
 }
@@ -38,18 +41,18 @@ fn yes() -> bool {
     true
 }
 
-/// Returns the total of the kinds that state their number of nodes.
+/// Sums the node counts over the kinds that specify one.
 fn fixed_nodes(kinds: &[NodeKind]) -> u16 {
     kinds.iter().filter_map(|kind| kind.nodes).fold(0, u16::saturating_add)
 }
 
-/// Returns the size of the cluster, if every kind states its number of nodes.
+/// Returns the cluster size, if every kind specifies its node count.
 pub(crate) fn size(kinds: &[NodeKind]) -> Option<u16> {
     let is_fixed = !kinds.is_empty() && kinds.iter().all(|kind| kind.nodes.is_some());
     is_fixed.then(|| fixed_nodes(kinds))
 }
 
-/// Returns the members of a cluster of `size` nodes with their kinds; none if there are no kinds.
+/// Pairs each member in a cluster of `size` nodes with its kind. Empty if there are no kinds.
 pub(crate) fn assign(kinds: &[NodeKind], size: u16) -> impl Iterator<Item = (NodeId, &NodeKind)> {
     let rest = size.saturating_sub(fixed_nodes(kinds));
     let count = move |kind: &NodeKind| usize::from(kind.nodes.unwrap_or(rest));
@@ -75,7 +78,7 @@ pub(crate) fn problem(kinds: &[NodeKind], size: u16) -> Option<String> {
     size_problem(kinds, size)
 }
 
-/// Returns why the kinds' numbers of nodes cannot add up to `size`.
+/// Returns why the kinds' node counts can't add up to `size`, or `None` if they can.
 fn size_problem(kinds: &[NodeKind], size: u16) -> Option<String> {
     let fixed = fixed_nodes(kinds);
     let without_number: Vec<&NodeKind> = kinds.iter().filter(|kind| kind.nodes.is_none()).collect();

@@ -1,8 +1,11 @@
-//! A request template of a description, and the checks and pointers that interpret its response.
+//! A target's request templates, and the matchers and pointers that interpret their responses.
 //!
 //! ```yaml
 //! { POST: "/key/{key}", body: { value: "{value}" }, ok: { /header: present }, value: /old }
 //! ```
+//!
+//! This request posts a JSON body. It succeeds if the response has a 2xx status and its `header`
+//! field is `present`, and the result is then the response's `old` field.
 //!
 //! Clients, status probes and administrative requests all use these types.
 
@@ -23,30 +26,30 @@ use splitbrain_results::secret;
 use super::unset::strip;
 use crate::template::{self, Values};
 
-/// The keys that select the kind of a request. At most one can be given.
+/// The keys that select a request's kind. At most one can be given.
 pub(super) const KINDS: [&str; 8] =
     ["GET", "POST", "PUT", "PATCH", "DELETE", "command", "driver", "log"];
 
-/// The HTTP status of a success without a body.
+/// The HTTP status for a success without a body.
 pub(crate) const NO_CONTENT: u16 = 204;
 
 /// A request to a node. Its strings are templates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Request {
-    /// The path of a GET request. A full URL addresses another server.
+    /// The path for a GET request. A full URL addresses another server.
     #[serde(rename = "GET")]
     pub get: Option<String>,
-    /// The path of a POST request.
+    /// The path for a POST request.
     #[serde(rename = "POST")]
     pub post: Option<String>,
-    /// The path of a PUT request.
+    /// The path for a PUT request.
     #[serde(rename = "PUT")]
     pub put: Option<String>,
-    /// The path of a PATCH request.
+    /// The path for a PATCH request.
     #[serde(rename = "PATCH")]
     pub patch: Option<String>,
-    /// The path of a DELETE request.
+    /// The path for a DELETE request.
     #[serde(rename = "DELETE")]
     pub delete: Option<String>,
     /// A command to run instead. Its output is the response, and its exit code the status.
@@ -59,7 +62,7 @@ pub struct Request {
     pub headers: BTreeMap<String, String>,
     /// The body. A string is sent unchanged, and any other value as JSON.
     pub body: Option<Json>,
-    /// The fields of a form, which is sent instead of a body.
+    /// Form fields, which are sent instead of a body.
     pub form: BTreeMap<String, String>,
     /// A matcher that a successful response must satisfy. The status must also be 2xx, unless the
     /// matcher has `status`. It replaces the target's `ok`.
@@ -69,48 +72,48 @@ pub struct Request {
     /// The response for an absent key. By default status 404, or a `value` that is `null`, empty or
     /// missing.
     pub absent: ResponseCheck,
-    /// The response to a compare-and-set, lock or transaction that took effect. It tells an applied
-    /// operation from a refused one, if both have a successful status.
+    /// The response to a compare-and-set, lock or transaction that took effect. It distinguishes an
+    /// applied operation from a refused one when both have a successful status.
     pub done: ResponseCheck,
-    /// The response to a refused operation, such as a compare-and-set that did not match, if that is
-    /// not a success. For a compare-and-set the default is status 409 or 412.
+    /// The error response to a refused operation, such as a compare-and-set that did not match. For
+    /// a compare-and-set the default is status 409 or 412.
     pub refused: ResponseCheck,
-    /// A pointer to the value; by default the whole response. `:base64` at its end decodes the value.
+    /// A pointer to the value; by default the whole response. Append `:base64` to decode the value.
     pub value: Option<String>,
-    /// A pointer to the values of a list, such as `/kvs/*/value`; `*` matches every item. `:base64` at
-    /// its end decodes them.
+    /// A pointer to a list's values, such as `/kvs/*/value`; `*` matches every item. Append
+    /// `:base64` to decode them.
     pub values: Option<String>,
     /// In `read`: a pointer to the value's version, for a compare-and-set that uses `{version}`.
     pub version: Option<String>,
     /// In `read-siblings`: a pointer to the context, which `write-siblings` sends back as `{context}`.
     pub context: Option<String>,
-    /// A pointer to the fencing token of a lock.
+    /// A pointer to a lock's fencing token.
     pub token: Option<String>,
     /// A pointer to the group in the response to `owner`; `/group` by default.
     pub group: Option<String>,
-    /// A pointer to the holder of a lock.
+    /// A pointer to a lock's holder.
     pub holder: Option<String>,
-    /// A pointer to the results of a transaction's steps, the events of a watch or the messages of a
-    /// poll. `value` is relative to each result.
+    /// A pointer to a transaction's step results, a watch's events or a poll's messages. `value` is
+    /// relative to each result.
     pub results: Option<String>,
-    /// A pointer to the key within each event of a watch.
+    /// A pointer to the key within each watch event.
     pub key: Option<String>,
-    /// A pointer to the revision within each event of a watch.
+    /// A pointer to the revision within each watch event.
     pub revision: Option<String>,
-    /// A pointer to the oldest revision that can be watched, in the response to a watch from an older
-    /// one.
+    /// A pointer to the oldest revision that can still be watched, for when a watch starts too far
+    /// back.
     pub compacted: Option<String>,
-    /// A pointer to the offset in the response to `send`, or within each message of a poll.
+    /// A pointer to the offset in the response to `send`, or within each polled message.
     pub offset: Option<String>,
-    /// The keys that differ in a compare-and-set that expects an absent key; `{}` if none does. Without
-    /// `create`, no such compare-and-set is sent.
+    /// The keys that differ when a compare-and-set expects an absent key; `{}` if none do. Without
+    /// `create`, these operations are never sent.
     pub create: Option<Box<Request>>,
-    /// The JSON of one condition of a transaction: `{key}` has `{value}`.
+    /// The JSON for a transaction's condition that `{key}` has `{value}`.
     pub condition: Option<Json>,
-    /// The JSON of a transaction's condition that `{key}` is absent; by default `condition` with the
-    /// value `null`.
+    /// The JSON for a transaction's condition that `{key}` is absent; by default `condition` with
+    /// the value `null`.
     pub missing: Option<Json>,
-    /// The JSON of one step of a transaction, by kind: `read`, `write`, `delete`, `increment`, `append`
+    /// The JSON for each kind of transaction step: `read`, `write`, `delete`, `increment`, `append`
     /// and `read-list`.
     pub steps: BTreeMap<String, Json>,
 }
@@ -123,7 +126,7 @@ pub(crate) fn steps<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Re
     Ok(Vec::<Step>::deserialize(deserializer)?.into_iter().map(|step| step.0).collect())
 }
 
-/// Deserializes a request, for which a string is short for `{ command: STRING }`.
+/// Deserializes a request. A plain string is short for `{ command: STRING }`.
 pub(crate) fn step<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Request, D::Error> {
     struct StepVisitor;
     impl<'de> Visitor<'de> for StepVisitor {
@@ -162,14 +165,15 @@ impl ResponseCheck {
         self.0.iter().any(|(key, wanted)| key.starts_with('/') && wanted.as_str() != Some(""))
     }
 
-    /// Returns whether the answer has a non-boolean where this check expects a boolean.
+    /// Returns whether the response has a non-boolean where this matcher expects a boolean.
     pub(crate) fn finds_wrong_type(&self, answer: &Response) -> bool {
         let is_wrong = |found: Json| !["", "true", "false"].contains(&&*template::plain(&found));
         self.0.iter().any(|(key, wanted)| wanted.is_boolean() && is_wrong(answer.find(key)))
     }
 
-    /// Returns whether an HTTP response is a success, with this check as `ok`. Conditions on the
-    /// status replace the default of 2xx, and those on the body replace the search for an error.
+    /// Returns whether an HTTP response is a success, using this matcher as `ok`. By default we
+    /// require a 2xx status and no error in the body. A condition on the status replaces the first
+    /// rule, and a condition on the body replaces the second.
     pub(crate) fn accepts(&self, answer: &Response) -> bool {
         let checks_status = self.0.contains_key("status");
         let checks_body = self.0.keys().any(|key| key != "status");
@@ -179,7 +183,7 @@ impl ResponseCheck {
             && (checks_body || !answer.is_an_error())
     }
 
-    /// Returns whether the answer meets all conditions.
+    /// Returns whether the response meets all conditions.
     pub fn holds(&self, answer: &Response) -> bool {
         self.0.iter().all(|(key, wanted)| match (key.as_str(), wanted) {
             ("status", Json::Array(several)) => several.contains(&answer.status.into()),
@@ -196,7 +200,7 @@ impl ResponseCheck {
     }
 }
 
-/// A complete answer to a request: an HTTP response, or the output of a command or a driver.
+/// A complete response to a request: an HTTP response, or a command's or driver's output.
 #[derive(Clone, Debug, Default)]
 pub struct Response {
     /// The status code.
@@ -205,9 +209,9 @@ pub struct Response {
     pub text: String,
     /// The parsed body; `null` if it is not JSON.
     pub json: Json,
-    /// Whether the body ended only by the connection closing, so that it may be truncated.
+    /// Whether only the closed connection marked the body's end, in which case it may be truncated.
     pub(crate) is_close_delimited: bool,
-    /// The header `Location`.
+    /// The `Location` header.
     pub location: Option<String>,
 }
 
@@ -218,7 +222,7 @@ impl Response {
         Response { status, text, json, is_close_delimited: false, location: None }
     }
 
-    /// Returns the beginning of the body with secrets masked, for messages.
+    /// Returns the body's first 300 characters with secrets masked, for error messages.
     pub(crate) fn excerpt(&self) -> String {
         format!("{:.300}", secret::masked(&self.text))
     }
@@ -232,8 +236,8 @@ impl Response {
         }
     }
 
-    /// Whether neither the framing nor the content shows that the body is complete. `12` may be the
-    /// beginning of `123`.
+    /// Whether the body might be truncated, because neither its framing nor its content proves that
+    /// it is complete. For example, `12` could be the start of `123`.
     pub(crate) fn may_be_truncated(&self) -> bool {
         self.is_close_delimited && !self.json.is_object() && !self.json.is_array()
     }
@@ -243,7 +247,8 @@ impl Response {
         !self.json.is_null() || self.text.trim() == "null"
     }
 
-    /// Whether the body begins like a JSON object but is none. Several objects in a row are fine.
+    /// Whether the body starts like a JSON object but doesn't parse. Several objects in a row are
+    /// fine.
     pub(crate) fn is_broken_json(&self) -> bool {
         let rest = self.text.trim_start().strip_prefix('{');
         let mut documents = serde_json::Deserializer::from_str(&self.text).into_iter::<Json>();
@@ -252,9 +257,9 @@ impl Response {
             && documents.any(|document| document.is_err())
     }
 
-    /// Whether the body reports an error. Some stores send those with status 200, and others have a
-    /// field `error` in every answer, which is `false`, `0` or empty after a success. `{}` is an error:
-    /// JavaScript serializes its exceptions like that.
+    /// Whether the body reports an error. Some stores send errors with status 200. Others include
+    /// an `error` field in every response, which is `false`, `0` or empty on success. `{}` does
+    /// count as an error, because that is how JavaScript serializes exceptions.
     pub(crate) fn is_an_error(&self) -> bool {
         let begins = self.text.trim_start().get(..5);
         let error = template::plain(&self.find("/error"));
@@ -283,7 +288,7 @@ fn decoded(json: Json) -> Json {
         Json::Array(items) => items.into_iter().map(decoded).collect(),
         Json::String(text) => match BASE64.decode(&text) {
             Ok(bytes) => Json::String(String::from_utf8_lossy(&bytes).into_owned()),
-            // Keep the string. It is reported later as a value that is not an integer.
+            // Keep the undecoded string. We report it later as a value that isn't an integer.
             Err(_) => Json::String(text),
         },
         other => other,
@@ -292,13 +297,13 @@ fn decoded(json: Json) -> Json {
 
 /// Expands a pointer template such as `/{key}`, escaping the values.
 pub(crate) fn pointer(template: &str, values: Values<'_>) -> String {
-    // Escaping comes after the filter, whose result is the name of the field.
+    // Escape after applying the filter, because the filter's result is the field name.
     template::replace(template, |placeholder| {
         template::plain(&placeholder.value(values)).replace('~', "~0").replace('/', "~1")
     })
 }
 
-/// Expands the template of a full URL, or of a path below `base`.
+/// Expands a URL template, which is either a full URL or a path below `base`.
 fn expand_url(template: &str, base: &str, values: Values<'_>) -> String {
     let mut origin = base.to_string();
     let mut path = template;
@@ -309,7 +314,7 @@ fn expand_url(template: &str, base: &str, values: Values<'_>) -> String {
         origin = template::url(login, values, "") + &template::text(address, values);
     }
 
-    // `{consistency}` is itself a piece of a URL.
+    // Don't encode `{consistency}`, because it is already URL syntax, such as `a&b=1`.
     origin + &template::url(path, values, "consistency")
 }
 
@@ -331,14 +336,14 @@ impl Request {
         lines.into_iter().find_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
-    /// Returns those of [`KINDS`] that are given.
+    /// Returns which of the [`KINDS`] keys are set.
     pub fn kinds(&self) -> Vec<&'static str> {
         let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
         let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);
         given.filter_map(|(kind, value)| value.as_ref().map(|_| kind)).collect()
     }
 
-    /// Returns a short form of the request, for messages.
+    /// Returns a short title for the request, for messages.
     pub fn title(&self) -> String {
         match (self.line(), &self.command, &self.driver, &self.log) {
             (Some((method, path)), ..) => format!("{method} {path}"),
@@ -352,7 +357,7 @@ impl Request {
     /// Returns this request with its unset keys taken from `base`.
     pub fn over(&self, base: &Request) -> Request {
         let mut whole = Request { create: None, ..base.clone() }.given_keys();
-        // A method of its own replaces that of `base`.
+        // If this request has its own method, drop the method from `base`.
         if self.line().is_some() {
             whole.retain(|key, _| !KINDS.contains(&key.as_str()));
         }
@@ -368,7 +373,7 @@ impl Request {
         json.as_object().cloned().unwrap_or_default()
     }
 
-    /// Returns the names of the placeholders in everything that is sent.
+    /// Returns the placeholder names in everything that this request sends.
     pub fn names(&self) -> Vec<&str> {
         let mut names = Vec::new();
         for text in self.headers.values().chain(self.form.values()).chain(&self.command) {
@@ -385,8 +390,9 @@ impl Request {
         names
     }
 
-    /// Builds the HTTP request from a node's base URL and the headers of all requests, with `values` for
-    /// its placeholders. `None` if this is no HTTP request, but for example a command.
+    /// Builds the HTTP request from a node's base URL and the target-wide headers, filling in
+    /// placeholders from `values`. Returns `None` if this isn't an HTTP request, for example if it
+    /// is a command.
     pub fn build(
         &self,
         client: &Client,
@@ -400,14 +406,14 @@ impl Request {
 
         for (name, value) in headers.iter().chain(&self.headers) {
             let value = template::text(value, values);
-            // A header is left out if it expands to nothing, as a placeholder without a value does.
+            // Omit a header that expands to nothing, such as a placeholder without a value.
             if !value.is_empty() {
                 request = request.header(name, value);
             }
         }
 
         if !self.form.is_empty() {
-            // The empty name exempts no placeholder from the encoding.
+            // Passing an empty name means that every placeholder gets encoded.
             let encode = |text: &str| template::url(text, values, "");
             let pairs = self.form.iter().map(|(name, text)| format!("{name}={}", encode(text)));
             request = request

@@ -1,4 +1,5 @@
-//! The key `services` of a description, in its three forms.
+//! A target's `services` key. It has three forms: a single process (`locks: { run: ... }`), another
+//! target (`db: postgres`), or with `compose` a list of the services that are the nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,16 +20,17 @@ use crate::{KnownTargets, template};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Services {
-    /// What all nodes share, by name.
+    /// The services that all nodes share, by name.
     Shared {
         /// The services that have only `run` and `ready`.
         #[serde(flatten)]
         processes: BTreeMap<String, Service>,
-        /// The services that are targets. They stay as written, because their settings may refer to ours.
+        /// The services that are targets. We keep them as raw JSON, because their settings may
+        /// refer to the parent target's.
         #[serde(flatten)]
         targets: BTreeMap<String, Json>,
     },
-    /// The services of a Compose file that are the nodes `n1`, `n2` and so on.
+    /// The Compose services that are the nodes `n1`, `n2` and so on.
     Nodes(Vec<String>),
 }
 
@@ -57,7 +59,8 @@ impl Services {
     }
 }
 
-/// Returns whether a service is a target. Otherwise it has no keys but those of a [`Service`].
+/// Returns whether a service is a target, rather than a single process with only the [`Service`]
+/// keys.
 pub(crate) fn is_target(service: &Json) -> bool {
     match service {
         Json::Object(keys) => keys.keys().any(|key| key != "run" && key != "ready"),
@@ -66,12 +69,12 @@ pub(crate) fn is_target(service: &Json) -> bool {
 }
 
 impl Description {
-    /// Returns the services that are targets. `settings` are ours, to which theirs may refer. A service has one
-    /// node unless it says otherwise.
+    /// Returns the services that are targets. Their settings may refer to this target's `settings`.
+    /// A service has one node unless it says otherwise.
     ///
     /// # Errors
     ///
-    /// If a service is malformed, or names no target in `kinds`.
+    /// If a service is malformed, or names a target that isn't in `kinds`.
     pub fn service_targets(
         &self,
         settings: &BTreeMap<String, String>,
@@ -86,8 +89,9 @@ impl Description {
         Ok(services)
     }
 
-    /// Returns the processes that each name stands for in the cluster `spec`: the kinds of nodes, the services
-    /// that are single processes, and the sidecars. Without kinds, the target's name stands for its nodes.
+    /// Maps each name in the cluster `spec` to its processes. The names are the node kinds, the
+    /// single-process services, and the sidecars. Without kinds, the target's name stands for its
+    /// nodes.
     pub fn named_processes(&self, spec: &TargetSpec) -> BTreeMap<String, Vec<NodeId>> {
         let mut named: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();
         for (node, kind) in node_kinds::assign(&self.launch.kinds, spec.nodes) {
@@ -160,7 +164,7 @@ impl Deref for Services {
     }
 }
 
-/// Unlike `untagged`, this keeps the position and the message of an error in either form.
+/// Unlike `untagged`, this preserves an error's position and message for both forms.
 impl<'de> Deserialize<'de> for Services {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Services, D::Error> {
         struct EitherForm;

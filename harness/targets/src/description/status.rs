@@ -1,4 +1,4 @@
-//! The part of a description about the status of its nodes.
+//! The target keys for reading a node's status.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use splitbrain_record::Invariant;
 
 use super::request::Request;
 
-/// How a node is asked for its status, and where the answer has each value.
+/// How to ask a node for its status, and where to find each value in the response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct Status {
@@ -16,14 +16,14 @@ pub struct Status {
     /// The request that returns a node's status.
     #[serde(rename = "status")]
     pub request: Option<Request>,
-    /// A pointer into the status of a sharded store: the name of the replica's group, a string or a
-    /// number. It must not change with the leader.
+    /// A pointer into a sharded store's status: the replica's group name, as a string or a number.
+    /// It must not change with the leader.
     pub group: Option<String>,
     /// A pointer into the status: the list of replicas, if a node can be in several groups. `group` and
     /// the pointers to the leader, the role, the epoch and positions are then relative to each item.
     pub replicas: Option<String>,
-    /// The request that returns the group that owns `{key}` now. It can also be a `command`, or
-    /// `driver: owner`.
+    /// The request that returns the group that currently owns `{key}`. It can also be a `command`,
+    /// or `driver: owner`.
     pub owner: Option<Request>,
     /// A pointer into the status: the leader's name, number, address or `id`.
     pub leader: Option<String>,

@@ -1,4 +1,4 @@
-//! An operator's task in a description, such as resharding or a compaction.
+//! A target's operator tasks, such as resharding or compaction.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use splitbrain_config::Either;
 
 use super::request::{self, Request};
 
-/// An operator task, which the fault `task` runs.
+/// An operator task, which the `task` fault runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Task {
@@ -19,7 +19,7 @@ pub struct Task {
     #[serde(deserialize_with = "request::step")]
     #[schemars(with = "Either<String, Request>")]
     pub observe: Request,
-    /// Whether the task is meant to move no key between the groups of a sharded store.
+    /// Whether the task is expected to leave every key in its current group, in a sharded store.
     #[serde(default)]
     pub keeps_owners: bool,
 }

@@ -1,6 +1,7 @@
-//! The `timeouts` of a description, which limit every wait on the store.
+//! A target's `timeouts`, which limit every wait on the store.
 //!
-//! A wait ends as soon as its condition holds, so generous limits cost a healthy store nothing.
+//! A wait ends as soon as its condition holds, so generous timeouts don't slow down a healthy
+//! store.
 
 use std::time::Duration;
 
@@ -14,33 +15,33 @@ use super::Description;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimeoutsSpec {
-    /// The time that a started node may take to become ready, including after a kill and on damaged
+    /// How long a started node may take to become ready, including after a kill and on damaged
     /// data; 30s by default.
     pub start: Option<Time>,
-    /// The time that a node may take to exit after its stop signal; 30s by default.
+    /// How long a node may take to exit after its stop signal; 30s by default.
     pub stop: Option<Time>,
-    /// The time that a node may take to respond to `status`, `ready`, `owner` or `members`; 2s by
+    /// How long a node may take to respond to `status`, `ready`, `owner` or `members`; 2s by
     /// default.
     pub status: Option<Time>,
-    /// The time that one command or operator request may take; 60s by default. It applies to
-    /// `before`, `after`, `promote`, each step of a task, and the commands of faults.
+    /// How long one command or operator request may take; 60s by default. It applies to `before`,
+    /// `after`, `promote`, each task step, and fault commands.
     pub command: Option<Time>,
-    /// The time that the healed cluster may take to catch up and to serve again; 20s by default.
+    /// How long the healed cluster may take to catch up and serve requests again; 20s by default.
     pub settle: Option<Time>,
 }
 
-/// The time limits of a store, with the defaults filled in.
+/// A store's timeouts, with the defaults filled in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// From the start of a node until it is ready.
+    /// How long a node may take to become ready after it starts.
     pub start: Duration,
-    /// From the stop signal until the node has exited.
+    /// How long a node may take to exit after the stop signal.
     pub stop: Duration,
-    /// For one answer about the state of a node.
+    /// How long a node may take to respond to a status request.
     pub status: Duration,
-    /// For one command or operator's request.
+    /// How long one command or operator request may take.
     pub command: Duration,
-    /// From a heal until the cluster has caught up and serves.
+    /// How long the cluster may take to catch up and serve requests after a heal.
     pub settle: Duration,
 }
 
@@ -57,15 +58,15 @@ impl Default for Timeouts {
 }
 
 impl Timeouts {
-    /// Returns the limit for the whole heal of a fault. Each of its waits has a shorter one, so
-    /// this is reached only if several nodes are slow in turn.
+    /// Returns the timeout for a fault's entire heal. Each wait within the heal has a shorter
+    /// timeout, so we only reach this one if several nodes are slow in turn.
     pub fn heal(&self) -> Duration {
         2 * (self.stop + self.start + self.command) + self.settle
     }
 }
 
 impl Description {
-    /// Returns the time limits.
+    /// Returns the timeouts, with the defaults filled in.
     pub fn timeouts(&self) -> Timeouts {
         let TimeoutsSpec { start, stop, status, command, settle } = self.general.timeouts;
         let mut default = Timeouts::default();

@@ -1,4 +1,4 @@
-//! Leaves unset keys out of a serialized description, so that it reads like one written by hand.
+//! Omits unset keys from a serialized target description, so that it looks handwritten.
 
 use serde_json::Value as Json;
 
@@ -30,7 +30,8 @@ pub(super) fn strip(json: &mut Json) {
     let Json::Object(map) = json else { return };
 
     for (key, value) in map.iter_mut() {
-        // Unlike those of a transaction, the `steps` of a task are a list of requests.
+        // A task's `steps` are a list of requests, unlike a transaction's, which are store-specific
+        // JSON.
         let is_task_steps = key == "steps" && value.is_array();
         if VERBATIM.contains(&key.as_str()) && !is_task_steps {
             continue;

@@ -1,9 +1,10 @@
-//! Finds the user's files that the commands of a description name, because processes run in other
-//! directories.
+//! Resolves the user's files that a target's commands refer to. Relative paths would otherwise
+//! break, because we run those commands in other directories.
 //!
-//! A word can equal the name of such a file by accident: `--db app.db` means a file in each node's
-//! directory, also if the user once ran the store by hand. So nodes get the original only of code, or
-//! of a path that leaves their directory. Of other inputs each node gets a copy.
+//! A word can match a file name by accident. For example, `--db app.db` means a file in each node's
+//! own directory, even if the user once ran the store by hand and left an `app.db` behind. So nodes
+//! only get the original file if it is code, or if the path leads outside their directory. For
+//! other inputs, such as `kv.toml`, each node gets its own copy.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,14 +16,14 @@ use serde_json::Value as Json;
 use crate::description::keys;
 use crate::template;
 
-/// The extensions of code that needs neither `#!` nor an ELF header.
+/// File extensions for code that needs neither `#!` nor an ELF header.
 const CODE: &[&str] = &[
     "awk", "bash", "cjs", "clj", "dll", "escript", "exs", "go", "groovy", "jar", "java", "jl",
     "jq", "js", "kts", "lua", "mjs", "php", "pl", "py", "pyc", "pyz", "rb", "scala", "sh", "sql",
     "tcl", "ts", "war", "wasm",
 ];
 
-/// The extensions of configuration files and credentials.
+/// File extensions for configuration files and credentials.
 const CONFIGURATION: &[&str] = &[
     "cfg",
     "cnf",
@@ -44,12 +45,12 @@ const CONFIGURATION: &[&str] = &[
     "yml",
 ];
 
-/// The likely meaning of a word that is also the name of a user's file.
+/// What a word probably means, when it matches one of the user's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Meaning {
-    /// That very file.
+    /// The user's original file.
     Original,
-    /// A file with these contents. A store may still rewrite it.
+    /// A file with the same contents as the user's. The store may rewrite it.
     Input,
     /// A file that the process creates in its working directory.
     Output,
@@ -82,8 +83,8 @@ fn is_program(file: &Path) -> bool {
     is_read && (magic.starts_with(b"#!") || magic == *b"\x7fELF")
 }
 
-/// Rewrites the words of a description's commands that name files, and adds the files that nodes need
-/// to its `copies`. `directory` contains the description.
+/// Rewrites the file names in a target's commands, and adds the files that nodes need to its
+/// `copies`. `directory` contains the target file.
 pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
     let mut anchors = Anchors { directory, copies: BTreeMap::new() };
     keys::visit(description, &mut |path, _, text| {
@@ -104,7 +105,7 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
     }
 }
 
-/// Returns whether the string at a path of keys is a command line, or a variable for one.
+/// Returns whether the string at `path` is a command line, or a variable used by one.
 fn is_command(path: &[&str]) -> bool {
     matches!(path, ["env" | "vars", _]) || keys::is_command_line(path, keys::scope(path))
 }
@@ -117,11 +118,13 @@ struct Anchors<'a> {
 }
 
 impl Anchors<'_> {
-    /// Returns the replacement for the word at `position` of the command at the keys `path`. The command
-    /// runs in another directory, so a word that names a file of the user is treated by its likely meaning:
+    /// Returns the replacement for the word at `position` in the command at `path`. The command
+    /// runs in another directory, so if the word names one of the user's files, we go by its likely
+    /// meaning:
     ///
-    /// - The original, such as the code `kv.py`, becomes its absolute path.
-    /// - An input, such as `nodes.conf`, does too. But a node could rewrite it, and so gets a copy.
+    /// - An original, such as the script `kv.py`, becomes its absolute path.
+    /// - An input, such as `nodes.conf`, does too, except that nodes get a copy because they could
+    ///   rewrite it.
     /// - An output, such as `app.db`, stays as it is, because the process creates its own.
     fn rewrite(&mut self, path: &[&str], position: usize, word: &str) -> String {
         let Some(file) = file_named(word, self.directory) else { return word.to_string() };
@@ -131,7 +134,8 @@ impl Anchors<'_> {
         let is_program_name = position == 0 && !has_no_program;
         let meaning = if is_program_name { Meaning::Original } else { Meaning::guess(word, &file) };
 
-        // Whether the word is passed to a process of the cluster, and not to a tool such as the driver.
+        // Whether the word is passed to a cluster process, rather than to a tool such as the
+        // driver.
         let is_for_node =
             has_no_program || matches!(path, [.., "run"] | ["spare"] | ["sidecars", _]);
 
@@ -158,9 +162,9 @@ impl Anchors<'_> {
     }
 }
 
-/// Returns the absolute path of the file that an argument names, relative to `directory` or to the
-/// working directory. Symbolic links are not resolved, because programs can depend on the name they
-/// are called by.
+/// If an argument names a file relative to `directory` or the working directory, returns its
+/// absolute path. We don't resolve symbolic links, because programs can depend on the name they are
+/// called by.
 pub fn file_named(word: &str, directory: &Path) -> Option<PathBuf> {
     if !word.contains(['/', '.']) {
         return None;

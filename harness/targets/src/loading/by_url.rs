@@ -1,5 +1,5 @@
-//! The targets whose drivers take a connection string, and manage their own tables or keys. A store's
-//! `url.yaml` has the keys that differ between them.
+//! Targets whose drivers take a connection string, and manage their own tables or keys. These
+//! targets are mostly alike; each store's `url.yaml` has the keys that differ.
 
 use serde_json::json;
 use splitbrain_config::from_json;
@@ -17,7 +17,7 @@ pub fn description(store: &str) -> Option<Description> {
     let mut target = to_json(&own);
     target["status"] = json!({ "driver": "status" });
     target["can"] = json!(["compare-and-set", "delete", "list-append", "transaction"]);
-    // The harness knows nothing about the replication.
+    // We know nothing about how the store replicates, so we can't check any invariants.
     target["invariants"] = json!([]);
     Some(from_json(&target).expect("these keys are valid"))
 }

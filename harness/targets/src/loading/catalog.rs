@@ -1,4 +1,4 @@
-//! The embedded descriptions, and the metadata of the built-in store. The harness shares no types
+//! The embedded target descriptions, and the built-in store's metadata. The harness shares no types
 //! with that store, so it reads the metadata from `splitbrain node --describe`.
 
 use std::collections::BTreeMap;
@@ -16,10 +16,10 @@ use crate::description::merge::merge;
 use crate::description::{Description, to_json};
 use crate::{KnownTargets, Target, embedded};
 
-/// The name of the built-in store.
+/// The built-in store's name.
 pub const BUILTIN: &str = "store";
 
-/// The directory of the built-in store. All other directories have the name of their store.
+/// The built-in store's directory. All other directories are named after their store.
 const BUILTIN_DIRECTORY: &str = "builtin";
 
 /// The embedded descriptions, which suites can use by name. The built-in store is the first.
@@ -37,7 +37,8 @@ static EMBEDDED: LazyLock<KnownTargets> = LazyLock::new(|| {
     targets
 });
 
-/// Resolves the embedded description in the directory `store`. Its `like` names another directory.
+/// Resolves the embedded description in the directory `store`. Its `like` refers to another
+/// directory.
 fn load(store: &str, text: &str) -> Result<Description, String> {
     let (mut own, document) =
         splitbrain_config::parse::<Description>(store, text).map_err(|error| error.to_string())?;
@@ -62,7 +63,7 @@ fn embedded_file(store: &str, name: &str) -> Result<String, String> {
     embedded::file(store, name).map(String::from).ok_or(format!("there is no {store}/{name}"))
 }
 
-/// Returns the embedded descriptions, without the metadata of the built-in store.
+/// Returns the embedded descriptions, without the built-in store's metadata.
 #[doc(hidden)]
 pub fn embedded_targets() -> &'static KnownTargets {
     &EMBEDDED
@@ -73,7 +74,7 @@ pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
     open_after(spec, 0)
 }
 
-/// Like [`open`], for a service whose processes follow `offset` others.
+/// Like [`open`], but for a service, whose processes are numbered after `offset` other processes.
 pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnostic> {
     let description = spec.kind_in(&EMBEDDED).ok_or_else(|| Diagnostic {
         message: format!("unknown target {}", spec.kind),
@@ -82,12 +83,13 @@ pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnos
     Ok(Arc::new(Target::open(spec, description, offset)?))
 }
 
-/// Returns the embedded descriptions, with the profiles, bugs and switches of the built-in store.
+/// Returns the embedded descriptions, including the built-in store's profiles, bugs and switches.
 pub fn kinds() -> Result<KnownTargets, Diagnostic> {
     kinds_of(&program()?)
 }
 
-/// Like [`kinds`], but asks `program` for the metadata. A test binary does not contain the store.
+/// Like [`kinds`], but asks `program` for the metadata. Tests need this, because a test binary
+/// doesn't contain the store.
 pub fn kinds_of(program: &Path) -> Result<KnownTargets, Diagnostic> {
     let store = described_by(program)?;
     let names = [
@@ -111,7 +113,7 @@ pub fn kinds_of(program: &Path) -> Result<KnownTargets, Diagnostic> {
 pub struct StoreMetadata {
     /// Named sets of values for all switches.
     pub profiles: Vec<Profile>,
-    /// The individual protections.
+    /// The individual safeguards.
     pub switches: Vec<Switch>,
     /// The bugs that can be enabled.
     pub bugs: Vec<Bug>,
@@ -135,15 +137,15 @@ pub struct Profile {
 pub struct PredictedAnomaly {
     /// The anomaly's name.
     pub anomaly: String,
-    /// Why it can occur.
+    /// Why the anomaly can occur.
     pub why: String,
-    /// The switches that allow it.
+    /// The switches that allow the anomaly.
     pub switches: Vec<String>,
-    /// Whether it can occur without a fault.
+    /// Whether the anomaly can occur without a fault.
     pub without_faults: bool,
 }
 
-/// A protection of the built-in store that can be turned off.
+/// A safeguard in the built-in store that can be turned off.
 #[derive(Deserialize)]
 pub struct Switch {
     /// The name in suites.
@@ -154,21 +156,21 @@ pub struct Switch {
     pub values: String,
 }
 
-/// A seeded bug of the built-in store.
+/// A seeded bug in the built-in store.
 #[derive(Deserialize)]
 pub struct Bug {
     /// The name in suites.
     pub name: String,
     /// A one-line description.
     pub meaning: String,
-    /// The anomaly that it causes.
+    /// The anomaly that the bug causes.
     pub anomaly: String,
-    /// Its location in the store's code.
+    /// Where the bug is in the store's code.
     pub place: String,
 }
 
 /// Returns the anomalies that the store predicts for three nodes with `profile` and one changed
-/// switch; `None` if it rejects the change.
+/// switch; `None` if the store rejects the change.
 pub fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly>> {
     #[derive(Deserialize)]
     struct Prediction {
@@ -182,7 +184,7 @@ pub fn predicted(profile: &str, set: &str) -> Option<Vec<PredictedAnomaly>> {
     Some(prediction.may_show)
 }
 
-/// Returns the metadata of the built-in store.
+/// Returns the built-in store's metadata.
 pub fn describe() -> Result<StoreMetadata, Diagnostic> {
     described_by(&program()?)
 }

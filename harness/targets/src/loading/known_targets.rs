@@ -4,15 +4,15 @@ use std::sync::{Arc, LazyLock};
 
 use crate::description::Description;
 
-/// Descriptions by their names. Each is parsed when it is first used, because a command needs few of them,
-/// and parsing all would take longer than the rest of its start.
+/// Target descriptions by name. We parse each one on first use, because a command needs only a few,
+/// and parsing them all would take longer than the rest of its startup.
 #[derive(Clone, Default)]
 pub struct KnownTargets(Vec<(String, Arc<LazyDescription>)>);
 
 type LazyDescription = LazyLock<Description, Box<dyn FnOnce() -> Description + Send>>;
 
 impl KnownTargets {
-    /// Adds the description that `load` returns. It takes the place of one with the same name.
+    /// Adds the description that `load` returns, replacing any with the same name.
     pub fn insert(&mut self, name: &str, load: impl FnOnce() -> Description + Send + 'static) {
         let description = Arc::new(LazyDescription::new(Box::new(load)));
         match self.0.iter_mut().find(|(known, _)| known == name) {
@@ -27,12 +27,12 @@ impl KnownTargets {
         Some(description)
     }
 
-    /// Returns the names in the order of insertion, without parsing anything.
+    /// Returns the names in insertion order, without parsing anything.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| name.as_str())
     }
 
-    /// Returns the descriptions in the order of insertion.
+    /// Returns the descriptions in insertion order.
     pub fn iter(&self) -> impl Iterator<Item = &Description> {
         self.0.iter().map(|(_, description)| LazyLock::force(description))
     }

@@ -1,4 +1,8 @@
-//! Resolves a description: follows `like`, inlines `include`, and makes file paths absolute.
+//! Resolves a target description: follows `like`, inlines `include`, and makes file paths absolute.
+//!
+//! For example, `{ like: etcd, timeouts: { start: 2m } }` resolves to the whole etcd description
+//! with one timeout changed. If the new target uses `addresses` instead of `run`, we also drop the
+//! inherited keys that only apply to local processes.
 
 use std::path::{Path, PathBuf};
 
@@ -13,8 +17,8 @@ use crate::description::merge::merge;
 use crate::description::{Description, LOCAL_KEYS, to_json};
 use crate::{KnownTargets, template};
 
-/// The keys that need local processes in addition to [`LOCAL_KEYS`], separated by spaces. Scripts, and
-/// requests that run them, expect the programs and the data on this machine.
+/// Further keys that need local processes, besides [`LOCAL_KEYS`], separated by spaces. They
+/// involve scripts that expect the programs and data to be on this machine.
 const MORE_LOCAL_KEYS: &str = "nodes client-port kinds services env files vars before host version check package install console \
     backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
 
@@ -23,16 +27,16 @@ const OPERATOR_KEYS: [&str; 4] = ["after", "after-each", "tasks", "promote"];
 
 /// An unresolved description and its position in a file.
 pub struct Source<'a> {
-    /// The file that contains it.
+    /// The file that contains the description.
     pub document: &'a Document,
-    /// Its path in that file.
+    /// The description's path within that file.
     pub at: splitbrain_config::Path,
-    /// The keys that are written there.
+    /// The keys as written, without inherited ones.
     pub own: &'a Description,
 }
 
 impl Source<'_> {
-    /// Returns the resolved description. `including` lists the files that lead here through `like`,
+    /// Returns the resolved description. `including` lists the files that led here through `like`,
     /// to detect cycles.
     pub fn resolve(
         &self,
@@ -52,8 +56,8 @@ impl Source<'_> {
         })
     }
 
-    /// Resolves a service that the user has described, here or in a file, so that a saved plan needs no other
-    /// file. A shipped target keeps its name.
+    /// Resolves a user-defined service, whether inline or in a file, so that a saved plan needs no
+    /// other file. A shipped target is still referred to by name.
     fn resolve_service(
         &self,
         name: &str,
@@ -96,7 +100,7 @@ impl Source<'_> {
         Ok(whole)
     }
 
-    /// Makes the paths of the user's files absolute, and inlines the included files.
+    /// Makes paths to the user's files absolute, and inlines the included files.
     fn resolve_files(&self, mut description: Json) -> Result<Json, DocumentError> {
         let directory = self.directory();
         anchor_files(&mut description, directory);
@@ -107,8 +111,8 @@ impl Source<'_> {
         Ok(description)
     }
 
-    /// Returns the resolved description that `like` names: a known target, or else a file. `including` lists
-    /// the files that have led here through `like`, to detect a cycle.
+    /// Returns the resolved description that `like` names: a known target, or else a file.
+    /// `including` lists the files that led here through `like`, to detect cycles.
     fn base(
         &self,
         like: &str,
@@ -155,7 +159,7 @@ impl Source<'_> {
         })
     }
 
-    /// Returns the directory to which the paths in the description are relative.
+    /// Returns the directory that the description's paths are relative to.
     fn directory(&self) -> &Path {
         Path::new(&self.document.file).parent().unwrap_or(Path::new(""))
     }
@@ -166,12 +170,12 @@ impl Source<'_> {
     }
 }
 
-/// Removes from a description how it starts local processes, and the settings that only this used.
-/// `heir` starts the nodes in another way.
+/// Strips `base` of the keys for starting local processes, and the settings that only those keys
+/// used. We do this when the inheriting target, `heir`, starts its nodes in another way.
 fn keep_clients_only(base: &mut Json, heir: &Description) {
     remove_local_keys(base, heir);
 
-    // Switches of the built-in store are passed on its command line, so they are gone too.
+    // The built-in store's switches are passed on its command line, so they go away too.
     let settings = base["set"].clone();
     if let Some(Json::Object(when)) = base.get_mut("when") {
         when.retain(|name, _| settings.get(name).is_some());
@@ -188,8 +192,8 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
     }
 }
 
-/// Removes the keys that need local processes, from a description and from its patches. A setting whose
-/// patches all become empty is removed from `when`.
+/// Removes the keys that need local processes from a description and its patches. If all of a
+/// setting's patches become empty, we remove it from `when`.
 fn remove_local_keys(description: &mut Json, heir: &Description) {
     let Json::Object(keys) = description else { return };
     keys.retain(|key, _| !is_local_key(key));
@@ -209,7 +213,7 @@ fn is_local_key(key: &str) -> bool {
     LOCAL_KEYS.contains(&key) || MORE_LOCAL_KEYS.split(' ').any(|local| local == key)
 }
 
-/// Returns whether a name has the extension of a YAML file.
+/// Returns whether a file name has a YAML extension.
 pub fn is_yaml(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
 }
@@ -235,7 +239,7 @@ pub fn in_file(
     Ok(Some(whole))
 }
 
-/// Replaces `include` by entries of `files`, so that a saved plan depends on no other file.
+/// Replaces `include` with entries in `files`, so that a saved plan depends on no other file.
 pub(super) fn inline_files(
     description: &mut Json,
     read: &dyn Fn(&str) -> Result<String, String>,
@@ -255,8 +259,8 @@ pub(super) fn inline_files(
     Ok(())
 }
 
-/// Reads an included file. It must not be a symbolic link: `validate` runs on untrusted suites, and could
-/// otherwise be made to quote any file of the user.
+/// Reads an included file. We reject symbolic links: `validate` runs on untrusted suites, which
+/// could otherwise make it quote any of the user's files.
 fn read(file: &Path) -> Result<String, String> {
     let file = std::path::absolute(file).map_err(|error| error.to_string())?;
     let (directory, name) = file.parent().zip(file.file_name()).ok_or("it is not a file")?;

@@ -1,9 +1,14 @@
-//! From a name or a file to a valid description with its settings.
+//! Turns a target's name or file into a valid description with its settings.
 //!
-//! - [`spec`] reads a suite's choice of a target, and `standalone` a description in a file of its own.
+//! For example, for `target: kv.yaml` we read the file, merge in the target that its `like` names,
+//! make `./kv` an absolute path, and check all keys and placeholders.
+//!
+//! - [`spec`] reads a suite's choice of target, and `standalone` reads a target file without a
+//!   suite.
 //! - `catalog` loads the embedded descriptions, and `known_targets` holds them by name.
-//! - `like` resolves inheritance and included files, and `anchor` the paths of the user's files.
-//! - `problems` validates the keys of the result, and `placeholders` the names in its templates.
+//! - `like` resolves inheritance and included files, and `anchor` resolves paths to the user's
+//!   files.
+//! - `problems` validates the resulting keys, and `placeholders` validates the names in templates.
 
 pub mod anchor;
 pub mod by_url;

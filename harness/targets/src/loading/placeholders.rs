@@ -1,4 +1,8 @@
-//! Finds the placeholders of a template that have no value in its scope, and suggests what was meant.
+//! Finds placeholders that have no value in their template's scope, and suggests what the user
+//! meant.
+//!
+//! For example, `{clinet}` in `run` gets the hint "did you mean `{client}`?". `{key}` is fine in a
+//! client's request, but an error in `run`.
 
 use std::collections::BTreeSet;
 
@@ -16,14 +20,14 @@ const LISTS: [&str; 3] = ["all", "others", "spares"];
 const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
 /// The words that select one node by its relation to this node or to the request.
 const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
-/// The other properties of a process.
+/// A process's properties other than its addresses.
 const PROCESS_PROPERTIES: [&str; 5] = ["node", "id", "folder", "data", "log"];
 /// The names that have a value before any node exists.
 const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
-/// The properties of a running cluster.
+/// A running cluster's properties.
 const CLUSTER_PROPERTIES: [&str; 2] = ["cluster", "cluster.password"];
 
-/// Returns the words that have a meaning in braces in any description.
+/// Returns the placeholder names that are reserved in every target.
 pub(super) fn reserved_names() -> Vec<&'static str> {
     let others = ["kind", "port", "host", "ipv6", "env", "pid", "run", "timeout-ms"];
     let groups: [&[&'static str]; _] = [
@@ -38,9 +42,9 @@ pub(super) fn reserved_names() -> Vec<&'static str> {
     groups.concat()
 }
 
-/// Checks the placeholders of one target.
+/// Checks one target's placeholders.
 pub struct NameChecker<'a> {
-    /// The description with the patches of `when` applied.
+    /// The description with its `when` patches applied.
     pub description: &'a Description,
     /// The target as the suite names it.
     pub spec: &'a TargetSpec,
@@ -84,7 +88,7 @@ impl NameChecker<'_> {
         messages
     }
 
-    /// Returns the advice for a name that has no value in a scope.
+    /// Returns advice for a name that has no value in this scope.
     fn advice_on(&self, name: &str, scope: Scope) -> String {
         if name == "pid" && matches!(scope, Scope::Node(["pid"])) {
             "this target's nodes are not local processes".to_string()
@@ -101,7 +105,8 @@ impl NameChecker<'_> {
         }
     }
 
-    /// Returns whether a word has lists of different nodes, whose items cannot be paired.
+    /// Returns whether a word combines different node lists, such as `all` and `others`. We can't
+    /// pair up their items.
     fn mixes_lists(&self, word: &str) -> bool {
         let heads = template::names(word).into_iter().filter_map(|name| name.split('.').next());
         let lists: BTreeSet<&str> =
@@ -115,7 +120,8 @@ impl NameChecker<'_> {
             return shell::is_variable_name(variable);
         }
 
-        // A command could signal an unrelated process that has this ID here.
+        // The process isn't local, so a command could signal an unrelated local process with the
+        // same ID.
         let compose = &self.description.containers.compose;
         let process = &self.description.external.process;
         if name == "pid" && (compose.is_some() || process.is_some() || self.description.has_pods())
@@ -130,7 +136,7 @@ impl NameChecker<'_> {
         is_process_property || template::path(name).is_some() || self.names(scope).contains(&name)
     }
 
-    /// Returns the names of a scope, except those of other processes.
+    /// Returns the names available in a scope, except names that refer to other processes.
     fn names(&self, scope: Scope) -> Vec<&str> {
         let mut names: Vec<&str> = match scope {
             Scope::Prose | Scope::Setting => return Vec::new(),
@@ -185,7 +191,7 @@ impl NameChecker<'_> {
         let Launch { services, sidecars, .. } = &self.description.launch;
         let words: Vec<&str> = name.split('.').collect();
 
-        // The processes of a service that is a target are not known here.
+        // If the service is a target, we don't know its processes here, so only check roughly.
         if let [service, ref rest @ ..] = words[..]
             && services.is_target(service)
         {
@@ -215,7 +221,7 @@ impl NameChecker<'_> {
             || word.parse::<NodeId>().is_ok_and(|node| usize::from(node.0) <= processes)
     }
 
-    /// Returns whether the words of a name, such as `peer` and `host`, are a property of a process.
+    /// Returns whether a name's parts, such as `peer` and `host`, form a process property.
     fn is_property(&self, words: &[&str]) -> bool {
         match *words {
             ["kind"] => !self.description.launch.kinds.is_empty(),
@@ -239,7 +245,7 @@ impl NameChecker<'_> {
     }
 }
 
-/// Returns a phrase for a scope in messages.
+/// Describes a scope for error messages.
 fn describe_scope(scope: Scope) -> &'static str {
     match scope {
         Scope::Prose | Scope::Setting => "in the value of a setting",

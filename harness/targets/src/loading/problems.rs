@@ -1,5 +1,8 @@
-//! Validation of a description: missing keys, conflicting keys and unknown placeholders. It starts
-//! no process.
+//! Validates a target description without starting any process. We look for missing keys,
+//! conflicting keys and unknown placeholders.
+//!
+//! For example, `value: $.data.value` isn't a JSON pointer, so we report it at that key and suggest
+//! `/data/value`. We collect all problems rather than stopping at the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,10 +26,11 @@ use crate::template::{self, operators, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
 
-/// Returns the problems of a description with the target's settings, and those of each of its patches.
+/// Validates a description with the target's settings, and again with each of its patches.
 ///
-/// `when: { sync: { "0": PATCH } }` changes the description if the setting `sync` is 0, so it is validated
-/// again with that value. `switches` are further names of settings: those of the built-in store.
+/// For example, `when: { sync: { "0": PATCH } }` changes the description if the `sync` setting is
+/// 0, so we validate it again with that value. `switches` names the built-in store's switches,
+/// which also count as settings.
 pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String]) -> Vec<Problem> {
     let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
         Ok(patched) => {
@@ -48,7 +52,7 @@ pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String
                 of_patch.push(problem(&[], format!("this never applies: {why}")));
             }
 
-            // The new problems are reported inside the patch that causes them.
+            // Report the new problems inside the patch that causes them.
             let patch_path = splitbrain_config::Path::from_keys(&["when", name, value]);
             for new in of_patch {
                 all.push(Problem { path: patch_path.join(&new.path), ..new });
@@ -58,8 +62,8 @@ pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String
     all
 }
 
-/// Rejects local reads that are sent like linearizable ones. The reverse is fine: a patch may weaken the
-/// ordinary reads of `base` to local ones, for a canary.
+/// Rejects local reads that are sent exactly like linearizable ones. The reverse is fine: a
+/// canary's patch may weaken `base`'s ordinary reads to local ones.
 fn check_local_level(base: &Description, patched: &Description, nodes: u16) -> Option<Problem> {
     let local = template::plain(patched.client.consistency.get("local")?);
     let is_linearizable_in = |description: &Description| {
@@ -79,7 +83,7 @@ fn check_local_level(base: &Description, patched: &Description, nodes: u16) -> O
     Some(Problem::at(&["consistency", "local"], message).with_help(help))
 }
 
-/// Returns why the patch for a value of a setting can never apply, if that is so.
+/// Returns why the patch for this setting and value can never apply, or `None` if it can.
 fn why_never_applied(
     description: &Description,
     switches: &[String],
@@ -98,7 +102,7 @@ fn why_never_applied(
     if is_possible { None } else { Some(format!("`{name}` cannot be `{value}`")) }
 }
 
-/// Returns the problems of a description to which the patches of `when` have been applied.
+/// Validates a description whose `when` patches are already applied.
 fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -> Vec<Problem> {
     let mut validator = Validator { description, nodes: spec.nodes, problems: Vec::new() };
 
@@ -136,7 +140,7 @@ fn validate(description: &Description, spec: &TargetSpec, switches: &[String]) -
     validator.problems
 }
 
-/// Creates a problem at a path of keys. Within a list, a key that is a number is an index.
+/// Creates a problem at a key path. Within a list, a numeric key is an index.
 fn problem(keys: &[&str], message: String) -> Problem {
     let is_list = matches!(
         keys,
@@ -152,16 +156,16 @@ fn problem(keys: &[&str], message: String) -> Problem {
     }
 }
 
-/// Collects the problems of one description.
+/// Collects one description's problems.
 struct Validator<'a> {
     description: &'a Description,
-    /// The size of the cluster.
+    /// The cluster size.
     nodes: u16,
     problems: Vec<Problem>,
 }
 
 impl Validator<'_> {
-    /// Adds a problem at a path of keys, unless it is already known.
+    /// Adds a problem at a key path, unless we already have it.
     fn add(&mut self, keys: &[&str], message: impl Into<String>) {
         let problem = problem(keys, message.into());
         if !self.problems.contains(&problem) {
@@ -169,7 +173,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that there is a way to start the nodes, and one to send operations.
+    /// Checks that the target says how to start the nodes and how to send operations.
     fn check_required_keys(&mut self) {
         let description = self.description;
         let Launch { run, kinds, .. } = &description.launch;
@@ -201,7 +205,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that `no-replica` has a condition that the answer for an absent key does not have.
+    /// Checks that `no-replica` has a condition that distinguishes it from the response for an
+    /// absent key.
     fn check_no_replica(&mut self) {
         let ClientSpec { http, no_replica, .. } = &self.description.client;
         let Some(read) = http.get(&OpKind::Read) else { return };
@@ -218,7 +223,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that the requests for watches and logs have the pointers that their answers need.
+    /// Checks that watch and log requests have the pointers that we need to read their responses.
     fn check_stream_pointers(&mut self) {
         let description = self.description;
         for (kind, request) in &description.client.http {
@@ -241,7 +246,7 @@ impl Validator<'_> {
         let ClientSpec { redirect, driver, .. } = &self.description.client;
         let Some(redirect) = redirect.as_deref() else { return };
 
-        // With a driver, a pointer that `like` has inherited counts as `driver`.
+        // A target with a driver may inherit a pointer through `like`. We treat that as `driver`.
         if redirect.is_empty() || redirect.starts_with(['/', '{']) {
             return;
         }
@@ -264,7 +269,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks the `addresses` and `urls` of an external cluster.
+    /// Checks an external cluster's `addresses` and `urls`.
     fn check_addresses(&mut self) {
         let description = self.description;
         let External { addresses, urls, .. } = &description.external;
@@ -296,7 +301,7 @@ impl Validator<'_> {
         if description.general.set.contains_key("splitbrain") {
             self.add(&["set", "splitbrain"], "`splitbrain` cannot be the name of a setting");
         }
-        // Loading has inlined `include`, so only a patch can have brought it back.
+        // Loading already inlined `include`, so if it is set, it came from a patch.
         if !include.is_empty() {
             self.add(&["include"], "`include` cannot depend on a setting; use `files`");
         }
@@ -309,7 +314,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks the names that become a part of a path.
+    /// Checks the names that we use in file paths.
     fn check_file_names(&mut self) {
         let Launch { files, sidecars, services, .. } = &self.description.launch;
         for name in files.keys() {
@@ -361,7 +366,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks the commands that observe the nodes of an external cluster.
+    /// Checks the commands that observe an external cluster's nodes.
     fn check_external_commands(&mut self) {
         let description = self.description;
         let External { addresses, process, paused, .. } = &description.external;
@@ -443,7 +448,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that each node is one service of the Compose file.
+    /// Checks that each node is one service in the Compose file.
     fn check_compose_services(&mut self) {
         let description = self.description;
         let services = description.launch.services.nodes();
@@ -474,7 +479,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that every setting has an effect. A report would name it as a setting of the store.
+    /// Checks that every setting has an effect. Otherwise the report would list a setting that the
+    /// store never saw.
     fn check_compose_settings(&mut self) {
         let description = self.description;
         for name in description.general.set.keys().filter(|name| !description.uses_setting(name)) {
@@ -484,7 +490,7 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that the keys of a sharded store come together.
+    /// Checks that the sharding keys are used together.
     fn check_groups(&mut self) {
         let Status { group, replicas, owner, .. } = &self.description.status;
         for (key, is_given) in [("replicas", replicas.is_some()), ("owner", owner.is_some())] {
@@ -510,8 +516,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that the name of each kind of node and of each port can be used in a placeholder, and has no
-    /// other meaning there.
+    /// Checks that every node kind and port has a name that works in a placeholder, and doesn't
+    /// clash with another name.
     fn check_names_of_kinds_and_ports(&mut self) {
         let description = self.description;
         let Launch { kinds, ports, sidecars, services, .. } = &description.launch;
@@ -592,11 +598,11 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that a pointer has the form of RFC 6901, or begins with a filter or a placeholder.
+    /// Checks that a pointer follows RFC 6901, or starts with a filter or a placeholder.
     fn check_pointer(&mut self, path: &[&str], pointer: Option<&str>) {
         let Some(text) = pointer else { return };
         if !text.is_empty() && !text.starts_with(['/', ':', '{']) {
-            // People often write a path for jq or JSONPath, such as `$.data.value`.
+            // People often write a jq or JSONPath expression instead, such as `$.data.value`.
             let meant = text.trim_start_matches(['$', '.']).replace('.', "/");
             self.add(path, format!("`{text}` is not a JSON pointer; write `/{meant}`"));
         }
@@ -623,7 +629,7 @@ impl Validator<'_> {
     }
 }
 
-/// Returns those of the top-level `keys` that a description sets.
+/// Returns which of these top-level `keys` the description sets.
 fn given_keys(description: &Description, keys: &[&'static str]) -> Vec<&'static str> {
     let mut json = to_json(description);
     // `links` is serialized even if it has its default.
@@ -633,7 +639,7 @@ fn given_keys(description: &Description, keys: &[&'static str]) -> Vec<&'static 
     keys.iter().copied().filter(|key| !json[*key].is_null()).collect()
 }
 
-/// Returns the requests that are validated, each with the keys at which its problems are reported.
+/// Returns the requests to validate, each with the key path at which to report its problems.
 fn requests(description: &Description) -> Vec<(Vec<&str>, &Request)> {
     let Description { launch, status, admin, client, .. } = description;
     let mut requests = Vec::new();

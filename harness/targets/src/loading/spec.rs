@@ -6,7 +6,7 @@
 //! target: { store: { nodes: 5, profile: async } }
 //! target: { kv.yaml: { bug: stale-reads } }           # described in a file beside the suite
 //! target: { run: "./kv --http {client}", http: ... }  # described here
-//! target: { set: { bug: stale-reads } }               # of a run: the suite's target, set otherwise
+//! target: { set: { bug: stale-reads } }               # in a test: overrides the suite's settings
 //! ```
 
 use std::collections::BTreeMap;
@@ -25,31 +25,32 @@ use crate::installed::{Package, VERSION};
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetSpec {
-    /// The name of the description, such as `store`; empty in an override of the suite's target.
+    /// The description's name, such as `store`; empty if this only overrides the suite's target.
     pub kind: String,
     /// The number of nodes. If the suite omits it, this is 0 until the whole suite has been read.
     pub nodes: u16,
-    /// Values for the description's settings, such as `profile`. Absent ones have their default.
+    /// Values for the description's settings, such as `profile`. Missing settings use their
+    /// default.
     pub settings: BTreeMap<String, String>,
-    /// Values for switches of the built-in store.
+    /// Values for the built-in store's switches.
     pub set: BTreeMap<String, String>,
     /// The description, if the suite provides it instead of naming an embedded one.
     pub own: Option<Arc<Description>>,
 }
 
-/// The default cluster size: the smallest with a minority.
+/// The default cluster size: the smallest that can lose a node and keep a majority.
 pub const DEFAULT_NODES: u16 = 3;
 
 /// The setting for the number of nodes that can join later.
 pub const SPARES: &str = "spares";
 
-/// The setting with the number of bytes to which clients pad each value, with leading zeros.
+/// The setting that makes clients pad each value with leading zeros, to this many bytes.
 pub const VALUE_SIZE: &str = "value-size";
 
 impl TargetSpec {
     /// Returns the number of nodes that can join later.
     pub fn spares(&self) -> u16 {
-        // A saved plan has its settings as the defaults of its own description.
+        // A saved plan stores its settings as defaults in its own description.
         let declared = self.own.as_ref().and_then(|own| own.general.set.get(SPARES));
         let spares = self.settings.get(SPARES).or(declared.map(|setting| &setting.default));
         spares.and_then(|spares| spares.parse().ok()).unwrap_or(0)
@@ -77,16 +78,16 @@ impl TargetSpec {
         TargetSpec { settings, ..TargetSpec::named(name) }
     }
 
-    /// Returns the `package` of this target's description, in the version that its settings select.
+    /// Returns the description's `package`, in the version that our settings select.
     pub fn package(&self, description: &Description) -> Option<Package> {
-        // A saved plan has its settings as the defaults of its own description.
+        // A saved plan stores its settings as defaults in its own description.
         let default = description.general.set.get(VERSION).map(|setting| &setting.default);
         let version = self.settings.get(VERSION).or(default).filter(|version| !version.is_empty());
         Some(Package { name: description.general.package.clone()?, version: version.cloned() })
     }
 
-    /// Converts an inline description. One with only `nodes` and `set` is an override of another
-    /// target.
+    /// Converts an inline description. If it has only `nodes` and `set`, it is an override for
+    /// another target.
     fn described(description: Description) -> TargetSpec {
         let mut only_set = Description::default();
         only_set.general.nodes = description.general.nodes;
@@ -103,7 +104,7 @@ impl TargetSpec {
         TargetSpec { nodes, set: set.collect(), ..TargetSpec::named("") }
     }
 
-    /// Replaces the description by its resolved form.
+    /// Replaces the description with its resolved form.
     pub fn with_description(
         mut self,
         mut description: Description,
@@ -129,14 +130,14 @@ impl TargetSpec {
         TargetSpec { kind: description.name(), own: Some(Arc::new(description)), ..self }
     }
 
-    /// Moves settings that were written under `set` to `settings`, so that both spellings are
+    /// Moves settings that were written under `set` to `settings`, so that both spellings compare
     /// equal.
     pub fn sort_settings(&mut self, kind: &Description) {
         self.settings
             .extend(self.set.extract_if(.., |name, _| kind.general.set.contains_key(name)));
     }
 
-    /// Applies an override to `base`. A complete target is returned unchanged.
+    /// Applies this override to `base`. If this is a complete target, returns it unchanged.
     pub fn over(self, base: &TargetSpec, kinds: &KnownTargets) -> TargetSpec {
         if !self.kind.is_empty() {
             return self;
@@ -157,12 +158,13 @@ impl TargetSpec {
         changed
     }
 
-    /// Returns this target's own description, or the one with its name.
+    /// Returns this target's own description, or else looks it up by name in `kinds`.
     pub fn kind_in<'k>(&'k self, kinds: &'k KnownTargets) -> Option<&'k Description> {
         self.own.as_deref().or_else(|| kinds.get(&self.kind))
     }
 
-    /// Fills in the defaults of absent settings, and completes the version, so that equivalent targets compare equal.
+    /// Fills in defaults for missing settings, and completes the version, so that equivalent
+    /// targets compare equal.
     pub fn with_defaults(&self, kinds: &KnownTargets) -> TargetSpec {
         let mut full = self.clone();
         let settings = self.kind_in(kinds).into_iter().flat_map(|kind| &kind.general.set);
@@ -213,7 +215,7 @@ impl Serialize for TargetSpec {
     }
 }
 
-/// The map below the name of a target that is written by name.
+/// The map under a named target, such as `{ nodes: 5 }` in `store: { nodes: 5 }`.
 #[derive(Serialize)]
 struct Body<'a> {
     nodes: u16,
@@ -225,8 +227,8 @@ struct Body<'a> {
 
 impl<'de> Deserialize<'de> for TargetSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // The elements of a tuple share one value, so the first can look at it before the second
-        // reads it.
+        // Our YAML reader gives every tuple element the same value, so the first element can detect
+        // the form before the second parses it.
         deserializer.deserialize_tuple(2, TargetVisitor)
     }
 }
@@ -258,7 +260,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
     }
 }
 
-/// The way in which a suite writes its target.
+/// How a suite writes its target.
 enum TargetForm {
     Name(String),
     NameWithSettings,
@@ -333,7 +335,7 @@ struct CommonSettings {
     set: BTreeMap<String, String>,
 }
 
-/// A name or a description. The schema of a suite adds the settings of the named targets.
+/// A name or a description. The suite's schema adds the named targets' settings.
 impl JsonSchema for TargetSpec {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         "Target".into()

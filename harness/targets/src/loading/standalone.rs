@@ -1,4 +1,4 @@
-//! Reads and validates a description in a file of its own, without a suite.
+//! Reads and validates a target file on its own, without a suite.
 
 use std::path::Path;
 
@@ -10,10 +10,11 @@ use super::spec::{DEFAULT_NODES, TargetSpec};
 use crate::KnownTargets;
 use crate::description::Description;
 
-/// Returns the text of `file` if it holds a description: it has a key that starts or reaches nodes,
-/// and none of a suite.
+/// Returns `file`'s text if it looks like a target file: it has a key that starts or reaches nodes,
+/// and no suite keys.
 pub fn text_of(file: &Path) -> Option<String> {
-    // A pipe can be read only once, and the reader of suites reports a file that is too large.
+    // Leave pipes and oversized files to the suite reader. A pipe can only be read once, and that
+    // reader reports files that are too large.
     let metadata = std::fs::metadata(file).ok()?;
     if !metadata.is_file() || metadata.len() > splitbrain_config::FILE_MAX as u64 {
         return None;
@@ -31,7 +32,7 @@ pub fn text_of(file: &Path) -> Option<String> {
 ///
 /// # Errors
 ///
-/// Every problem of the description, at its line in `file`.
+/// Every problem in the description, each at its line in `file`.
 pub fn parse(file: &Path, text: &str, kinds: &KnownTargets) -> Result<TargetSpec, DocumentError> {
     let (own, mut document) =
         splitbrain_config::parse::<Description>(&file.display().to_string(), text)?;

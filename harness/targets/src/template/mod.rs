@@ -1,9 +1,12 @@
-//! The template syntax of descriptions: `--http {client}`, `/key/{key:base64}`.
+//! The template syntax in target descriptions: `--http {client}`, `/key/{key:base64}`.
 //!
 //! A placeholder is a name in braces. Anything else in braces is literal, so JSON needs no escapes,
-//! and `${name}` is left to the shell. A filter can follow a colon: `base64`, `number` for a JSON
-//! number, or `literal` for the placeholder's own text. The caller supplies the values, except for
-//! `{env.NAME}` and for paths such as `{file:///My%20Projects/kv}`.
+//! and `${name}` is left to the shell. The caller supplies the values, except for `{env.NAME}` and
+//! for paths such as `{file:///My%20Projects/kv}`.
+//!
+//! A filter can follow a colon. For example, if `value` is 7, `{value:base64}` is `Nw==`,
+//! `{value:number}` is the JSON number 7 rather than a string, and `{value:literal}` is the text
+//! `{value}`.
 //!
 //! This file expands text, URLs and JSON. [`shell`] keeps values from becoming code, and
 //! [`operators`] finds command lines that would need a shell.
@@ -22,13 +25,13 @@ use splitbrain_results::secret;
 /// Looks up the value of a name.
 pub(crate) type Values<'a> = &'a dyn Fn(&str) -> Option<Json>;
 
-/// The prefix of a placeholder for an environment variable.
+/// The prefix that marks a placeholder as an environment variable.
 pub const ENVIRONMENT: &str = "env.";
 
-/// The prefix of a placeholder for a path (RFC 8089).
+/// The prefix that marks a placeholder as a path (RFC 8089).
 const FILE: &str = "file://";
 
-/// The characters of a path that may be special in a command line or a configuration file.
+/// The path characters that may be special in a command line or a configuration file.
 const SPECIAL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 /// A placeholder, and the text around it.
@@ -63,7 +66,7 @@ fn parse(word: &str) -> Option<(&str, Option<&str>)> {
     if !word.starts_with(|c: char| c.is_ascii_lowercase()) && !word.ends_with(":literal") {
         return None;
     }
-    // The colon in a path does not begin a filter.
+    // The colon in a path doesn't start a filter.
     if word.starts_with(FILE) {
         return Some((word, None));
     }
@@ -75,7 +78,7 @@ fn parse(word: &str) -> Option<(&str, Option<&str>)> {
     }
 }
 
-/// Returns the first placeholder of a template.
+/// Returns a template's first placeholder.
 pub(super) fn next_placeholder(text: &str) -> Option<Placeholder<'_>> {
     braced(text).find_map(|(open, word)| {
         let (name, filter) = parse(word)?;
@@ -94,8 +97,8 @@ pub fn names(text: &str) -> Vec<&str> {
     placeholders.filter(|(_, filter)| *filter != Some("literal")).map(|(name, _)| name).collect()
 }
 
-/// Returns the words in braces that fail to be placeholders only because of a capital letter or an
-/// unknown filter, each with the probably intended name.
+/// Finds words in braces that would be placeholders, except for a capital letter or an unknown
+/// filter. Returns each with the name that was probably intended.
 pub(super) fn near_misses(text: &str) -> impl Iterator<Item = (&str, String)> {
     braced(text).filter(|(_, word)| parse(word).is_none()).filter_map(|(_, word)| {
         let (name, filter) = word.split_once(':').unwrap_or((word, "none"));
@@ -128,7 +131,7 @@ pub fn require_environment(text: &str) -> Result<(), String> {
     variables.try_for_each(|variable| secret::read(variable).map(drop))
 }
 
-/// Expands `{env.NAME}` in the value of a setting.
+/// Expands `{env.NAME}` in a setting's value.
 pub(super) fn setting(value: &str) -> String {
     text(value, &|_| None)
 }
@@ -156,7 +159,7 @@ impl Placeholder<'_> {
     }
 }
 
-/// Replaces each placeholder by the result of `replacement`.
+/// Replaces each placeholder with what `replacement` returns for it.
 pub(super) fn replace(mut text: &str, replacement: impl Fn(&Placeholder<'_>) -> String) -> String {
     let mut out = String::with_capacity(text.len() + 16);
     while let Some(placeholder) = next_placeholder(text) {
@@ -201,7 +204,7 @@ pub(super) fn text(template: &str, values: Values<'_>) -> String {
     replace(template, |placeholder| plain(&placeholder.value(values)))
 }
 
-/// Expands a URL template. Values are percent-encoded, except that of the name `raw`.
+/// Expands a URL template. We percent-encode all values, except for the placeholder named `raw`.
 pub(super) fn url(template: &str, values: Values<'_>, raw: &str) -> String {
     replace(template, |placeholder| match plain(&placeholder.value(values)) {
         value if placeholder.name == raw => value,

@@ -24,7 +24,8 @@ fn first_operator(line: &str) -> Option<&'static str> {
     unquoted.split_whitespace().take_while(is_local).find_map(operator_in)
 }
 
-/// Single characters count only at the edge of a word, because URLs and lists of peers have them.
+/// Returns the shell operator in a word, if any. Single-character operators only count at the
+/// word's start or end, because URLs and peer lists contain them too.
 fn operator_in(word: &str) -> Option<&'static str> {
     let inside = ["&&", "||", "$(", "`"].into_iter().find(|operator| word.contains(operator));
     let leading = ["|", "&", ";", "<", ">", "1>", "2>"]
@@ -35,7 +36,7 @@ fn operator_in(word: &str) -> Option<&'static str> {
     inside.or(leading).or(trailing)
 }
 
-/// Replaces quotes, and every quoted or escaped character, by an underscore.
+/// Replaces quotes, and every quoted or escaped character, with an underscore.
 fn mask_quoted(line: &str) -> String {
     let mut masked = String::new();
     let mut quote = None;

@@ -1,6 +1,7 @@
 //! Recognizes shell scripts, and keeps values from becoming code in them.
 //!
-//! Only a plain value is inserted into a script. Any other must reach it through a variable.
+//! We only insert plain values into a script, such as `127.0.0.1:7001`. A value like `a; rm x`
+//! would run as code, so we reject it and tell the user to pass it through a variable.
 
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 
@@ -23,7 +24,8 @@ pub(crate) fn is_script_after(words: &[String], argument: &str) -> bool {
     awaits_script(&words[shell + 1..]) && !is_option(argument)
 }
 
-/// Returns whether the arguments of a shell are all options, are complete, and include `-c`.
+/// Returns whether a shell's next argument is its script. That is the case if the arguments so far
+/// are all options, include `-c`, and the last one doesn't expect a value.
 fn awaits_script(arguments: &[String]) -> bool {
     let mut has_c = false;
     let mut needs_argument = false;
@@ -32,7 +34,7 @@ fn awaits_script(arguments: &[String]) -> bool {
             return false;
         }
         has_c |= word.starts_with('-') && !word.starts_with("--") && word.contains('c');
-        // As in `-o pipefail`.
+        // `-o` and `-O` take a value, as in `-o pipefail`.
         needs_argument = is_option(word) && word.ends_with(['o', 'O']);
     }
     has_c && !needs_argument
@@ -55,7 +57,7 @@ pub(crate) fn is_script_file<'t>(
         || callers.any(|caller| passes_to_shell(caller, name))
 }
 
-/// Returns whether a text runs the file `name` with a shell, as `bash -e dir/name` and `. name` do.
+/// Returns whether `text` runs the file `name` with a shell, as `bash -e dir/name` and `. name` do.
 fn passes_to_shell(text: &str, name: &str) -> bool {
     let words = text.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
     let operands: Vec<&str> =
@@ -72,11 +74,12 @@ pub(crate) fn is_variable_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// Returns the value of the placeholder `name` if it needs no quoting anywhere in a script.
+/// Returns the placeholder's value if it is safe to insert anywhere in a script without quoting.
 ///
 /// # Errors
 ///
-/// For any other value. The message says how to pass it, and does not quote it, as it may be secret.
+/// For any other value. The message explains how to pass the value, but doesn't show it, as it may
+/// be secret.
 pub(crate) fn plain(name: &str, value: String) -> Result<String, String> {
     if value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,=@+%".contains(c)) {
         return Ok(value);
@@ -92,7 +95,7 @@ pub(crate) fn plain(name: &str, value: String) -> Result<String, String> {
     ))
 }
 
-/// Escapes a text for use between single quotes.
+/// Escapes text for use between single quotes.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('\'', r"'\''")
 }

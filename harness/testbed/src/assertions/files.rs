@@ -1,8 +1,9 @@
-//! The files to which processes write their assertions.
+//! The files that processes write their assertions to.
 //!
-//! Older SDKs truncate their file when they start. Each process start therefore has its own, so that a
-//! restart cannot erase the failure before it. A node's directories are `assertions/1` and so on, and
-//! every `.jsonl` file below them counts.
+//! Older SDKs truncate their file when they start. So we give each process start its own file, and
+//! a restart can't erase an earlier failure. For example, a node writes to `assertions/1/sdk.jsonl`
+//! at first, and to `assertions/2/sdk.jsonl` after a restart. We read every `.jsonl` file below
+//! these directories.
 
 use std::fs::Permissions;
 use std::io::{self, Write as _};
@@ -17,30 +18,32 @@ use splitbrain_results::nofollow::{self, Access, Dir};
 /// The name of an assertion file.
 pub const FILE: &str = "sdk.jsonl";
 
-/// The program for `ANTITHESIS_STOP_FAULTS`. It sleeps so that we have read its request when it returns.
+/// The script behind `ANTITHESIS_STOP_FAULTS`. It sleeps briefly, to give us time to read its
+/// request before it returns.
 const STOP_FAULTS: &str = r#"#!/bin/sh
 # Asks Splitbrain to heal all faults, and to inject none for $1 seconds.
 echo "{\"splitbrain_stop_faults\": ${1:?usage: stop-faults SECONDS}}" >>"$ANTITHESIS_OUTPUT_DIR/stop-faults.jsonl"
 sleep 0.3
 "#;
 
-/// The limits on the search for files in a process's directory.
+/// Limits on how deep we search a process's directory, and how many files we follow.
 const DEPTH_MAX: usize = 4;
 const FILES_MAX: usize = 1_000;
 
-/// Writes the program for `ANTITHESIS_STOP_FAULTS` into a directory.
+/// Writes the `ANTITHESIS_STOP_FAULTS` script into a directory.
 pub fn write_stop_faults(directory: &Path) -> io::Result<()> {
     let (_, path) = stop_faults_variable(directory);
     std::fs::write(&path, STOP_FAULTS)?;
     std::fs::set_permissions(&path, Permissions::from_mode(0o755))
 }
 
-/// Returns the variable that names the program which [`write_stop_faults`] writes into a directory.
+/// Returns the environment variable that points to the script from [`write_stop_faults`].
 pub fn stop_faults_variable(directory: &Path) -> (String, String) {
     ("ANTITHESIS_STOP_FAULTS".to_string(), directory.join("stop-faults").display().to_string())
 }
 
-/// Returns the variables that make SDKs and scripts write to the file in an absolute `directory`.
+/// Returns the environment variables that make SDKs and scripts write their assertions into
+/// `directory`, which must be absolute.
 pub fn environment(directory: &Path) -> [(String, String); 2] {
     [("ANTITHESIS_OUTPUT_DIR", directory), ("ANTITHESIS_SDK_LOCAL_OUTPUT", &directory.join(FILE))]
         .map(|(name, path)| (name.to_string(), path.display().to_string()))
@@ -50,13 +53,14 @@ fn directory_of(start: usize) -> PathBuf {
     Path::new(ASSERTIONS).join(start.to_string())
 }
 
-/// Creates the file for a node's next start, and returns its directory relative to the node's.
+/// Creates the assertion file for a node's next start. Returns the file's directory, relative to
+/// the node's directory.
 pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
     let starts = node.create_dir_all(Path::new(ASSERTIONS))?.subdirectories()?.len();
     let directory = directory_of(starts + 1);
     let file = node.create_dir_all(&directory)?.file(FILE, Access::Append)?;
 
-    // Under root, a node may switch to any other user.
+    // If we run as root, the node may switch to any other user, who must still be able to write.
     if nix::unistd::geteuid().is_root() {
         file.set_permissions(Permissions::from_mode(0o666))?;
         let entry = node.create_dir_all(Path::new(ASSERTIONS))?.entry((starts + 1).to_string())?;
@@ -68,13 +72,13 @@ pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
 /// Identifies a file on another machine or in a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RemoteFile {
-    /// The number of the node's start.
+    /// Which start of the node wrote the file, counting from 1.
     start: usize,
-    /// The position of the file among those of that start. Its name is not trusted.
+    /// The file's index within that start. We don't use its name, because we can't trust it.
     file: usize,
 }
 
-/// New bytes of such a file.
+/// New bytes from a remote file.
 pub(crate) type Chunk = (RemoteFile, Vec<u8>);
 
 impl RemoteFile {
@@ -92,7 +96,7 @@ impl RemoteFile {
     }
 }
 
-/// Follows the files of all starts of one node.
+/// Follows one node's assertion files, across all its restarts.
 pub(crate) struct NodeTails {
     node: PathBuf,
     tails: Vec<Tails>,
@@ -103,14 +107,15 @@ impl NodeTails {
         NodeTails { node, tails: Vec::new() }
     }
 
-    /// Returns each start so far with its number.
+    /// Returns the files for each start so far, with the start's number.
     pub(crate) fn all(&mut self) -> impl Iterator<Item = (usize, &mut Tails)> {
         let next = (self.tails.len() + 1..).map(|start| self.node.join(directory_of(start)));
         self.tails.extend(next.take_while(|path| path.is_dir()).map(|path| Tails::new(&path)));
         (1..).zip(&mut self.tails)
     }
 
-    /// Returns the next new bytes of any file, for a copy on the harness's machine.
+    /// Returns the next unread chunk from any file, so that it can be copied to the harness's
+    /// machine.
     pub(crate) fn next_chunk(&mut self) -> Option<Chunk> {
         self.all().find_map(|(start, tails)| {
             let mut files = tails.all().iter_mut().enumerate();
@@ -124,7 +129,7 @@ impl NodeTails {
 /// Follows all `.jsonl` files below a directory.
 pub struct Tails {
     directory: PathBuf,
-    /// The first is [`FILE`], and the others are in the order of their discovery.
+    /// [`FILE`] comes first, followed by the other files in the order we found them.
     files: Vec<Tail>,
 }
 
@@ -174,8 +179,9 @@ impl Tail {
         &self.path
     }
 
-    /// Returns the new lines in chunks of bounded size. It stops at the file's present length, however fast
-    /// the file grows. With `is_complete`, the last line needs no newline.
+    /// Returns the new lines in chunks of bounded size. We stop at the file's current length, so a
+    /// fast writer can't keep us here forever. If `is_complete` is set, the last line needs no
+    /// newline.
     pub(super) fn chunks(&mut self, is_complete: bool) -> impl Iterator<Item = Vec<u8>> {
         let length = self.path.metadata().map_or(0, |file| file.len());
         if self.offset > 0
@@ -203,7 +209,7 @@ impl Tail {
         })
     }
 
-    /// Returns the bytes in a range, or none if the file has become shorter.
+    /// Returns the bytes in a range, or nothing if the file has shrunk.
     fn read(&self, from: u64, to: u64) -> Vec<u8> {
         let mut bytes = vec![0; (to - from) as usize];
         let read = nofollow::open(&self.path, Access::Read)

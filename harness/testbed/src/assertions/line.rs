@@ -8,26 +8,26 @@ use serde_json::value::RawValue;
 use splitbrain_record::{Assertion, AssertionState, Reporter};
 use splitbrain_results::logs::printable;
 
-/// The characters that are kept of a message, a location or the details.
+/// How many characters we keep from a message, a location or the details.
 const TEXT_MAX: usize = 600;
 
 /// What a line tells us.
 #[derive(Debug, PartialEq)]
 pub(super) enum Message {
     Assertion(Assertion),
-    /// The system is ready for its test.
+    /// The system is ready to be tested.
     SetupComplete,
-    /// The workload asks for this long without faults.
+    /// The workload asks us to stop injecting faults for this long.
     StopFaults(Duration),
 }
 
-/// Lines with other keys hold custom events and guidance, which we have no use for.
+/// The keys we care about. Other keys hold custom events and guidance, which we ignore.
 #[derive(Deserialize)]
 struct Line<'a> {
     #[serde(borrow)]
     antithesis_assert: Option<Fields<'a>>,
     antithesis_setup: Option<Json>,
-    /// Seconds, from our script for `ANTITHESIS_STOP_FAULTS`.
+    /// A duration in seconds, written by our `ANTITHESIS_STOP_FAULTS` script.
     splitbrain_stop_faults: Option<f32>,
 }
 
@@ -37,7 +37,8 @@ struct Fields<'a> {
     assert_type: AssertType,
     #[serde(deserialize_with = "truthy")]
     condition: bool,
-    /// False in a declaration. SDKs always write it, but a script need not.
+    /// False if the line only declares the assertion. SDKs always write this field, but scripts may
+    /// omit it.
     hit: Option<bool>,
     /// False for "unreachable" and "always or unreachable".
     must_hit: Option<bool>,
@@ -61,20 +62,21 @@ struct Location {
     begin_line: Option<u64>,
 }
 
-/// The Python SDK writes the condition as it got it, so `None` and an empty list are false.
+/// Reads a condition by Python's rules, so `None` and an empty list are false. The Python SDK
+/// writes whatever value it was given.
 fn truthy<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     Ok(match Json::deserialize(deserializer)? {
         Json::Null => false,
         Json::Bool(condition) => condition,
         Json::Number(number) => number.as_f64() != Some(0.0),
-        // A shell script that quotes its condition does not mean that it is true.
+        // A shell script may quote its condition, and "false" must still be false.
         Json::String(text) => !text.is_empty() && text != "false",
         Json::Array(items) => !items.is_empty(),
         Json::Object(entries) => !entries.is_empty(),
     })
 }
 
-/// Returns the message in a line, or `None` if the line has no bearing on a run.
+/// Returns the message in a line, or `None` if the line is irrelevant to the run.
 pub(super) fn parse(line: &str, reporter: Reporter) -> serde_json::Result<Option<Message>> {
     if line.trim().is_empty() {
         return Ok(None);
@@ -121,7 +123,8 @@ impl Fields<'_> {
     }
 }
 
-/// A location in another form is left out, because it must not hide the failure.
+/// Formats a source location. We drop a malformed location, since an error here would hide the
+/// failure.
 fn describe_location(json: &RawValue) -> Option<String> {
     let Location { file, begin_line } = serde_json::from_str(json.get()).ok()?;
     let line = begin_line.map(|line| format!(":{line}")).unwrap_or_default();
@@ -137,7 +140,7 @@ mod tests {
 
     #[test]
     fn the_five_kinds_of_assertion_have_their_documented_meanings() {
-        // The states after a declaration, a false hit and a true hit.
+        // The expected states after a declaration, a false hit and a true hit.
         for (kind, must_hit, expected) in [
             ("always", true, [Some(Awaited), Some(Failed), Some(Held)]),
             ("always", false, [None, Some(Failed), Some(Held)]),

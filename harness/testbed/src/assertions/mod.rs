@@ -1,7 +1,12 @@
-//! Reads the assertions that nodes and commands write in the format of the Antithesis SDKs.
+//! Reads the assertions that nodes and commands write in the Antithesis SDK format.
 //!
-//! [`files`] gives each process start its own directory, `line` parses one line, and [`Assertions`] turns the
-//! lines into events. The format has no timestamps, so the files are read while they grow.
+//! [`files`] gives each process start its own directory, `line` parses one line, and [`Assertions`]
+//! turns the lines into events. The format has no timestamps, so we read the files as they grow and
+//! timestamp the lines ourselves.
+//!
+//! We only record the first time an assertion reaches each state. For example, if "balance is never
+//! negative" holds 1,000 times during the load and then fails twice, we emit two events: one that
+//! it held, and one that it failed.
 
 pub mod files;
 mod line;
@@ -21,27 +26,27 @@ use tokio::sync::watch;
 use self::line::Message;
 use crate::events::EventLog;
 
-/// The number of distinct messages after which only new failures are recorded.
+/// Once we have seen this many distinct messages, we only record new ones if they are failures.
 const MESSAGES_MAX: usize = 2_000;
-/// The number of further failures that are recorded then.
+/// How many more failures we record beyond that limit.
 const EXTRA_FAILURES: usize = 100;
 
-/// The assertions of one run. Its memory does not grow with the number of lines.
+/// Collects a run's assertions. Memory use doesn't grow with the number of lines.
 pub struct Assertions {
     events: Arc<EventLog>,
     recorded: Mutex<Recorded>,
-    /// The messages that are recorded even beyond [`MESSAGES_MAX`].
+    /// The messages that we record even beyond [`MESSAGES_MAX`].
     required: BTreeSet<String>,
     is_setup_complete: watch::Sender<bool>,
     quiet_until: watch::Sender<Instant>,
 }
 
-/// The state of the process that writes some files.
+/// The state of the process whose files we are reading.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
-    /// A line counts only once it has its newline.
+    /// The process is running, so a line only counts once it ends in a newline.
     Running,
-    /// The last line needs no newline.
+    /// The process has exited, so the last line needs no newline.
     Exited,
     /// Like `Exited`, but our signal may have cut off the last line.
     Killed,
@@ -67,7 +72,7 @@ impl Assertions {
         }
     }
 
-    /// Records the new lines in the files of one process. This blocks.
+    /// Records the new lines in one process's files. This blocks.
     pub fn read(&self, files: &mut Tails, reporter: Reporter, writer: Writer) {
         for file in files.all() {
             let path = file.path().to_path_buf();
@@ -88,30 +93,31 @@ impl Assertions {
             }
             Ok(None) => {}
             Err(_) if writer == Writer::Killed && !line.ends_with('\n') => {}
-            // Programs also keep logs of their own in the output directory.
+            // Programs may also keep their own logs in the output directory.
             Err(_) if !file.ends_with(files::FILE) && !line.contains("antithesis_assert") => {}
             Err(error) => self.record_malformed(file, line.trim_end(), &error),
         }
     }
 
-    /// Waits until some process has sent the SDK's message that the setup is complete.
+    /// Waits until some process sends the SDK's "setup complete" message.
     pub async fn await_setup(&self) {
         self.is_setup_complete.subscribe().wait_for(|is_complete| *is_complete).await.ok();
     }
 
-    /// Returns the time until which the workload has asked for no faults.
+    /// Returns the time until which the workload wants faults suspended.
     pub fn quiet_until(&self) -> watch::Receiver<Instant> {
         self.quiet_until.subscribe()
     }
 
-    /// Records assertions again when they next hold, so that the judge can tell the load from its setup.
+    /// Forgets which assertions have held, so that we record them again during the load. This lets
+    /// the judge tell the load from its setup.
     pub fn begin_load(&self) {
         for states in self.recorded.lock().states.values_mut() {
             states.remove(&AssertionState::Held);
         }
     }
 
-    /// Returns the processes that were the first to report a failure of some assertion.
+    /// Returns the process that first reported each failed assertion.
     pub fn failed(&self) -> Vec<Reporter> {
         self.recorded.lock().failed.clone()
     }

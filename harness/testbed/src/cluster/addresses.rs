@@ -1,6 +1,9 @@
-//! Assigns the addresses of a cluster: where each process listens, and where it connects to the others.
+//! Assigns a cluster's addresses: where each process listens, and which addresses it uses to reach
+//! the others.
 //!
-//! On a switch, nodes connect to each other's real addresses. Otherwise they are given those of proxies.
+//! With the packet switch, nodes connect to each other's real addresses. Without it, we hand out
+//! proxy addresses instead. For example, n1 and n3 each get a different address for n2, and both
+//! proxies forward to n2's real peer port. That lets us cut off n1 from n2 without affecting n3.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -24,14 +27,14 @@ use crate::linux::sandbox;
 use crate::network::Proxies;
 use crate::placement::{Kind, Placement};
 
-/// What the clusters of one run share: the target's, and those of its services.
+/// What the target's cluster shares with the clusters of its services.
 pub(super) struct Site<'a> {
     pub(super) proxies: &'a Proxies,
     pub(super) placement: &'a Placement,
-    /// The unique name of the run.
+    /// The run's unique name.
     token: String,
     password: Option<String>,
-    /// Leads to the run directory, and needs no quoting. It may be a link in `link_directory`.
+    /// A path to the run directory that needs no quoting. It may be a symlink in `link_directory`.
     pub(super) root: PathBuf,
     pub(super) link_directory: Option<TempDir>,
     /// Whether nodes listen on their `client-port`, because some program may expect them there.
@@ -69,8 +72,8 @@ impl<'a> Site<'a> {
     }
 }
 
-/// Allocates the ports of a target's own processes, and opens the proxies between them. Returns the topology,
-/// which has the addresses of each process, and its folder below `directory`.
+/// Allocates ports for a target's own processes, and opens the proxies between them. Returns the
+/// topology, which holds each process's addresses and its directory below `directory`.
 pub(super) async fn assign(
     target: &Target,
     site: &Site<'_>,
@@ -101,8 +104,8 @@ pub(super) async fn assign(
         peer_ports.insert(node, open_ports(target, &topology, proxies, node, endpoints)?);
     }
 
-    // Each peer port lists the address that each caller uses for it. Invert that, so that each process has
-    // the addresses at which it reaches the others.
+    // Each peer port lists the address that each caller uses for it. Invert that, so that each
+    // process knows where to reach the others.
     for (caller, endpoints) in &mut nodes {
         for (&acceptor, port) in &peer_ports {
             if let Some(&address) = port.dialled_by.get(caller) {
@@ -115,7 +118,8 @@ pub(super) async fn assign(
     Ok(topology)
 }
 
-/// Creates the network namespaces concurrently. A sidecar gets none, because it runs in that of its node.
+/// Creates the network namespaces concurrently. A sidecar doesn't get one, because it runs in its
+/// node's namespace.
 async fn make_namespaces(
     target: &Target,
     topology: &Topology,
@@ -136,8 +140,9 @@ async fn make_namespaces(
     Ok(())
 }
 
-/// Allocates the client port and the peer port of the process `node`, and announces it to the proxies
-/// unless it is a sidecar. A sidecar shares the network of its parent; any other process is its own parent.
+/// Allocates the client and peer ports for the process `node`, and registers it with the proxies
+/// unless it is a sidecar. A sidecar shares its parent's network; any other process is its own
+/// parent.
 fn allocate_endpoints(
     target: &Target,
     topology: &Topology,
@@ -150,7 +155,7 @@ fn allocate_endpoints(
     let namespaces = proxies.namespaces();
     let allocator = namespaces.get(&parent).map_or(proxies.address(), Namespace::address);
 
-    // The nodes of an external cluster have given addresses, of which the first is that of `n1`.
+    // An external cluster lists its nodes' addresses in order, starting with `n1`.
     let given = description.external.addresses.get(usize::from(node.0) - 1).copied();
     let client = match given.or(usual_address(target, site, node)?) {
         Some(given) => given,
@@ -170,7 +175,8 @@ fn allocate_endpoints(
     Ok(Endpoints::at(client, peer))
 }
 
-/// Returns the address of a local node at its `client-port`, or `None` if it gets a free port instead.
+/// Returns a local node's address on its `client-port`, or `None` if the node should get a free
+/// port instead.
 fn usual_address(
     target: &Target,
     site: &Site<'_>,
@@ -208,8 +214,8 @@ fn usual_address(
     Ok(None)
 }
 
-/// Opens the proxies in front of the process `node`, allocates the further ports that the description
-/// names, and enters them in `endpoints`. Returns its peer port, with the address that each caller dials.
+/// Opens the proxies in front of the process `node`, and adds the target's extra ports to
+/// `endpoints`. Returns the peer port, with the address that each caller dials.
 fn open_ports(
     target: &Target,
     topology: &Topology,
@@ -218,8 +224,9 @@ fn open_ports(
     endpoints: &mut Endpoints,
 ) -> anyhow::Result<Port> {
     let launch = &target.description().launch;
-    // A sidecar shares the links of its parent, and any other process is its own parent. So only processes
-    // with another parent call over a link. Each is listed with its parent.
+    // A sidecar shares its parent's links, and any other process is its own parent. So a call only
+    // crosses a link if the caller has a different parent. We list each of those callers with its
+    // parent.
     let parent = topology.parent(node);
     let callers: Vec<(NodeId, NodeId)> = target
         .own_processes()
@@ -245,8 +252,8 @@ fn open_ports(
     Ok(peer)
 }
 
-/// Opens the proxies in front of the port `listen` of the node `acceptor`. `callers` are the
-/// processes that may connect, each with the node that it belongs to.
+/// Opens the proxies in front of `acceptor`'s port `listen`. `callers` are the processes that may
+/// connect, each paired with the node it belongs to.
 fn open_port(
     proxies: &Proxies,
     acceptor: NodeId,
@@ -269,17 +276,20 @@ fn open_port(
     Ok(port)
 }
 
-/// Returns 128 random bits in hexadecimal. They do not come from the seed, which reports publish.
+/// Returns 128 random bits in hexadecimal. We don't derive them from the seed, because reports
+/// publish the seed.
 pub(super) fn password() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
     SysRng.try_fill_bytes(&mut bytes).context("cannot get random bytes from the kernel")?;
     Ok(format!("{:032x}", u128::from_le_bytes(bytes)))
 }
 
-/// Returns a path to `directory` that needs no quoting: its own, or a link in a temporary directory.
+/// Returns a path to `directory` that needs no quoting: either the real path, or a symlink in a
+/// temporary directory.
 ///
-/// Descriptions put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
-/// variables, and the scripts of stores pass it on. No quoting would be right in all of these places.
+/// Targets put `{folder}` into configuration files of any syntax, into `LD_PRELOAD` and into shell
+/// variables, and a store's scripts may pass it on. No quoting would be right in all of these
+/// places.
 fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> {
     if template::is_plain(&directory) {
         return Ok((directory, None));
@@ -297,7 +307,7 @@ fn link_temporarily(directory: &Path) -> std::io::Result<(PathBuf, TempDir)> {
     let parent = if is_usable { temporary.as_path() } else { Path::new("/tmp") };
 
     let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
-    // Some stores run as a user of their own.
+    // Some stores run as their own user.
     std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
 
     let link = holder.path().join("run");

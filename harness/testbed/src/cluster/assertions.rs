@@ -1,4 +1,4 @@
-//! Follows the assertion files of all nodes.
+//! Follows every node's assertion files.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use tokio::task::spawn_blocking;
 use super::Cluster;
 use crate::assertions::{Assertions, Writer};
 
-/// The time between two reads, and so the error in the time of a node's assertion.
+/// How often we read the files. An assertion's timestamp can be late by this much.
 const INTERVAL: Duration = Duration::from_millis(100);
 
 impl Cluster {
-    /// Returns the reader of the run's assertions.
+    /// Returns the run's assertion reader.
     pub fn assertions(&self) -> Arc<Assertions> {
         self.assertions.clone()
     }
@@ -27,7 +27,8 @@ impl Cluster {
         }
     }
 
-    /// Reads the nodes' new assertions. `have_exited` says that their files are complete.
+    /// Reads the nodes' new assertions. Set `have_exited` if the nodes are gone and their files are
+    /// complete.
     pub async fn read_assertions(&self, have_exited: bool) {
         let assertions = self.assertions();
         let files = self.assertion_files.clone();

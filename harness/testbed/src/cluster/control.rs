@@ -33,7 +33,7 @@ pub(super) const EXIT_GRACE: Duration = Duration::from_millis(200);
 impl Testbed for Cluster {
     async fn change(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         let result = self.owner(node).apply(node, change).await;
-        // A node that cannot start on our full disk is not a failure of the store.
+        // If our disk is full, don't blame the store for a node that can't start.
         result.map_err(|error| self.exits.space.check().err().unwrap_or(error))
     }
 
@@ -91,7 +91,8 @@ impl Testbed for Cluster {
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {
-        // A task proves its success by `observe`, and its answers often lack what those to clients have.
+        // A task proves its success with `observe`. Its responses often lack what we require in
+        // responses to clients, so we use the default check.
         let ok = ResponseCheck::default();
         let answer =
             self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
@@ -115,8 +116,8 @@ impl Testbed for Cluster {
         self.poller.fresh().await
     }
 
-    /// Waits until the other nodes have applied all committed entries, so that `node` can lose its data.
-    /// Only a store with a single leader has such entries.
+    /// Waits until the other nodes have applied all committed entries, so that `node` can safely
+    /// lose its data. This only applies to stores with a single leader.
     async fn replicated_without(&self, node: NodeId) -> anyhow::Result<()> {
         if !self.target.description().general.leaders.is_one() {
             return Ok(());
@@ -127,7 +128,7 @@ impl Testbed for Cluster {
         let mut statuses = self.status();
         let mut wait = ReplicationWait::new(began);
         let settled = statuses.wait_for(|status| {
-            // Only the answers of the other nodes count, and only those to polls sent after `began`.
+            // Only count responses from the other nodes, to polls that were sent after `began`.
             let others = status.since(began).without(node);
             wait.observe(&others)
         });
@@ -140,8 +141,8 @@ impl Testbed for Cluster {
              be started without its data",
             timeout.as_secs()
         );
-        // The store is to blame only if it guarantees progress. Otherwise it may rightly wait for an
-        // operator, or for `node` as its leader.
+        // We only blame the store if it guarantees progress. Otherwise it may be right to wait for
+        // an operator, or for its leader `node` to return.
         if self.target.guarantees_progress() {
             Err(TargetFailure::new(message).into())
         } else {
@@ -198,7 +199,7 @@ impl Testbed for Cluster {
         if !self.owner(node).host.has_file_layer() {
             return None;
         }
-        // The layer writes its first report only when it has something to count.
+        // The file layer doesn't write a report until it has something to count.
         let report = self.host.files().read(node, NodeFile::DiskReport).await.ok().flatten();
         Some(report.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
     }
@@ -271,8 +272,8 @@ impl Testbed for Cluster {
 impl Cluster {
     /// Applies a change to a node.
     ///
-    /// A *freeze* pauses all nodes to copy their data, and holds the lock `activity` for writing meanwhile.
-    /// A change that must not overlap with a freeze holds it for reading.
+    /// A *freeze* pauses all nodes to copy their data, and holds the `activity` write lock while it
+    /// does. Any change that must not overlap with a freeze takes the read lock.
     async fn apply(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
         match change {
             NodeChange::Kill => self.signal(node, Signal::Kill).await?,
@@ -289,7 +290,7 @@ impl Cluster {
             NodeChange::Restart => self.restart(node).await?,
             // Get a spare or a removed member ready to be added to the cluster.
             NodeChange::Join => self.join(node).await?,
-            // Until `Revive`, an exit of the node is blamed on the fault, and does not count as a crash.
+            // Until `Revive`, we blame any exit on the fault rather than counting it as a crash.
             NodeChange::ExpectExit => {
                 let pid = self.process(node).await.map(|process| process.pid);
                 self.exits.expected().begin(node, pid);
@@ -301,8 +302,8 @@ impl Cluster {
             NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
-            // While a stall begins or ends, one thread is stopped and the others still or already run. A
-            // freeze could not pause such a process.
+            // While a stall is starting or ending, one thread is stopped and the others are
+            // running. A freeze couldn't pause the process in that state.
             NodeChange::Stall(function, within) => {
                 let _guard = self.activity.read().await;
                 self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
@@ -315,7 +316,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sets the program for the next start of a node; `None` restores the target's own.
+    /// Sets the program for a node's next start. `None` restores the target's own program.
     fn install(&self, node: NodeId, program: Option<Replacement>) {
         let mut replacements = self.replacements.lock();
         match program {
@@ -333,7 +334,8 @@ impl Cluster {
     }
 
     async fn send_disk_orders(&self, node: NodeId, mut orders: DiskControl) -> anyhow::Result<()> {
-        // The layer carries out these two orders only once, and may not have seen them yet.
+        // These two orders are one-shot, and the file layer may not have seen them yet, so carry
+        // them over.
         let previous = self.disk_orders.lock().get(&node).cloned().unwrap_or_default();
         orders.power_failure = orders.power_failure.or(previous.power_failure);
         orders.sync_all |= previous.sync_all;
@@ -342,8 +344,8 @@ impl Cluster {
         self.host.files().write(node, NodeFile::DiskControl, &serde_json::to_vec(&orders)?).await
     }
 
-    /// Returns the limit for listing or changing the members. A request is repeated until the list is
-    /// right, so it can be abandoned early. A command must not be killed halfway.
+    /// Returns the timeout for listing or changing the members. We retry a request until the member
+    /// list is right, so we can give up on an attempt early. A command must not be killed halfway.
     fn members_timeout(&self, request: Option<&Request>) -> Duration {
         let is_command = request.is_some_and(|request| request.command.is_some());
         if is_command { self.timeouts().command } else { self.timeouts().status }
@@ -351,7 +353,7 @@ impl Cluster {
 
     /// Signals a node and its sidecars concurrently.
     pub(super) async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
-        // Wait for a start that is in progress.
+        // Wait for any start in progress.
         drop(self.starting.lock().await);
 
         if !matches!(signal, Signal::Kill | Signal::Terminate) {
@@ -370,27 +372,28 @@ impl Cluster {
     async fn send_signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         let send = |process| async move {
             let sent = self.host.signal(process, signal).await;
-            // A declared exit may come just before a pause, or before a resume is confirmed.
+            // The node may make a declared exit just before we pause it, or before we confirm a
+            // resume.
             if self.exits.expected().needs_restart(process) { Ok(()) } else { sent }
         };
         join_all(self.with_sidecars(node).into_iter().map(send)).await.into_iter().collect()
     }
 
-    /// Sends the stop signal to a node and its sidecars, and waits at most the stop timeout for their exit.
-    /// A node that keeps running is only recorded. It is an error if the node exits, but leaves a sidecar
-    /// or a process that still serves.
+    /// Sends the stop signal to a node and its sidecars, and waits up to the stop timeout for them
+    /// to exit. If the node keeps running, we only record that. It is an error if the node exits
+    /// but leaves behind a sidecar or a process that still serves requests.
     async fn terminate(&self, node: NodeId) -> anyhow::Result<()> {
-        // This also waits for the exits, at most for the stop timeout.
+        // This also waits for the processes to exit, up to the stop timeout.
         self.signal(node, Signal::Terminate).await?;
         let has_exited = self.exit(node).await.is_some();
         if !has_exited {
-            // A kill could lose data that an orderly shutdown keeps, so the node is left alone.
+            // A kill could lose data that an orderly shutdown keeps, so we leave the node alone.
             self.events.emit(Event::StopOverdue { node });
             return Ok(());
         }
 
         let signal = self.target.description().launch.stop.as_deref().unwrap_or("SIGTERM");
-        // The list begins with the node itself, which has exited and so passes.
+        // The list starts with the node itself, which we know has exited.
         for sidecar in self.with_sidecars(node) {
             ensure!(
                 self.exit(sidecar).await.is_some(),
@@ -399,7 +402,8 @@ impl Cluster {
             );
         }
 
-        // If a child of the node still serves, the next start would fail, through no fault of the store.
+        // If one of the node's children is still serving, the next start would fail through no
+        // fault of the store.
         if let Some(survivor) = self.processes(node).await.first()
             && self.is_ready(node).await
         {
@@ -443,7 +447,8 @@ impl Cluster {
         self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
         self.topology.rejoined.lock().insert(node);
 
-        // Such a node may not become ready before it has been added.
+        // Don't wait for the empty node, which may not become ready until it is added to the
+        // cluster.
         self.start_node(node).await
     }
 
@@ -453,7 +458,7 @@ impl Cluster {
             self.start_node(node).await?;
         }
 
-        // The fault may still end the node once more.
+        // The fault may still bring the node down one more time.
         if !self.wait_until_ready(node).await? {
             self.start_node(node).await?;
             if !self.wait_until_ready(node).await? {
@@ -467,8 +472,8 @@ impl Cluster {
     }
 }
 
-/// Returns the store's refusal of an operator's request, if any. A failing command is an error instead,
-/// because a refusal by the store cannot be told from a mistake in the command.
+/// Returns the store's reason for rejecting an operator's request, if it did. A failed command is
+/// an error instead, because we can't tell a rejection from a mistake in the command.
 fn refusal(
     key: &str,
     request: Option<&Request>,

@@ -1,4 +1,9 @@
-//! Sets up the network and the host that a placement asks for. This is the only code that knows all kinds.
+//! Sets up the network and the host for a placement. This is the only code that knows about every
+//! kind of host.
+//!
+//! For example, for three local nodes we assign the addresses, start the packet switch if the nodes
+//! have network namespaces, start the driver if there is one, and create a `LocalHost`. No node
+//! runs yet; `launch.rs` starts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +43,7 @@ use crate::process::command::Commands;
 use crate::process::handle::{Processes, Purpose};
 use crate::status::{Polling, StatusPoller};
 
-/// What the clusters of one run share.
+/// What all clusters in a run share.
 #[derive(Clone)]
 struct Shared {
     directory: RunDirectory,
@@ -46,7 +51,7 @@ struct Shared {
     assertions: Arc<Assertions>,
     reaper: Arc<Processes>,
     proxies: Proxies,
-    /// The carriers of traffic. Each kind of host adds its own.
+    /// Everything that carries traffic. Each kind of host adds its own links.
     links: AllLinks,
 }
 
@@ -60,7 +65,7 @@ struct Parts {
     commands: Commands,
 }
 
-/// A host, and the topology once that is complete.
+/// A host and its finished topology.
 type Placed = (Box<dyn Host>, Arc<Topology>);
 
 impl Cluster {
@@ -113,7 +118,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Begins to follow the logs and the assertions of all processes.
+    /// Starts following every process's logs and assertions.
     fn follow_files(&self) -> anyhow::Result<()> {
         let processes = self.all_processes();
         let clock = self.events.clone();
@@ -127,7 +132,8 @@ impl Cluster {
     }
 }
 
-/// Assigns the addresses of the target, its services and the user's commands, and lets them reach each other.
+/// Assigns addresses to the target, its services and the user's commands, and lets them reach each
+/// other.
 async fn assign_addresses(
     target: &Target,
     spec: &ClusterSpec,
@@ -146,7 +152,7 @@ async fn assign_addresses(
         services.push(Service::assign(&name, service, &site).await?);
     }
 
-    // A database at `urls` is not behind our network.
+    // Traffic to a database at `urls` doesn't go through our network.
     let has_proxies = target.description().external.urls.is_empty();
     services::connect(&site, &mut topology, &mut services, has_proxies)?;
 
@@ -174,7 +180,7 @@ fn local_links(proxies: &Proxies) -> anyhow::Result<AllLinks> {
     Ok(AllLinks::new(carriers))
 }
 
-/// Creates a cluster on this machine for each service. `main` is the topology of the target.
+/// Creates a local cluster for each service. `main` is the target's topology.
 async fn create_services(
     services: Vec<Service>,
     main: &Topology,
@@ -182,7 +188,8 @@ async fn create_services(
     shared: &Shared,
     placement: &Placement,
 ) -> anyhow::Result<BTreeMap<String, Arc<Cluster>>> {
-    // The commands use everything. Any other service is used by the target's processes and by the commands.
+    // The commands can use every process. The other services are used by the target's processes and
+    // by the commands.
     let (commands, servers): (Vec<_>, Vec<_>) =
         services.iter().partition(|service| service.name == COMMANDS);
     let with_main = |others: Vec<&Service>| -> Vec<NodeId> {
@@ -225,7 +232,7 @@ fn open_proxies(events: Arc<EventLog>) -> anyhow::Result<Proxies> {
 }
 
 impl Parts {
-    /// Gives a topology the means to run the description's commands, and to learn of exits.
+    /// Also sets up the topology so that it can run the target's commands and learn about exits.
     fn new(
         target: Arc<Target>,
         topology: &mut Topology,
@@ -251,7 +258,7 @@ impl Parts {
         }
     }
 
-    /// Adds the instruments for the faults that name our own processes.
+    /// Adds the instruments needed by faults that name this cluster's own processes.
     fn instrument_named(&mut self, spec: &ClusterSpec) {
         let mut named = self.target.named_processes();
         named.retain(|name, _| !self.target.services().contains_key(name));
@@ -266,7 +273,7 @@ impl Parts {
         }
     }
 
-    /// Passes the exit of each process on this machine to its cluster.
+    /// Routes each local process's exit to the cluster that owns the process.
     fn record_local_exits(&self, services: &BTreeMap<String, Arc<Cluster>>) {
         let mut of_services = BTreeMap::new();
         for service in services.values() {
@@ -318,7 +325,7 @@ impl Parts {
         LocalFiles(self.shared.directory.clone())
     }
 
-    /// Starts the driver if the description has one, which completes the topology.
+    /// Completes the topology by starting the driver, if the target has one.
     async fn with_driver(&self, mut topology: Topology) -> anyhow::Result<Arc<Topology>> {
         if let Some(line) = &self.target.description().client.driver {
             let mut argv = self.target.argv(line, topology.first(), &topology)?;
@@ -332,7 +339,7 @@ impl Parts {
             }
 
             let driver = Driver::start(&self.commands, topology.run_directory(), &argv).await?;
-            // A service's driver only asks for its status.
+            // A service's driver only polls the service's status, so it isn't a client.
             if topology.offset == 0 {
                 self.shared.proxies.set_client(driver.pid());
             }
@@ -345,8 +352,8 @@ impl Parts {
         Ok(Arc::new(topology))
     }
 
-    /// Creates the host for nodes on this machine. `has_local_peers` is false for the commands of a target
-    /// that runs elsewhere.
+    /// Creates the host for nodes on this machine. `has_local_peers` is false if only the user's
+    /// commands run here, and the target runs elsewhere.
     async fn place_locally(
         &mut self,
         topology: Topology,
@@ -375,7 +382,7 @@ impl Parts {
         Ok((Box::new(host), topology))
     }
 
-    /// Returns the callback that announces a new main process to the proxies and to the exit log.
+    /// Returns the callback that tells the proxies and the exit log about a new main process.
     fn on_local_fork(&self, topology: Arc<Topology>, has_local_peers: bool) -> OnFork {
         let exits = self.exits.clone();
         let proxies = self.shared.proxies.clone();
@@ -388,13 +395,14 @@ impl Parts {
         })
     }
 
-    /// Creates the host for nodes on other machines, and starts an agent on each of them over SSH.
+    /// Creates the host for nodes on other machines, and starts an agent on each machine over SSH.
     async fn place_on_hosts(
         &mut self,
         mut topology: Topology,
         hosts: Vec<HostName>,
     ) -> anyhow::Result<Placed> {
-        // The exit log also learns of each start, because a fault may allow the new process to exit.
+        // The exit log needs to know about starts too, because a fault may allow the new process to
+        // exit.
         let starts = self.exits.clone();
         let exits = self.exits.clone();
         let callbacks = Callbacks {

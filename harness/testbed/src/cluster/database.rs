@@ -1,5 +1,5 @@
-//! The start and the end of a run on a database at `urls`: the driver creates its own tables or keys, and
-//! removes them again.
+//! Setup and cleanup for a run against an existing database at `urls`. The driver creates its own
+//! tables or keys at the start, and removes them at the end.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::interface::Testbed as _;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Whether the test's own tables or keys may exist. Warns if a run is dropped without removing them.
+/// Whether the test's own tables or keys may exist. Logs a warning if dropped before they are
+/// removed.
 #[derive(Default)]
 pub(super) struct OwnTables(AtomicBool);
 
@@ -29,7 +30,8 @@ impl Drop for OwnTables {
 }
 
 impl Cluster {
-    /// Connects to every node before anything is written, and then waits until all have the tables.
+    /// Checks that we can connect to every node before writing anything. Then creates the tables,
+    /// and waits until every node has them.
     pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
         for node in NodeId::first(self.target.nodes()) {
             match self.identify(node).await {
@@ -43,7 +45,7 @@ impl Cluster {
 
         self.own_tables.0.store(true, Ordering::Relaxed);
         if let Err(why) = self.ask_any_node("prepare").await {
-            // No failover is under way, so a second attempt to clean up would fare no better.
+            // No failover is under way, so there is no point in retrying the cleanup.
             self.ask_any_node("cleanup").await.ok();
             self.own_tables.0.store(false, Ordering::Relaxed);
             bail!(Diagnostic::new(
@@ -55,15 +57,15 @@ impl Cluster {
         self.await_own_tables().await
     }
 
-    /// Connects to a node, and asks the server which host, database and user the URL has led to.
+    /// Connects to a node, and asks the server which host, database and user we reached.
     async fn identify(&self, node: NodeId) -> Result<Identity, String> {
         let response = self.ask_driver(node, "identify").await?;
         serde_json::from_value(response)
             .map_err(|error| format!("URL {}: invalid response to `identify`: {error}", node.0))
     }
 
-    /// Waits until every node has the tables or keys. A standby that is promoted without them could answer
-    /// no read.
+    /// Waits until every node has the tables or keys. If a standby were promoted without them,
+    /// every read would fail.
     async fn await_own_tables(&self) -> anyhow::Result<()> {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
@@ -83,8 +85,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes the tables or keys at every node that accepts writes. A failure changes no verdict, so it
-    /// is only a warning.
+    /// Removes the tables or keys from every node that accepts writes. A failure doesn't affect the
+    /// verdict, so we only log a warning.
     pub(super) async fn clean_database(&self) {
         if !self.own_tables.0.load(Ordering::Relaxed) {
             return;
@@ -110,7 +112,7 @@ impl Cluster {
         }
     }
 
-    /// Asks every node, and succeeds if one of them does.
+    /// Sends the request to every node, and succeeds if any node accepts it.
     async fn ask_any_node(&self, request: &str) -> Result<(), String> {
         let mut refusals = Vec::new();
         for node in NodeId::first(self.target.nodes()) {

@@ -27,9 +27,9 @@ use crate::process::command_host::{CONTROL, Invocation, SOCKET};
 pub enum Place {
     /// In the process named `commands`.
     Local,
-    /// In this container, beside its main process.
+    /// In this container, alongside its main process.
     Container(NodeId),
-    /// It is the main process of this container, which the engine has already started.
+    /// As this container's main process, which the engine has already started.
     Entrypoint(NodeId),
 }
 
@@ -37,20 +37,20 @@ pub enum Place {
 pub struct RunningCommand<'a> {
     cluster: &'a Cluster,
     place: Place,
-    /// The number of the execution, by which its processes are found in a container.
+    /// The execution's number, which we use to find its processes in a container.
     number: u32,
     began: Instant,
-    /// The connection to its parent; `None` for an entrypoint.
+    /// The connection to the command's parent process; `None` for an entrypoint.
     parent: Option<(Lines<BufReader<OwnedReadHalf>>, OwnedWriteHalf)>,
 }
 
 impl Cluster {
-    /// Returns the cluster whose only node is the parent of the user's commands.
+    /// Returns the single-node cluster whose process is the parent of the user's commands.
     pub(super) fn command_host(&self) -> &Cluster {
         self.services.get(COMMANDS).map_or(self, |commands| commands)
     }
 
-    /// Returns the process that a fault must hit to hit the commands at a place.
+    /// Returns the process that a fault must target to affect the commands at `place`.
     pub fn process_at(&self, place: Place) -> NodeId {
         match place {
             Place::Local => self.command_host().topology.first(),
@@ -68,7 +68,7 @@ impl Cluster {
         self.host.containers().context("the target has no containers")
     }
 
-    /// Returns the number of messages that `senders` have delivered to each of the other processes.
+    /// Returns how many messages `senders` have delivered to each other process.
     pub fn messages_from(&self, senders: &[NodeId]) -> BTreeMap<NodeId, u64> {
         let mut messages = BTreeMap::new();
         for &sender in senders {
@@ -83,7 +83,7 @@ impl Cluster {
         messages
     }
 
-    /// Waits until no fault keeps a command from starting at this place.
+    /// Waits until no fault prevents a command from starting at `place`.
     pub async fn await_place(&self, place: Place) {
         let process = self.process_at(place);
         let cluster = self.owner(process);
@@ -100,7 +100,8 @@ impl Cluster {
         }
     }
 
-    /// Starts execution `number` of a command. Returns `None` if a fault has just killed its place.
+    /// Starts execution `number` of a command. Returns `None` if a fault just killed the process or
+    /// container it would run in.
     pub async fn start_command(
         &self,
         place: Place,
@@ -126,12 +127,13 @@ impl Cluster {
         Ok(Some(running))
     }
 
-    /// Makes the exit of a container's main process the result of a command, instead of a crash.
+    /// Treats a container's main process as a command, so that its exit is a result rather than a
+    /// crash.
     pub fn adopt_entrypoint(&self, process: NodeId) {
         self.exits.allow_exits(process);
     }
 
-    /// Kills the local commands and the background processes that they have left.
+    /// Kills the local commands, and any background processes they left behind.
     pub async fn kill_commands(&self) -> anyhow::Result<()> {
         let host = self.command_host();
         let process = host.topology.first();
@@ -139,13 +141,13 @@ impl Cluster {
             host.signal(process, Signal::Kill).await?;
         }
 
-        // Programs that copy results cannot copy a socket.
+        // Remove the socket, which would break tools that copy the results.
         std::fs::remove_dir_all(self.directory.node(process).join(CONTROL)).ok();
         Ok(())
     }
 
     async fn connect(&self) -> io::Result<UnixStream> {
-        // The path of a socket is limited to 107 bytes.
+        // Socket paths are limited to 107 bytes, so we go through `/proc`.
         let directory =
             File::open(self.directory.node(self.process_at(Place::Local)).join(CONTROL))?;
         UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd())).await
@@ -153,8 +155,9 @@ impl Cluster {
 }
 
 impl RunningCommand<'_> {
-    /// Waits for the exit, and returns the code that a shell would report. Returns `None` if a fault has killed
-    /// or stopped the command. This can be canceled and called again.
+    /// Waits for the command to exit, and returns the code that a shell would report. Returns
+    /// `None` if a fault killed or stopped the command. It is safe to cancel this and call it
+    /// again.
     pub async fn wait(&mut self) -> Option<u16> {
         let process = self.cluster.process_at(self.place);
         let owner = self.cluster.owner(process);

@@ -1,4 +1,8 @@
-//! Records the exits of nodes as events, and notices unexpected ones.
+//! Records node exits as events, and detects unexpected ones.
+//!
+//! For example, if we kill n1, its exit is recorded as requested. If n2 then dies of SIGSEGV,
+//! nothing explains that, so we record a crash and wake anyone who is waiting for an unexpected
+//! exit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -21,35 +25,36 @@ use crate::host::log_tail::LogTail;
 use crate::host::{ExitStatus, Replacement};
 use crate::process::handle::{Exit, Purpose};
 
-/// A note for the exit of a node whose start the tracer has changed.
+/// A note that we add when a traced node exits, because the tracer changes how the node starts.
 const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
     those, please report that as a bug of splitbrain";
 
-/// How long after a process has closed its sockets its exit may be reported.
+/// How long it can take from a process closing its sockets to its exit being reported.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
 
-/// The exits of one cluster's nodes.
+/// Records the exits in one cluster.
 pub(super) struct ExitLog {
     events: Arc<EventLog>,
     expected: Mutex<ExpectedExits>,
     /// The first exit that neither a signal from the harness nor a fault explains.
     unexpected: watch::Sender<Option<(NodeId, ExitStatus)>>,
     shutdowns: Mutex<Shutdowns>,
-    /// When we last killed or stopped each process; `None` until it has been started again.
+    /// For each process that we killed or stopped, when it was started again; `None` while it is
+    /// still down.
     ended: Mutex<BTreeMap<NodeId, Option<Instant>>>,
-    /// The processes that are commands of the user's workload, and so may exit at any time.
+    /// The processes that are commands in the user's workload, and so may exit at any time.
     may_exit: Mutex<BTreeSet<NodeId>>,
     pub(super) space: FreeSpace,
 }
 
-/// When processes have ended, for any reason.
+/// Tracks when processes last exited, for any reason.
 #[derive(Default)]
 struct Shutdowns {
     in_progress: u32,
     latest: Option<Instant>,
 }
 
-/// A kill or a stop by the harness, which is in progress until this is dropped.
+/// A guard that marks a kill or stop as in progress until it is dropped.
 pub(super) struct Shutdown<'a>(&'a ExitLog);
 
 impl Drop for Shutdown<'_> {
@@ -65,7 +70,7 @@ impl Drop for Shutdown<'_> {
 #[async_trait]
 impl ExitWatch for ExitLog {
     async fn has_exit_since(&self, since: Instant) -> bool {
-        // Our own kills are known beforehand, but a node's own exit only afterwards.
+        // We know about our own kills in advance, but only learn of a node's own exit afterwards.
         if self.expected().allows_any() {
             tokio::time::sleep(REPORT_DELAY).await;
         }
@@ -94,8 +99,8 @@ impl ExitLog {
         }
     }
 
-    /// Notes that the harness is about to end a process. To the other nodes that is a fault, even in the
-    /// audit.
+    /// Notes that we are about to shut down a process. The other nodes experience this as a fault,
+    /// even during the audit.
     pub(super) fn begin_shutdown(&self) -> Shutdown<'_> {
         self.expected().begin_fault();
         self.shutdowns.lock().in_progress += 1;
@@ -108,7 +113,7 @@ impl ExitLog {
         self.ended.lock().insert(process, None);
     }
 
-    /// Notes the start of a main process.
+    /// Notes that a main process has started.
     pub(super) fn started(&self, process: NodeId, pid: u32) {
         self.expected().started(process, pid);
         self.ended.lock().entry(process).and_modify(|until| *until = Some(Instant::now()));
@@ -118,7 +123,7 @@ impl ExitLog {
         self.ended.lock().get(&process) == Some(&None)
     }
 
-    /// Returns whether we have kept a process down at any time after `since`.
+    /// Returns whether we kept a process down at any time after `since`.
     pub(super) fn was_ended_since(&self, process: NodeId, since: Instant) -> bool {
         self.ended
             .lock()
@@ -134,7 +139,8 @@ impl ExitLog {
         self.expected.lock()
     }
 
-    /// Classifies an exit and emits its event. The exit of a command concerns only its caller.
+    /// Classifies an exit and emits an event for it. We skip commands, since only their caller
+    /// cares how they exit.
     pub(super) fn record(&self, exit: Exit) {
         if exit.purpose == Purpose::Command {
             return;
@@ -178,7 +184,7 @@ impl ExitLog {
 }
 
 impl Cluster {
-    /// Returns the end of what the latest process of a node has logged.
+    /// Returns the log tail from a node's latest process.
     pub(super) async fn latest_output(&self, node: NodeId) -> LogTail {
         self.host.files().log_tail(node, self.topology.nodes[&node].log_offsets()).await
     }
@@ -197,7 +203,8 @@ impl Cluster {
         exited
     }
 
-    /// Waits for an unexpected exit during the start of the cluster, and returns an error message for it.
+    /// Waits for an unexpected exit while the cluster is starting, and returns an error message for
+    /// it.
     pub async fn exit_before_ready(&self) -> String {
         let (node, status) = self.unexpected_exit().await;
         self.describe_exit(node, status, "before it was ready").await.to_string()
@@ -210,7 +217,7 @@ impl Cluster {
         first.expect("the cluster owns the sender")
     }
 
-    /// Describes an unexpected exit, with the node's program and the end of its logs.
+    /// Describes an unexpected exit, including the node's program and log tail.
     pub(super) async fn describe_exit(
         &self,
         node: NodeId,
@@ -223,7 +230,7 @@ impl Cluster {
         self.latest_output(node).await.failure(summary, note)
     }
 
-    /// Says what a process runs: a service of a Compose file, a sidecar, or the path of a program.
+    /// Says what a process runs: a Compose service, a sidecar, or a program's path.
     fn describe_program(&self, node: NodeId) -> String {
         let description = self.target.description();
         if let Some(service) = description.launch.services.nodes().get(usize::from(node.0) - 1) {

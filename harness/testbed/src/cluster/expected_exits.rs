@@ -1,8 +1,14 @@
-//! Tracks which exits a fault explains.
+//! Decides whether a fault explains an exit, or whether the node crashed.
 //!
-//! A node whose disk fails, or whose data was damaged, is right to exit with an error, and in some stores a
-//! removed member exits too. An exit that the description declares is allowed under any fault. Any other
-//! exit is a crash. Expectations are kept per process, because exits are reported after they happen.
+//! A node is right to exit with an error if its disk fails or its data is damaged, and in some
+//! stores a removed member exits too. The target can also declare exits that are allowed under any
+//! fault. Any other exit is a crash.
+//!
+//! For example, if we fill n1's disk and n1 exits with code 1, we blame the fault. If n1 dies of
+//! SIGSEGV instead, or n2 exits with code 1, that is a crash unless the target declares it.
+//!
+//! Exits are reported with a delay, so we track these expectations per process rather than per
+//! node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,32 +21,36 @@ use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::process::handle::{Exit, Purpose};
 
-/// The C library's messages for the errors of a failing disk (strerror(3)).
+/// The C library's error messages for a failing disk (strerror(3)).
 const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
 
-/// How long declared exits stay allowed after a heal. A paused node, for example, notices that its lease
-/// has expired only once it runs again.
+/// How long we still allow declared exits after a heal. For example, a paused node only notices
+/// that its lease has expired once it runs again.
 const AFTER_HEAL: Duration = Duration::from_secs(3);
 
 /// The nodes and processes that may exit with an error.
 #[derive(Debug, Default)]
 pub(super) struct ExpectedExits {
     nodes: BTreeSet<NodeId>,
-    /// With the node, because processes in different containers or on different hosts can have the same ID.
+    /// Includes the node, because processes in different containers or on different hosts can have
+    /// the same PID.
     pids: BTreeSet<(NodeId, u32)>,
-    /// The nodes that were under a disk fault at any time.
+    /// The nodes that have ever had a disk fault.
     ever: BTreeSet<NodeId>,
-    /// The latest main process of each node.
+    /// Each node's latest main process.
     latest: BTreeMap<NodeId, u32>,
-    /// The processes whose removal from the cluster was requested, with each exit code that they may have.
+    /// The processes that we asked to remove from the cluster, with one entry per allowed exit
+    /// code.
     removed: BTreeSet<(NodeId, u32, i32)>,
-    /// The number of active faults, on any node: a follower also loses its lease if the leader is hit.
+    /// The number of active faults on any node. A fault on the leader can also make a follower lose
+    /// its lease.
     active_faults: u32,
     /// The time until which healed faults still allow declared exits.
     allowed_until: Option<Instant>,
     /// The nodes that are down after a declared exit.
     to_restart: BTreeSet<NodeId>,
-    /// The nodes that the harness has killed or stopped. Whoever did that also restarts them.
+    /// The nodes that the harness killed or stopped. The code that took them down also restarts
+    /// them.
     kept_down: BTreeSet<NodeId>,
     by_design: ExitsByDesign,
 }
@@ -50,7 +60,8 @@ impl ExpectedExits {
         ExpectedExits { by_design, ..ExpectedExits::default() }
     }
 
-    /// Allows a node's live process to exit, and all that are started until [`ExpectedExits::end`].
+    /// Allows a node's current process to exit, as well as any process started before
+    /// [`ExpectedExits::end`].
     pub(super) fn begin(&mut self, node: NodeId, pid: Option<u32>) {
         self.nodes.insert(node);
         self.ever.insert(node);
@@ -69,7 +80,7 @@ impl ExpectedExits {
         self.removed.iter().any(|(of, pid, _)| *of == node && self.latest.get(&node) == Some(pid))
     }
 
-    /// Notes the start of a node's main process.
+    /// Notes that a node's main process has started.
     pub(super) fn started(&mut self, node: NodeId, pid: u32) {
         self.latest.insert(node, pid);
         self.to_restart.remove(&node);
@@ -79,14 +90,15 @@ impl ExpectedExits {
         }
     }
 
-    /// Withdraws the permission from a node and its latest process, which has survived the fault.
+    /// Stops allowing exits for a node and its latest process, which survived the fault.
     pub(super) fn end(&mut self, node: NodeId) {
         self.nodes.remove(&node);
         self.pids.retain(|(of, pid)| *of != node || self.latest.get(&node) != Some(pid));
     }
 
-    /// Returns the text that shows a crash in a node's log if a disk fault excuses its exit code. A Go
-    /// program exits with 2 both after a nil dereference and after a deliberate panic.
+    /// Returns the log text that reveals a crash when a disk fault would excuse the node's exit
+    /// code. We need this because a Go program exits with 2 after both a nil dereference and a
+    /// deliberate panic.
     pub(super) fn hidden_crash_marker(&self, node: NodeId) -> Option<&'static str> {
         let is_allowed = ExitStatus::Code(2).is_among(&self.by_design.disk_error);
         (self.ever.contains(&node) && !is_allowed).then_some("panic: runtime error")
@@ -102,7 +114,7 @@ impl ExpectedExits {
         self.active_faults += 1;
     }
 
-    /// Notes that the nodes can feel a fault until `end`.
+    /// Notes that a fault is over, but may affect the nodes until `end`.
     pub(super) fn end_fault(&mut self, end: Instant) {
         self.active_faults -= 1;
         self.allowed_until = self.allowed_until.max(Some(end + AFTER_HEAL));
@@ -112,7 +124,7 @@ impl ExpectedExits {
         self.active_faults > 0 || self.allowed_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Returns whether any node is allowed to exit by itself now.
+    /// Returns whether any node is currently allowed to exit on its own.
     pub(super) fn allows_any(&self) -> bool {
         let is_leaving = self.latest.keys().any(|node| self.may_have_left(*node));
         let has_reason = is_leaving || !self.by_design.is_empty();
@@ -129,7 +141,7 @@ impl ExpectedExits {
         self.to_restart.contains(&node) && !self.kept_down.contains(&node)
     }
 
-    /// Attributes an expected exit to the fault.
+    /// Blames an exit on the fault if we expected it.
     pub(super) fn classify(&mut self, exit: Exit) -> Exit {
         let (node, has_disk_fault) = match exit.purpose {
             Purpose::Node(node) => (node, self.pids.contains(&(node, exit.pid))),
@@ -144,7 +156,7 @@ impl ExpectedExits {
         let reports_error =
             status.kind() == ExitKind::Error || status.is_among(&self.by_design.disk_error);
         if (has_disk_fault && reports_error) || self.has_left(node, &exit) {
-            // The heal of that fault restarts the node.
+            // Healing the fault will restart the node.
             return Exit { cause: ExitCause::Fault, ..exit };
         }
 
@@ -157,15 +169,15 @@ impl ExpectedExits {
         Exit { cause: ExitCause::Fault, ..exit }
     }
 
-    /// Returns whether the description allows an exit on a healthy disk. A store that aborts after a disk
-    /// error also aborts after a failed assertion, which must remain a crash.
+    /// Returns whether the target allows this exit when the disk is healthy. A store that aborts on
+    /// a disk error also aborts on a failed assertion, which must still count as a crash.
     fn is_declared(&self, status: ExitStatus) -> bool {
         let ExitsByDesign { disk_error, cut_off } = &self.by_design;
         status.is_among(cut_off)
             || (status.is_among(disk_error) && status.kind() != ExitKind::Crash)
     }
 
-    /// Returns whether this is an allowed exit of a node whose removal was requested.
+    /// Returns whether the node exited with an allowed code after we asked to remove it.
     fn has_left(&self, node: NodeId, exit: &Exit) -> bool {
         let ExitStatus::Code(code) = exit.status else { return false };
         let main = match exit.purpose {

@@ -1,6 +1,11 @@
-//! Makes the addresses work that are written into applications and their tests: host names, and `localhost:PORT`.
+//! Supports the addresses that applications and their tests hard-code: host names and
+//! `localhost:PORT`.
 //!
-//! Both need network namespaces. Without them, programs must use the addresses in placeholders.
+//! For example, an application may expect PostgreSQL at `localhost:5432`. We listen on that port
+//! inside the application's network namespace, and forward connections to the service.
+//!
+//! This needs network namespaces. Without them, programs must get their addresses from
+//! placeholders.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,8 +19,8 @@ use super::Cluster;
 use super::services::Service;
 use crate::network::relays;
 
-/// Writes a hosts file with the names of all processes, followed by this machine's own entries. A name that
-/// stands for several nodes leads to the first.
+/// Writes a hosts file that names every process, followed by this machine's own entries. A name
+/// that stands for several nodes resolves to the first node.
 pub(super) fn write_hosts(
     file: &Path,
     target: &Target,
@@ -34,7 +39,7 @@ pub(super) fn write_hosts(
     }
     hosts.extend(main.nodes.keys().map(|process| (process.to_string(), ip(main, *process))));
     for (name, processes) in target.named_processes() {
-        // A target may have the name of its service.
+        // A target may have the same name as its service.
         if hosts.iter().all(|(known, _)| *known != name) {
             hosts.push((name, ip(main, processes[0])));
         }
@@ -55,7 +60,7 @@ fn without_hyphen(name: &str) -> Option<String> {
 }
 
 impl Cluster {
-    /// Lets the target's processes find each service at `localhost` and its usual port.
+    /// Lets the target's processes reach each service on its usual port at `localhost`.
     pub(super) fn forward_service_ports(&self) -> anyhow::Result<()> {
         let mut ports =
             BTreeMap::from_iter(self.servers().filter_map(|(_, service)| service.usual_port()));
@@ -69,8 +74,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lets the user's commands find a process at `localhost`, on each port that no other one has. The cluster
-    /// must be ready.
+    /// Lets the user's commands reach the processes at `localhost`. We forward each port that
+    /// exactly one process listens on. The cluster must be ready.
     pub fn forward_ports_to_commands(&self) -> anyhow::Result<()> {
         let commands = self.command_host().topology.first();
         let mut namespaces = self.proxies.namespaces();
@@ -97,7 +102,8 @@ impl Cluster {
                 continue;
             }
 
-            // Many servers listen only on localhost by default, where nothing outside their namespace reaches them.
+            // Many servers only listen on localhost by default, so they are unreachable from
+            // outside their namespace.
             let namespace = &namespaces[process];
             let address = SocketAddr::from((namespace.address().ip(), port));
             if ips.iter().all(|ip| *ip != address.ip() && !ip.is_unspecified()) {
@@ -108,7 +114,7 @@ impl Cluster {
         self.forward_from_localhost(commands, &ports)
     }
 
-    /// Returns the description's `client-port`, with the address of the first node.
+    /// Returns the target's `client-port` and the first node's address.
     fn usual_port(&self) -> Option<(u16, SocketAddr)> {
         let port = self.target.description().containers.client_port(NodeId(1))?;
         Some((port, self.topology.nodes[&self.topology.first()].client))

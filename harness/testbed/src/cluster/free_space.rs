@@ -10,7 +10,8 @@ use splitbrain_results::{secret, space};
 use super::Cluster;
 use crate::events::EventLog;
 
-/// Remembers whether the disk has been full. A node may exit from that after the space is free again.
+/// Remembers whether the disk was ever full, because a node may exit as a result even after space
+/// is freed.
 pub(super) struct FreeSpace {
     directory: PathBuf,
     events: Arc<EventLog>,
@@ -22,8 +23,8 @@ impl FreeSpace {
         FreeSpace { directory: directory.into(), events, first_error: OnceLock::new() }
     }
 
-    /// Fails if the disk is full, or was at an earlier call. The first failure is recorded at once, so
-    /// that it precedes its consequences in the event log.
+    /// Fails if the disk is full now or was during an earlier call. We record the first failure
+    /// immediately, so that it appears in the event log before its consequences.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         if let Err(error) = space::require_to_continue(&self.directory) {
             self.first_error.get_or_init(|| {

@@ -1,8 +1,11 @@
-//! Freezes the cluster to copy the data of all nodes at one moment.
+//! Freezes the cluster, so that we can copy every node's data at the same moment.
 //!
-//! All processes are paused concurrently, so that no node reacts to the silence of another. The copy has
-//! what a node had handed to the kernel, as after a kill. No fault can start, resume or wipe a node
-//! meanwhile, and nodes that a fault has paused stay paused afterwards.
+//! We pause all processes concurrently, so that no node notices that another has stopped
+//! responding. The copy contains whatever a node had handed to the kernel, just as after a kill. No
+//! fault can start, resume or wipe a node in the meantime.
+//!
+//! For example, if a fault has paused n2, we pause n1 and n3, copy the data of all three, and
+//! resume only n1 and n3.
 
 use anyhow::{Context as _, ensure};
 use futures_util::future::join_all;
@@ -14,7 +17,8 @@ use crate::host::Signal;
 use crate::host::files::{DataChange, DataDir};
 use crate::interface::Testbed as _;
 
-/// The most data that is copied per node. This much keeps the nodes paused for a quarter of a second.
+/// The most data we copy per node. Copying this much keeps the nodes paused for a quarter of a
+/// second.
 const BYTES_MAX: u64 = 256 << 20;
 
 /// The result of a freeze.
@@ -22,23 +26,24 @@ const BYTES_MAX: u64 = 256 << 20;
 pub struct Frozen {
     /// The nodes whose data was copied.
     pub nodes: Vec<NodeId>,
-    /// The first reason why a node's data was not copied.
+    /// Why a node's data wasn't copied. Only the first reason is kept.
     pub not: Option<String>,
-    /// The name of the cluster.
+    /// The cluster's name.
     pub cluster: String,
 }
 
-/// The processes that a freeze concerns.
+/// The processes involved in a freeze.
 #[derive(Default)]
 struct FreezePlan {
-    /// The processes that run, and so must be paused.
+    /// The running processes, which we must pause.
     running: Vec<NodeId>,
     /// The nodes whose data is copied.
     with_data: Vec<NodeId>,
 }
 
 impl Cluster {
-    /// Pauses all nodes, copies their data to [`DataDir::Frozen`], and resumes them even after an error.
+    /// Pauses all nodes, copies their data to [`DataDir::Frozen`], and resumes them, even after an
+    /// error.
     pub async fn freeze(&self) -> anyhow::Result<Frozen> {
         let _guard = self.activity.write().await;
         let FreezePlan { running, with_data } = self.plan_freeze().await;
@@ -53,7 +58,7 @@ impl Cluster {
         }
         let resumed = self.signal_each(&running, Signal::Resume).await;
 
-        // A node that has exited in the meantime does not write either.
+        // Ignore nodes that exited in the meantime, since they can't write either.
         let mut errors = paused.into_iter().chain(resumed).filter_map(Result::err);
         if let Some(error) = errors.find(|error| !error.is::<TargetFailure>()) {
             return Err(error);

@@ -1,4 +1,10 @@
-//! Starts the cluster: the description's `files` and `before` commands, the processes, and its `after` steps.
+//! Starts the cluster: the target's `files` and `before` commands, the processes, and the `after`
+//! steps.
+//!
+//! For example, we write n1's configuration files, run its `before` commands and start it. With
+//! `one-by-one`, we wait until n1 is ready before doing the same for n2. Once all nodes are
+//! started, we run each `after` step (such as a request that forms the cluster), retrying until it
+//! succeeds.
 
 use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -21,28 +27,29 @@ use crate::host::files::NodeFile;
 use crate::host::log_tail::log_tail;
 use crate::interface::Testbed as _;
 
-/// The time after which an unanswered request of `after` is first sent again. A cluster may hold a
-/// request for ever if it arrives during an election.
+/// How long we wait for a response to an `after` request before the first retry. A cluster may hold
+/// a request forever if it arrives during an election.
 const FIRST_RESEND: Duration = Duration::from_secs(5);
 
-/// The time after which the user is warned that a step still fails.
+/// How long a step may keep failing before we warn the user.
 const STEP_WARNING: Duration = Duration::from_secs(15);
 
-/// A request of `after` or `after-each`, for one node.
+/// An `after` or `after-each` request for one node.
 struct Step<'a> {
-    /// Its name in logs and errors.
+    /// The step's name in logs and errors.
     title: String,
     request: &'a Request,
     node: NodeId,
 }
 
-/// Marks the error of a node's `before` command. Unlike an `after` step, it is never retried.
+/// Marks an error from a node's `before` command. Unlike `after` steps, these commands are never
+/// retried.
 #[derive(Debug, thiserror::Error)]
 #[error("`before` of {0} failed")]
 pub struct BeforeFailed(NodeId);
 
 impl Cluster {
-    /// Starts the services, then the members, and then runs the steps that join them.
+    /// Starts the services and then the members, and runs the steps that form the cluster.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
         self.launch_services().await?;
         self.forward_service_ports()?;
@@ -72,7 +79,8 @@ impl Cluster {
 
         tokio::select! {
             joined = self.run_after_steps() => joined,
-            // Nothing would restart that node, so the steps could only time out.
+            // Nothing would restart that node, so fail now rather than wait for the steps to time
+            // out.
             exit = self.exit_before_ready() => bail!(exit),
         }
     }
@@ -106,7 +114,7 @@ impl Cluster {
         drop(starting);
 
         if self.target.description().launch.one_by_one.at_first_start() {
-            // A fault that ends the node during its first start also starts it again.
+            // If a fault takes the node down during its first start, the fault also restarts it.
             while !self.wait_until_ready(node).await? {
                 let exit = tokio::time::timeout(POLL_INTERVAL, self.unexpected_exit()).await;
                 if exit.is_ok() {
@@ -121,7 +129,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs the steps one after the other. A step is repeated until it succeeds.
+    /// Runs the steps in order, retrying each until it succeeds.
     async fn run_after_steps(&self) -> anyhow::Result<()> {
         let mut unready: Vec<NodeId> = self.target.initial_nodes().collect();
         for step in self.after_steps() {
@@ -130,7 +138,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the steps of `after` for the first node, and then each step of `after-each` for every node.
+    /// Returns the `after` steps for the first node, followed by each `after-each` step for every
+    /// node.
     fn after_steps(&self) -> Vec<Step<'_>> {
         let Launch { after, after_each, .. } = &self.target.description().launch;
         let mut steps = Vec::new();
@@ -149,8 +158,8 @@ impl Cluster {
         steps
     }
 
-    /// Repeats a step that sets up the started cluster, until it succeeds, fails permanently, or times out.
-    /// Each new result goes to `after.log`. `unready` has the members that are not yet known to be ready.
+    /// Retries a setup step until it succeeds, fails permanently, or times out. Each new result
+    /// goes to `after.log`. `unready` holds the members that aren't known to be ready yet.
     async fn repeat_step(&self, step: &Step<'_>, unready: &mut Vec<NodeId>) -> anyhow::Result<()> {
         let title = &step.title;
         let log = self.topology.run_directory().join("after.log");
@@ -176,8 +185,9 @@ impl Cluster {
                 bail!(Diagnostic::new(format!("{title} failed: {why}"), help));
             }
 
-            // A step can need ready nodes, and nodes can need a step to become ready. So steps begin
-            // at once, and their timeout restarts when all nodes are ready.
+            // A step may need the nodes to be ready, but nodes may also need a step to become
+            // ready. So we start the steps right away, and reset their timeout once all nodes are
+            // ready.
             if !unready.is_empty() {
                 let are_all_ready = self.remove_ready(unready).await;
                 if are_all_ready {
@@ -215,7 +225,8 @@ impl Cluster {
         self.target.try_step(&self.topology, step.request, ok, step.node, limit).await
     }
 
-    /// Removes nodes from the end of `unready` as long as they are ready. Returns whether none is left.
+    /// Pops nodes off the end of `unready` for as long as they are ready. Returns whether the list
+    /// is now empty.
     async fn remove_ready(&self, unready: &mut Vec<NodeId>) -> bool {
         while let Some(&node) = unready.last()
             && self.is_ready(node).await
@@ -225,14 +236,15 @@ impl Cluster {
         unready.is_empty()
     }
 
-    /// Returns the limit for the next attempt of a step. That of a request grows with the time already
-    /// spent. A command gets its whole time at once, because it must not be killed halfway.
+    /// Returns the timeout for a step's next attempt. A request's timeout grows with the time
+    /// already spent. A command gets the full timeout right away, because it must not be killed
+    /// halfway.
     fn attempt_timeout(&self, step: &Request, spent: Duration) -> Duration {
         let whole = self.timeouts().command;
         if step.command.is_some() { whole } else { whole.min(FIRST_RESEND + 2 * spent) }
     }
 
-    /// Describes the result of a node's readiness check, with the end of its logs.
+    /// Explains how a node's readiness check went, and includes its log tail.
     pub async fn why_not_ready(&self, node: NodeId) -> String {
         let mut why = self.readiness(node).await + &self.latest_output(node).await.quoted;
 
@@ -258,7 +270,7 @@ impl Cluster {
         }
     }
 
-    /// Writes the description's `copies` into the directory of a node or service.
+    /// Writes the target's `copies` into a node's or service's directory.
     async fn copy_inputs(&self, node: NodeId) -> anyhow::Result<()> {
         for (name, original) in &self.target.description().launch.copies {
             let contents = std::fs::read(original)
@@ -289,7 +301,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Writes the description's `files` for a node. Those with a secret are private.
+    /// Writes the target's `files` for a node. Files that contain a secret are made private.
     async fn write_files(&self, node: NodeId) -> anyhow::Result<()> {
         for (name, text) in self.target.files(node, &self.topology)? {
             let has_password =
@@ -302,7 +314,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Runs one of the `before` commands for a node, and logs its output.
+    /// Runs one `before` command for a node, and logs its output.
     async fn run_before(&self, node: NodeId, line: &str) -> anyhow::Result<()> {
         let (code, output) = self
             .run_for(node, line, self.timeouts().command)
@@ -318,8 +330,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a node again. If the target starts its nodes one by one, this first waits for the node whose
-    /// restart is still in progress.
+    /// Restarts a node. If the target starts its nodes one by one, we first wait for any restart
+    /// that is still in progress.
     pub(super) async fn start_in_turn(&self, node: NodeId) -> anyhow::Result<()> {
         if !self.target.description().launch.one_by_one.at_restarts() {
             return self.start_node(node).await;
@@ -329,7 +341,7 @@ impl Cluster {
         let _turn = self.restart_turn.lock().await;
         let previous = self.restarting.lock().take();
         if let Some(previous) = previous.filter(|previous| *previous != node) {
-            // Whoever restarted that node reports it if it never becomes ready.
+            // If that node never becomes ready, whoever restarted it will report it.
             self.wait_until_ready(previous).await.ok();
         }
 
@@ -348,8 +360,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until a node is ready. Returns `false` if its process exits instead, unless that exit
-    /// is declared.
+    /// Waits until a node is ready. Returns `false` if its process exits instead, unless the target
+    /// declares that exit.
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
@@ -373,7 +385,7 @@ impl Cluster {
     }
 }
 
-/// Appends the output of a step to a log.
+/// Appends a step's output to a log.
 pub(super) fn append(log: &Path, output: &str) -> anyhow::Result<()> {
     let file = nofollow::open(log, Access::Append);
     file.and_then(|mut file| writeln!(file, "{}", secret::masked(output)))

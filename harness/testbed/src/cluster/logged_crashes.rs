@@ -1,4 +1,4 @@
-//! Searches the logs of a stopped cluster for crashes that no exit status has shown.
+//! Searches a stopped cluster's logs for crashes that didn't show up in an exit status.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use super::Cluster;
 use crate::interface::Testbed as _;
 
 impl Cluster {
-    /// Returns each node's first log line that contains one of the description's `crash` strings. Errors
-    /// that a disk fault explains are skipped.
+    /// Returns each node's first log line that contains one of the target's `crash` strings. Skips
+    /// errors that a disk fault explains.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
         let mut crashes = Vec::new();
         for node in self.all_processes() {
@@ -22,7 +22,7 @@ impl Cluster {
         crashes
     }
 
-    /// Returns the starts of a process, numbered from 1, after which it has logged `text`.
+    /// Returns which of a process's starts logged `text`, counting from 1.
     pub async fn starts_that_logged(&self, node: NodeId, text: &str) -> BTreeSet<usize> {
         let topology = self.owner(node).topology.clone();
         let text = text.to_string();

@@ -1,4 +1,9 @@
-//! The cluster of one run. It joins a target, a host, the network and the status poller.
+//! A run's cluster, which ties together a target, a host, the network and the status poller.
+//!
+//! [`Cluster::start`] assigns the addresses, starts the nodes and starts polling their status.
+//! Faults then act on the cluster. For example, to kill n1, a fault sends `NodeChange::Kill`: we
+//! note that we are taking n1 down, ask the host to signal it, and record its exit as an event.
+//! Finally, [`Cluster::stop`] kills whatever is still running.
 
 mod addresses;
 mod assertions;
@@ -64,17 +69,17 @@ use splitbrain_targets::{Target, Topology};
 pub struct ClusterSpec {
     /// The instrumentation that the planned faults need.
     pub instruments: BTreeSet<Instrument>,
-    /// The same for the faults that name their victims, by that name.
+    /// The instrumentation needed by faults that name their victims, keyed by the victim's name.
     pub named_instruments: BTreeMap<String, BTreeSet<Instrument>>,
     /// Whether the workload is the user's own commands.
     pub has_commands: bool,
-    /// The messages of the assertions that must be recorded, however many others there are.
+    /// The assertion messages that we must record, however many others there are.
     pub required_assertions: BTreeSet<String>,
     /// How often the nodes are asked for their status.
     pub polling: Polling,
     /// The permanent latency and bandwidth of the links between regions.
     pub distances: Vec<(Link, LinkProfile)>,
-    /// The machines on which the nodes run; none for this one.
+    /// The machines that the nodes run on. Empty if they run on this machine.
     pub hosts: Vec<HostName>,
 }
 
@@ -83,7 +88,7 @@ pub struct Cluster {
     target: Arc<Target>,
     topology: Arc<Topology>,
     host: Box<dyn Host>,
-    /// The proxies of this machine. They are also among `links`.
+    /// The proxies on this machine. They are also part of `links`.
     proxies: Proxies,
     links: AllLinks,
     poller: StatusPoller,
@@ -99,20 +104,22 @@ pub struct Cluster {
     neighbors: Vec<NodeId>,
     relays: Relays,
     reaper: Arc<Processes>,
-    /// The log of the changes of role. A service has its own, because the judge looks at one cluster's leaders.
+    /// The log of role changes. A service has a separate log, because the judge only looks at one
+    /// cluster's leaders.
     role_events: Arc<EventLog>,
     /// Whether the nodes run under tracers.
     is_traced: bool,
     /// Whether the driver may have created tables or keys in a database at `urls`.
     own_tables: database::OwnTables,
-    /// The nodes that run another program than the target's own.
+    /// The nodes that run a different program from the target's own.
     replacements: Mutex<BTreeMap<NodeId, Replacement>>,
     /// The latest orders for each node's file layer.
     disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
     watchdog: Watchdog,
-    /// Held for reading to start or resume a node or to touch its data, and for writing to prevent that.
+    /// Starting or resuming a node, or touching its data, takes the read lock. A freeze takes the
+    /// write lock to prevent all that.
     activity: RwLock<()>,
-    /// Held while a node is started outside any fault, so that a kill does not overtake the start.
+    /// Held while we start a node outside of any fault, so that a kill can't overtake the start.
     starting: tokio::sync::Mutex<()>,
     /// With `one-by-one`, held while a restart waits for its turn.
     restart_turn: tokio::sync::Mutex<()>,
@@ -121,7 +128,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens the proxies, starts all processes, and begins polling. On failure, no process is left running.
+    /// Opens the proxies, starts all processes, and starts polling. On failure, no process is left
+    /// running.
     pub async fn start(
         target: Arc<Target>,
         spec: ClusterSpec,
@@ -144,10 +152,11 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts all processes of a new cluster, unless `interrupted` ends first. The caller must stop the
-    /// cluster even after an error.
+    /// Starts all processes in a new cluster, unless `interrupted` completes first. The caller must
+    /// stop the cluster even after an error.
     pub async fn launch(&self, interrupted: impl Future<Output = ()>) -> anyhow::Result<()> {
-        // Let a start in progress finish first: until then, the host could not kill that process.
+        // Let any start in progress finish first, because the host can't kill the process until
+        // then.
         let interrupted = async {
             interrupted.await;
             self.activity.write().await
@@ -160,12 +169,12 @@ impl Cluster {
         }
     }
 
-    /// Begins to ask the nodes for their status.
+    /// Starts polling the nodes for their status.
     pub async fn start_polling(&self) {
         self.poller.start(&self.target, &self.topology, &self.role_events).await;
     }
 
-    /// Returns a receiver of the latest status, to read or to wait on.
+    /// Returns a receiver for reading or awaiting the latest status.
     pub fn status(&self) -> watch::Receiver<ClusterStatus> {
         self.poller.watch()
     }
@@ -175,13 +184,14 @@ impl Cluster {
         self.topology.clone()
     }
 
-    /// Opens a proxy for one client of a node.
+    /// Opens a proxy from one client to a node.
     pub fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
         let proxy = self.proxies.client_proxy(node)?;
         if let Some(driver) = &self.topology.driver
             && let Some(url) = driver.url_of(self.topology.nodes[&node].client)
         {
-            // A pod's URL names its port-forward, so its clients can pass the proxy.
+            // A pod's URL points to its port-forward, so we can route its clients through the
+            // proxy.
             let forwarded = self.topology.nodes[&node].client.to_string();
             driver.route(proxy.addr(), url.replace(&forwarded, &proxy.addr().to_string()));
         }
@@ -193,7 +203,8 @@ impl Cluster {
         self.proxies.allow_unknown_clients();
     }
 
-    /// Records where the network has differed from a real one. The nodes must still run.
+    /// Records any ways in which our network behaved differently from a real one. The nodes must
+    /// still be running.
     pub fn record_network_findings(&self) -> anyhow::Result<()> {
         for finding in self.links.findings()? {
             self.events.emit(Event::Network(finding));
@@ -201,8 +212,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the mean delay that was measured for the distance on these links, or `None` if the
-    /// links carried nothing.
+    /// Returns the mean delay that the simulated distance added on these links, as measured.
+    /// Returns `None` if the links carried no traffic.
     pub fn measured_delay(&self, links: &[Link]) -> Option<Micros> {
         let mut chunks = 0;
         let mut total_us: u64 = 0;
@@ -213,7 +224,7 @@ impl Cluster {
         total_us.checked_div(chunks).map(Micros)
     }
 
-    /// Runs a command of the description on the machine of a node, and returns its exit code and output.
+    /// Runs one of the target's commands on a node's machine, and returns its exit code and output.
     pub async fn run_for(
         &self,
         node: NodeId,
@@ -228,7 +239,8 @@ impl Cluster {
         self.host.has_file_layer()
     }
 
-    /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
+    /// Waits until a node's machine or an instrument is lost or unusable, and returns the error to
+    /// report.
     pub async fn fails(&self) -> anyhow::Error {
         let failures = self.with_services().map(|cluster| {
             Box::pin(async move {
@@ -257,14 +269,16 @@ impl Cluster {
         self.host.balancer()
     }
 
-    /// Stops polling, kills all processes and closes the proxies. All exits are events when it returns.
+    /// Stops polling, kills all processes and closes the proxies. When this returns, every exit has
+    /// been recorded as an event.
     ///
     /// # Errors
     ///
-    /// If the host, the driver or the proxies failed during the run, which then says nothing about the store.
+    /// If the host, the driver or the proxies failed during the run. The run then tells us nothing
+    /// about the store.
     pub async fn stop(&self) -> anyhow::Result<()> {
-        // Every step runs even after an error, and the first error is returned. The services stop last, so that
-        // no node complains about their absence.
+        // We run every step even after an error, and return the first error. The services stop
+        // last, so that no node complains that they are gone.
         let mut result = Ok(());
         for cluster in Vec::from_iter(self.with_services()) {
             result = result.and(cluster.stop_processes().await);
@@ -296,14 +310,14 @@ impl Cluster {
         result
     }
 
-    /// Returns the members that run on a file layer, including those of services.
+    /// Returns the members that run on a file layer, including the services' members.
     pub fn nodes_with_file_layer(&self) -> Vec<NodeId> {
         let clusters = self.with_services().filter(|cluster| cluster.has_file_layer());
         clusters.flat_map(|cluster| cluster.target.initial_nodes()).collect()
     }
 
-    /// Runs the description's `logs` command for each node, and saves the output that is new since the last
-    /// call as the node's log.
+    /// Runs the target's `logs` command for each node, and saves any output since the last call to
+    /// the node's log.
     pub async fn fetch_logs(&self) -> anyhow::Result<()> {
         let Some(line) = &self.target.description().external.logs else { return Ok(()) };
         let files = self.host.files();
@@ -318,7 +332,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Reads the names of the functions of all members, so that no stall has to wait for that.
+    /// Reads every member's function names in advance, so that a stall doesn't have to wait for
+    /// them.
     pub async fn read_functions(&self) -> anyhow::Result<()> {
         for cluster in Vec::from_iter(self.with_services().filter(|cluster| cluster.is_traced)) {
             for node in cluster.target.initial_nodes() {
@@ -328,7 +343,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the functions that the server of a node enters within `time`, apart from those of runtimes.
+    /// Returns the functions that a node's server calls within `time`, excluding language runtime
+    /// functions.
     pub async fn record_functions(
         &self,
         node: NodeId,

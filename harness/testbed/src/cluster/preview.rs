@@ -1,4 +1,4 @@
-//! Expands the commands and files of a target without starting it, for `splitbrain cluster show`.
+//! Expands a target's commands and files without starting it, for `splitbrain cluster show`.
 
 use std::sync::Arc;
 
@@ -14,8 +14,9 @@ use crate::Placement;
 use crate::linux::address::RunAddress;
 use crate::network::Proxies;
 
-/// Returns the commands, variables and files of each process, then the steps and the driver. The
-/// addresses are assigned as in a run, whose own will differ. Nothing is written to `directory`.
+/// Returns each process's commands, variables and files, followed by the steps and the driver. We
+/// assign addresses the same way as in a run, though a real run will get different ones. Nothing is
+/// written to `directory`.
 ///
 /// # Errors
 ///
@@ -47,7 +48,7 @@ async fn assign_with_services(target: &Target, site: &Site<'_>) -> anyhow::Resul
     Ok(topology)
 }
 
-/// Returns the section with the commands, variables and files of one process.
+/// Returns the section that shows one process's commands, variables and files.
 fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyhow::Result<String> {
     let description = target.description();
     // Members and spares have the lowest numbers. Sidecars and services have no `before` and no `files`.
@@ -62,7 +63,8 @@ fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyho
         }
     }
 
-    // Containers and the nodes of an external cluster have no command line: the harness does not start them.
+    // Containers and external nodes have no command line, because the harness doesn't run them
+    // directly.
     if description.has_own_processes() {
         for (name, value) in target.environment(node, topology) {
             text += &format!("env: {name}={value}\n");
@@ -101,7 +103,7 @@ fn describe_cluster(target: &Target, topology: &Topology) -> anyhow::Result<Stri
     Ok(text)
 }
 
-/// Returns the line for a step that the description lists under `key`.
+/// Returns the line for a step that the target lists under `key`.
 fn describe_step(
     target: &Target,
     topology: &Topology,
@@ -116,9 +118,9 @@ fn describe_step(
     Ok(format!("{key}, for {node}: {line}\n"))
 }
 
-/// Joins the words of a command, quoted for a shell.
+/// Joins a command's words, quoted for a shell.
 pub(super) fn shell_line(words: &[String]) -> anyhow::Result<String> {
-    // Quoting can split a secret, which would then not be recognized.
+    // Mask first: quoting can split a secret, and we would no longer recognize it.
     let words = Vec::from_iter(words.iter().map(|word| secret::masked(word)));
     Ok(shlex::try_join(words.iter().map(String::as_str))?)
 }

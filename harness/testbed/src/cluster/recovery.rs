@@ -1,4 +1,4 @@
-//! Starts a cluster on the data of a crash image.
+//! Starts a cluster from a crash image.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -14,22 +14,24 @@ use crate::interface::{NodeChange, Testbed as _};
 use crate::linux::sandbox;
 
 impl Cluster {
-    /// Starts all nodes of a cluster that was only created, and waits until each is ready. Those that are not
-    /// `restored` had not been started before the crash.
+    /// Starts all nodes in a newly created cluster, and waits until each is ready. Nodes that
+    /// aren't in `restored` had not been started before the crash, so they start from scratch.
     ///
-    /// The node `late` waits until the others have a leader, but no longer than `head_start`. Otherwise it might
-    /// repair what another node has lost before anyone can see that.
+    /// We hold back the node `late` until the others have a leader, for at most `head_start`.
+    /// Otherwise it might repair another node's data loss before anyone could see it.
     ///
     /// # Errors
     ///
-    /// A [`TargetFailure`](splitbrain_record::TargetFailure) if a node crashes or does not become ready.
+    /// A [`TargetFailure`](splitbrain_record::TargetFailure) if a node crashes or does not become
+    /// ready.
     pub async fn recover(
         &self,
         restored: &[NodeId],
         late: Option<NodeId>,
         head_start: Duration,
     ) -> anyhow::Result<()> {
-        // Until all are back, a node may exit for lack of its peers, as under any fault.
+        // Until all nodes are back, a node may exit because its peers are missing, just as under
+        // any fault.
         let _outage = self.exits.begin_shutdown();
         self.topology.restored.lock().extend(restored);
         self.launch_services().await?;
@@ -61,7 +63,8 @@ impl Cluster {
         self.links().nodes_started()
     }
 
-    /// Returns a shell script that starts these nodes on a copy of the crash image beside it.
+    /// Returns a shell script that starts these nodes on a copy of the crash image. The script must
+    /// be saved next to the image.
     pub fn start_script(&self, nodes: &[NodeId]) -> anyhow::Result<String> {
         let root = sandbox::ROOT;
         let mut script = format!(

@@ -1,4 +1,7 @@
-//! Decides from a series of statuses when all nodes have applied what is committed.
+//! Watches a series of statuses to decide when all nodes have applied everything that is committed.
+//!
+//! For example, once n1 has been the leader for one second, we note its commit index, say 120, and
+//! wait for every replica to reach 120. If the leader changes in the meantime, we start over.
 
 use std::time::{Duration, Instant};
 
@@ -6,24 +9,26 @@ use splitbrain_history::operation::NodeId;
 
 use crate::status::{ClusterStatus, CommitIndices};
 
-/// How long a leader must have led before its commit index covers all that its predecessors acknowledged.
-/// It commits those entries together with its own first one, within milliseconds.
+/// How long a leader must be in place before we trust its commit index to cover everything that
+/// earlier leaders acknowledged. It commits those entries along with its own first entry, within
+/// milliseconds.
 const STABLE_LEADER: Duration = Duration::from_secs(1);
 
-/// The leader of a group in one epoch.
+/// A group's leader in one epoch.
 #[derive(PartialEq, Eq)]
 struct Leadership {
     node: NodeId,
     epoch: Option<u64>,
 }
 
-/// A wait for stable leaders, and then for all replicas to reach their commit indices.
+/// Waits for the leaders to be stable, and then for all replicas to reach the leaders' commit
+/// indices.
 pub(super) struct ReplicationWait {
-    /// The leader of each group in the latest status; `None` if the cluster was not ready.
+    /// Each group's leader in the latest status; `None` if the cluster was not ready.
     leaders: Option<Vec<Option<Leadership>>>,
     /// When `leaders` last changed.
     stable_since: Instant,
-    /// The commit indices at the moment at which the leaders became stable.
+    /// The commit indices at the moment the leaders became stable.
     goals: Option<CommitIndices>,
 }
 
@@ -32,7 +37,7 @@ impl ReplicationWait {
         ReplicationWait { leaders: None, stable_since: began, goals: None }
     }
 
-    /// Takes in the next status, and returns whether the wait is over.
+    /// Processes the next status, and returns whether the wait is over.
     pub(super) fn observe(&mut self, status: &ClusterStatus) -> bool {
         let leaders = current_leaders(status);
         if leaders.is_none() || leaders != self.leaders {
@@ -49,7 +54,7 @@ impl ReplicationWait {
     }
 }
 
-/// Returns the leader of each group; `None` if the cluster is not ready.
+/// Returns each group's leader, or `None` if the cluster is not ready.
 fn current_leaders(status: &ClusterStatus) -> Option<Vec<Option<Leadership>>> {
     if !status.is_ready() {
         return None;

@@ -1,4 +1,4 @@
-//! Restarts a node after an exit that its description declares, as a service manager would.
+//! Restarts a node after an exit that the target declares, as a service manager would.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use crate::host::POLL_INTERVAL;
 const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 impl Cluster {
-    /// Restarts nodes after their declared exits. Returns only if the environment prevents that.
+    /// Restarts nodes after their declared exits. Only returns if a problem with the environment
+    /// prevents a restart.
     pub async fn supervise(&self) -> anyhow::Error {
         let mut supervisors = Vec::new();
         for cluster in self.with_services().filter(|cluster| cluster.has_declared_exits()) {
@@ -37,7 +38,8 @@ impl Cluster {
                 continue;
             }
 
-            // This wait restarts the node. If it never becomes ready, the audit finds that it does not serve.
+            // Waiting also restarts the node. If it never becomes ready, the audit will find that
+            // it isn't serving.
             if let Err(error) = self.wait_until_ready(node).await
                 && !error.is::<TargetFailure>()
             {
@@ -46,7 +48,8 @@ impl Cluster {
         }
     }
 
-    /// Restarts a node whose process is gone, if its exit was declared. Returns whether it runs again.
+    /// Restarts a node whose process is gone, if its exit was declared. Returns whether the node is
+    /// running again.
     pub(super) async fn restart_if_declared(&self, node: NodeId) -> anyhow::Result<bool> {
         if !self.has_declared_exits() {
             return Ok(false);

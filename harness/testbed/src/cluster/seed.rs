@@ -9,9 +9,11 @@ use super::Cluster;
 use crate::host::POLL_INTERVAL;
 
 impl Cluster {
-    /// Waits until the seed leads, if the other nodes join it. Many stores try to join only once.
+    /// If the other nodes join through the seed node, waits until the seed is the leader. Many
+    /// stores only try to join once.
     ///
-    /// A seed may also need the votes of the others, so the wait is short and its end is no error.
+    /// The seed may need the other nodes' votes to become leader, so we only wait briefly, and
+    /// timing out is not an error.
     pub(super) async fn await_seed(&self) {
         let description = self.target.description();
         if self.target.nodes() == 1 || !joins_a_leading_seed(description) {
@@ -31,7 +33,8 @@ impl Cluster {
     }
 }
 
-/// A description with `ready` says itself what the next node waits for.
+/// Returns whether we should wait for the seed to lead. A target with `ready` defines for itself
+/// what the next node waits for.
 fn joins_a_leading_seed(description: &Description) -> bool {
     let mut names = description.node_commands().flat_map(template::names);
     let has_seed = description.launch.first.is_some()

@@ -1,7 +1,10 @@
-//! The clusters that run beside the target's own: the services that are targets, and the user's commands.
+//! The clusters that run alongside the target's own: services that are themselves targets, and the
+//! user's commands.
 //!
-//! Each is a [`Cluster`] on this machine, with its own description, status and driver. All share the run's network,
-//! its events and its numbering of processes. A service sees its own directory, in which it is `n1` to `nN`:
+//! Each is a [`Cluster`] on this machine, with its own target description, status and driver. They
+//! all share the run's network, event log and process numbering. A service gets its own directory,
+//! in which its nodes are `n1` to `nN`. For example, the first node of the service `db` may be n4
+//! in the run:
 //!
 //! ```text
 //! services/db/nodes/n1 -> nodes/n4
@@ -21,20 +24,20 @@ use super::Cluster;
 use super::addresses::{self, Site};
 use crate::placement::Kind;
 
-/// A service whose processes have their addresses.
+/// A service whose addresses have been assigned.
 pub(super) struct Service {
     pub(super) name: String,
     pub(super) target: Arc<Target>,
     pub(super) topology: Topology,
 }
 
-/// Returns the directory that a service takes for that of the run.
+/// Returns the directory that a service sees as its run directory.
 pub(super) fn directory(site: &Site<'_>, name: &str) -> PathBuf {
     site.root.join("services").join(name)
 }
 
 impl Service {
-    /// Assigns the addresses of a service, and creates its directory.
+    /// Assigns a service's addresses, and creates its directory.
     pub(super) async fn assign(
         name: &str,
         target: Arc<Target>,
@@ -53,7 +56,7 @@ impl Service {
     }
 }
 
-/// Checks that a service can run on the network that the target has chosen.
+/// Checks that a service can run on the target's network.
 fn check_network(name: &str, service: &Target, site: &Site<'_>) -> anyhow::Result<()> {
     let description = service.description();
     if name != COMMANDS && !site.placement.is_on_this_machine() {
@@ -75,8 +78,8 @@ fn check_network(name: &str, service: &Target, site: &Site<'_>) -> anyhow::Resul
     Ok(())
 }
 
-/// Opens the proxies through which the target's processes reach the services, and the commands reach everything.
-/// On a switch they all use the real addresses.
+/// Opens the proxies that let the target's processes reach the services, and the commands reach
+/// everything. With the packet switch, they all use the real addresses instead.
 pub(super) fn connect(
     site: &Site<'_>,
     main: &mut Topology,
@@ -117,7 +120,7 @@ fn route<E>(
 }
 
 impl Cluster {
-    /// Returns the cluster to which a process belongs.
+    /// Returns the cluster that a process belongs to.
     pub(super) fn owner(&self, process: NodeId) -> &Cluster {
         let owns = |service: &&Arc<Cluster>| service.topology.nodes.contains_key(&process);
         self.services.values().find(owns).map_or(self, |service| service)
@@ -164,7 +167,8 @@ impl Cluster {
         }
     }
 
-    /// Gives the services their time to recover from the faults. If one does not, its users will show that.
+    /// Gives the services time to recover from the faults. If a service doesn't recover, it will
+    /// show in the processes that use it.
     pub async fn settle_services(&self) {
         for (_, service) in self.servers() {
             let limit = service.target.description().timeouts().settle;

@@ -1,7 +1,8 @@
-//! Breakpoints on the system calls with which a node changes its files.
+//! Breakpoints on the system calls that a node uses to change its files.
 //!
-//! A call that matches a breakpoint waits, before the kernel executes it, until every receiver has dropped
-//! it. The other threads of the node keep running.
+//! We hold a matching call before the kernel executes it, until every receiver has dropped it. The
+//! node's other threads keep running. For example, to crash a node just before it renames a file, a
+//! fault sets a breakpoint on `Rename`, receives the held call, and kills the node.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ use tokio::sync::mpsc;
 /// A family of system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FileCall {
-    /// write(2), writev(2), and their forms with an offset.
+    /// write(2), writev(2), and their variants with an offset.
     Write,
     /// fsync(2), fdatasync(2) and sync_file_range(2).
     Sync,
@@ -34,7 +35,7 @@ impl FileCall {
     pub const ALL: [FileCall; 5] =
         [FileCall::Write, FileCall::Sync, FileCall::Rename, FileCall::Unlink, FileCall::Truncate];
 
-    /// Returns the name in reports.
+    /// Returns the family's name in reports.
     pub fn name(self) -> &'static str {
         ["write", "sync", "rename", "unlink", "truncate"][self as usize]
     }
@@ -42,21 +43,22 @@ impl FileCall {
 
 /// The host's handle to a waiting call. Dropping it lets the kernel execute the call.
 pub trait Waiting: Send + Sync {
-    /// Returns whether the kernel confirms that the call still waits.
+    /// Returns whether the call is still waiting, according to the kernel.
     fn is_waiting(&self) -> bool;
 
     /// Makes the call return an error without being executed. Returns whether it was still waiting.
     fn fail(&self, error: Errno) -> bool;
 }
 
-/// A call that waits at a breakpoint.
+/// A call that is waiting at a breakpoint.
 #[derive(Clone)]
 pub struct HeldCall {
-    /// The node that made it.
+    /// The node that made the call.
     pub node: NodeId,
-    /// Its family.
+    /// The call's family.
     pub call: FileCall,
-    /// Its files, relative to the data directory: one, or the old and the new name.
+    /// The files involved, relative to the data directory: either one file, or the old and new
+    /// names.
     pub files: Vec<PathBuf>,
     /// The call continues when the last clone of this is dropped.
     pub waiting: Arc<dyn Waiting>,
@@ -70,7 +72,7 @@ impl fmt::Display for HeldCall {
     }
 }
 
-/// The breakpoints of a cluster.
+/// A cluster's breakpoints.
 #[derive(Default)]
 pub struct Breakpoints(Mutex<Vec<Breakpoint>>);
 
@@ -82,12 +84,13 @@ struct Breakpoint {
 }
 
 impl Breakpoints {
-    /// Sets a breakpoint on all nodes, until the receiver is dropped. Without a pattern it matches all
-    /// files of the data directory. Only nodes that were started with
-    /// [`Instrument::Calls`](super::Instrument::Calls) reach it.
+    /// Sets a breakpoint on all nodes, until the receiver is dropped. Without a pattern, it matches
+    /// every file in the data directory. Only nodes that were started with
+    /// [`Instrument::Calls`](super::Instrument::Calls) can hit it.
     ///
-    /// `condition` gets the node of each matching call, and says whether to hold the call. It runs on the
-    /// intercepting thread, because waking the receiver would cost several times as much as the interception.
+    /// For each matching call, we pass the node to `condition`, which decides whether to hold the
+    /// call. It runs on the intercepting thread, because waking the receiver would cost several
+    /// times as much as the interception.
     pub fn set(
         &self,
         call: FileCall,
@@ -104,7 +107,8 @@ impl Breakpoints {
         self.0.lock().len()
     }
 
-    /// Returns whether any breakpoint is set on this family. If not, a host need not find out the file.
+    /// Returns whether any breakpoint is set on this family. If not, a host can skip looking up the
+    /// call's file.
     pub fn has(&self, call: FileCall) -> bool {
         let mut list = self.0.lock();
         list.retain(|breakpoint| !breakpoint.hits.is_closed());

@@ -1,5 +1,5 @@
-//! Both ends of the connection to an agent in a container, through the standard streams of `docker compose run`
-//! or `kubectl exec`.
+//! Both ends of the connection to an agent in a container. The connection runs over the standard
+//! streams of `docker compose run` or `kubectl exec`.
 
 use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
@@ -20,10 +20,11 @@ use tokio::task::spawn_blocking;
 /// How long the engine may take to start an agent's container.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The silence after which an agent counts as gone.
+/// We consider an agent gone if we hear nothing from it for this long.
 const SILENCE: Duration = Duration::from_secs(20);
 
-/// A running agent. Dropping this closes its input, which ends it.
+/// A connection to a running agent. Dropping it closes the agent's input, which makes the agent
+/// exit.
 pub(crate) type Connection<C> = Arc<Channel<C>>;
 
 /// Runs `command`, which starts the container `name`, and waits for its agent.
@@ -34,11 +35,12 @@ pub(crate) async fn connect<C: Serialize + Send + 'static>(
     let (ours, theirs) = UnixStream::pair()?;
     let mut errors = tempfile::tempfile().context("cannot create a temporary file")?;
     command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
-    // Ctrl-C must not reach it, because the harness still heals faults and saves logs then.
+    // Ctrl-C must not reach the agent, because we still need it afterwards to heal faults and save
+    // logs.
     let child = command.stderr(errors.try_clone()?).process_group(0).spawn();
     let mut child =
         child.with_context(|| format!("cannot run `{}`", command.get_program().display()))?;
-    // It holds the other end of the socket.
+    // `command` still holds the other end of the socket.
     drop(command);
     std::thread::spawn(move || child.wait());
 

@@ -1,7 +1,7 @@
-//! Runs a command of the operator of a database at `urls`, as if the operator had typed it.
+//! Runs an operator's command for a database at `urls`, as if the operator had typed it.
 //!
-//! Unlike every other process of a run, it is no child of the reaper. A failover script may start a
-//! server, and that is the operator's database, which must outlive the run.
+//! Unlike every other process in a run, the command is not the reaper's child. A failover script
+//! may start a server, and since that server is the operator's database, it must outlive the run.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -17,10 +17,10 @@ use tokio::time::{Instant, sleep};
 
 use super::POLL_INTERVAL;
 
-/// The characters at the end of the output that a message quotes.
+/// How many characters of trailing output we quote in a message.
 const QUOTED_MAX: usize = 2_000;
 
-/// Kills a command that has not ended, with its process group.
+/// When dropped, kills the command and its process group if the command is still running.
 struct Running(Child);
 
 impl Running {
@@ -49,12 +49,12 @@ impl Drop for Running {
 
 /// Runs a command in the working directory. Returns its exit code, as a shell would, and its output.
 pub(crate) async fn run(argv: &[String], timeout: Duration) -> anyhow::Result<(u16, String)> {
-    // A server that the command starts would keep a pipe open for ever.
+    // Use a file, because a server that the command starts would keep a pipe open forever.
     let mut output = tempfile::tempfile().context("cannot create a file for a command's output")?;
     let mut command = Command::new(&argv[0]);
     command.args(&argv[1..]).stdin(Stdio::null());
     command.stdout(output.try_clone()?).stderr(output.try_clone()?);
-    // Ctrl-C must not reach it, or a failover would stop halfway.
+    // Ctrl-C must not reach the command, or a failover would stop halfway.
     command.process_group(0);
     let mut running = Running(command.spawn().with_context(|| format!("cannot run {}", argv[0]))?);
 

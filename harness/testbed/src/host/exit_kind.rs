@@ -1,5 +1,5 @@
-//! The one classifier of exit statuses. It gives the same answer for a process and for a shell that
-//! passes its status on.
+//! Classifies exit statuses. The result is the same whether we see a process's status directly or
+//! through a shell. For example, both death by SIGSEGV and exit code 139 (128 + 11) are crashes.
 
 use nix::sys::signal::Signal;
 use splitbrain_targets::AllowedExit;
@@ -10,7 +10,7 @@ use super::ExitStatus;
 /// Commands").
 const BY_SIGNAL: i32 = 128;
 
-/// The exit code of a Rust panic.
+/// The exit code after a Rust panic.
 const PANIC: i32 = 101;
 
 /// Signals that report a program error (glibc manual, "Program Error Signals").
@@ -27,13 +27,13 @@ const PROGRAM_ERRORS: [Signal; 7] = [
 /// What an exit status says about a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitKind {
-    /// It reported success.
+    /// The process reported success.
     Clean,
-    /// It reported an error, or met its file size limit.
+    /// The process reported an error, or hit its file size limit.
     Error,
-    /// It panicked, or died of a program error such as SIGSEGV.
+    /// The process panicked, or died of a program error such as SIGSEGV.
     Crash,
-    /// It died of another signal, with this number.
+    /// The process died of some other signal, with this number.
     Signaled(i32),
 }
 
@@ -42,7 +42,7 @@ impl ExitKind {
 }
 
 impl ExitStatus {
-    /// Returns the status of the child, if this can be a shell's report of a signal.
+    /// Converts a shell's exit code 128 + N back to signal N. Any other status is unchanged.
     pub(crate) fn behind_shell(self) -> ExitStatus {
         match self {
             ExitStatus::Code(code) if Signal::try_from(code - BY_SIGNAL).is_ok() => {
@@ -66,7 +66,8 @@ impl ExitStatus {
         }
     }
 
-    /// Returns whether a description lists this exit, as a signal or as a shell's code for it.
+    /// Returns whether this exit is in `allowed`. A signal also matches the shell's exit code for
+    /// it.
     pub(crate) fn is_among(self, allowed: &[AllowedExit]) -> bool {
         allowed.iter().any(|exit| {
             let listed = match *exit {

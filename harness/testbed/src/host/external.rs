@@ -1,7 +1,11 @@
-//! [`Host`] for a cluster that another program has started, controlled by the description's commands.
+//! [`Host`] for a cluster that another program started. We control it with the target's commands.
 //!
-//! The commands `process` and `paused` report a node's process. Without them, it is the one that listens
-//! at the client address. If that is not visible on this machine, faults find no evidence and report no effect.
+//! For example, to kill n1 we run the target's `kill` command, and wait until n1's process is gone
+//! or replaced. We also register a command that brings n1 back if the harness itself is killed.
+//!
+//! The `process` and `paused` commands report on a node's process. Without them, we use the process
+//! that listens on the client address. If that process isn't visible on this machine, faults find
+//! no evidence and report no effect.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -22,22 +26,25 @@ use super::{
 use crate::linux::process_table::{ProcessStat, ProcessTable, listening_at};
 use crate::process::command::Commands;
 
-/// The error for operations that validation refuses for such a cluster.
+/// The error for operations that an external cluster doesn't support. Validation should already
+/// have rejected them.
 const UNSUPPORTED: &str =
     "this needs nodes that Splitbrain starts, but the target uses `addresses`";
 
-/// Programs that listen for a store that runs elsewhere. Their state proves nothing about it.
+/// Programs that forward connections to a store running elsewhere. Their state tells us nothing
+/// about the store.
 const FORWARDERS: [&str; 7] =
     ["docker-proxy", "rootlesskit", "rootlessport", "kubectl", "ssh", "sshd", "socat"];
 
-/// The nodes at the `addresses` of a description.
+/// The nodes at a target's `addresses`.
 pub(crate) struct ExternalHost {
     pub(crate) target: Arc<Target>,
     pub(crate) topology: Arc<Topology>,
     /// Holds the files for the user's commands, and the logs that were fetched.
     pub(crate) files: LocalFiles,
     pub(crate) commands: Commands,
-    /// Holds the commands that undo kills and pauses, apart from the cleanups of `command` faults.
+    /// Holds the commands that undo kills and pauses, separately from the cleanups for `command`
+    /// faults.
     pub(crate) undo: Commands,
 }
 
@@ -150,14 +157,14 @@ impl ExternalHost {
         self.set_undo(node, None).await
     }
 
-    /// Returns the process that listens at a node's client address, unless it only forwards.
+    /// Returns the process that listens on a node's client address, unless it is just a forwarder.
     fn listening_process(&self, node: NodeId) -> Option<ProcessInfo> {
         let listener = listening_at(self.topology.nodes[&node].client)?;
         let name = std::fs::read_to_string(format!("/proc/{}/comm", listener.pid)).ok()?;
         if FORWARDERS.contains(&name.trim()) { None } else { listener.info() }
     }
 
-    /// Returns the process that the description reports. `line` is its command `process`.
+    /// Returns the process as reported by the target's `process` command, `line`.
     async fn reported_process(&self, node: NodeId, line: &str) -> Option<ProcessInfo> {
         let id = self.output_of(node, line).await.filter(|id| !id.is_empty())?;
         let is_stopped = match &self.target.description().external.paused {
@@ -180,7 +187,7 @@ impl ExternalHost {
         self.undo.set_cleanup(&self.target, &self.topology, node, line.as_deref()).await
     }
 
-    /// Returns the standard output of a command, if it succeeds.
+    /// Returns a command's standard output, if the command succeeds.
     async fn output_of(&self, node: NodeId, line: &str) -> Option<String> {
         let argv = self.target.argv(line, node, &self.topology).ok()?;
         let timeout = self.target.description().timeouts().command;
@@ -188,7 +195,8 @@ impl ExternalHost {
         (code == 0).then_some(output)
     }
 
-    /// Runs a command of the description, and waits a bounded time until the node's process shows its effect.
+    /// Runs one of the target's commands, and waits a bounded time for it to take effect on the
+    /// node's process.
     async fn operate(
         &self,
         node: NodeId,

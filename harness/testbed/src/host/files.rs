@@ -1,4 +1,5 @@
-//! The file half of a host. Files are named by their purpose, and damage is described as data.
+//! The part of a host that deals with files. Files are named by their purpose rather than their
+//! path, and damage is described as data, so that the same request works on any host.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -12,7 +13,7 @@ use splitbrain_targets::description::FilePattern;
 
 use super::log_tail::LogTail;
 
-/// The logs, configuration and data of the nodes on a host.
+/// Access to the nodes' logs, configuration and data on a host.
 #[async_trait]
 pub trait NodeFiles: Send + Sync {
     /// Reads a whole file; `None` if it does not exist.
@@ -21,11 +22,11 @@ pub trait NodeFiles: Send + Sync {
     /// Replaces a file atomically.
     async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()>;
 
-    /// Returns the end of a node's logs.
+    /// Returns a node's log tail.
     async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail;
 
-    /// Returns the complete lines that a node has printed since `position`, and advances that. Secrets are
-    /// masked. One call returns at most a few megabytes.
+    /// Returns the complete lines that a node has printed since `position`, and advances
+    /// `position`. Secrets are masked. One call returns at most a few megabytes.
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String;
 
     /// Lists a data directory; `None` if it does not exist.
@@ -39,20 +40,20 @@ pub trait NodeFiles: Send + Sync {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogPosition(pub(crate) [u64; 2]);
 
-/// A file of a node.
+/// One of a node's files.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeFile<'a> {
-    /// The log of standard output.
+    /// The standard output log.
     Stdout,
-    /// The log of standard error.
+    /// The standard error log.
     Stderr,
-    /// One of the description's `files`.
+    /// One of the target's `files`.
     Config(&'a str),
-    /// The same with a secret in it, readable only by its owner.
+    /// A configuration file that contains a secret, so only its owner may read it.
     PrivateConfig(&'a str),
-    /// The orders to the file layer.
+    /// Our orders to the file layer.
     DiskControl,
-    /// The counters of the file layer.
+    /// The file layer's counters.
     DiskReport,
     /// A file in a data directory.
     Data(DataDir, &'a FileName),
@@ -67,11 +68,11 @@ pub enum DataDir {
     Undamaged,
     /// The copy that a rollback restores.
     Older,
-    /// The copy from the moment at which the run was stopped early.
+    /// The copy taken when the run was stopped early.
     Frozen,
 }
 
-/// The name of a file, relative to its data directory.
+/// A file name, relative to its data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "OsString", into = "OsString")] // A `PathBuf` would have to be UTF-8.
 pub struct FileName(pub(crate) PathBuf);
@@ -101,35 +102,37 @@ impl fmt::Display for FileName {
     }
 }
 
-/// The contents of a data directory.
+/// A data directory's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
-    /// The inode and the creation time. They change if the directory is deleted and created again.
+    /// The directory's inode and creation time. They change if the directory is deleted and
+    /// recreated.
     pub identity: (u64, Option<SystemTime>),
     /// The total size of all files.
     pub bytes: u64,
-    /// The latest modification time of `files`.
+    /// The latest modification time among `files`.
     pub modified: Option<SystemTime>,
     /// The store's regular files, sorted. The file layer's own files are left out.
     pub files: Vec<FileName>,
-    /// The symbolic links to files or directories outside, each with its target for display.
+    /// The symbolic links that point outside the directory, each with its target for display.
     pub outside_links: Vec<(FileName, String)>,
 }
 
 /// A change to a node's data directory or its copies. Symbolic links are never followed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum DataChange {
-    /// Copy the live data to a copy that does not exist yet.
+    /// Copy the live data to this directory, which must not exist yet.
     Copy(DataDir),
     /// Delete a directory, if it exists.
     Delete(DataDir),
-    /// Overwrite the byte at this offset of a live file.
+    /// Overwrite the byte at this offset in a live file.
     WriteByte(FileName, u64, u8),
     /// Truncate a live file to this length.
     Truncate(FileName, u64),
-    /// Replace the matching live files by those of [`DataDir::Older`]; all files for `None`.
+    /// Replace the matching live files with their versions from [`DataDir::Older`]. `None` matches
+    /// all files.
     Rollback(Option<FilePattern>),
-    /// Replace the live data by [`DataDir::Undamaged`], if that exists.
+    /// Replace the live data with [`DataDir::Undamaged`], if that copy exists.
     RestoreUndamaged,
 }
 

@@ -1,4 +1,8 @@
-//! Quotes the end of a log in an error message, so that the user need not open the file.
+//! Quotes the end of a log in an error message, so that the user doesn't have to open the file.
+//!
+//! For example, if a node prints `error: unknown flag --foo` followed by its usage text, we quote
+//! the last five lines. None of them looks like an error, so we put the error line in front of
+//! them.
 
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
@@ -7,10 +11,10 @@ use splitbrain_record::{Diagnostic, TargetFailure};
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_targets::LOGS;
 
-/// The number of lines quoted. Most programs report an error in one line, and a panic takes three.
+/// How many lines we quote. Most programs report an error in one line, and a panic takes three.
 const LINES: usize = 5;
 
-/// The number of bytes searched. Some programs print their whole usage text after the error.
+/// How many bytes we search. Some programs print their whole usage text after the error.
 const BYTES: u64 = 16 * 1024;
 
 /// Substrings that mark a line as an error message.
@@ -28,24 +32,25 @@ const ERROR_MARKERS: [&str; 11] = [
     "denied",
 ];
 
-/// Substrings that mark the message with which a program ends. The frames of its stack have none of them.
+/// Substrings that mark a program's dying message. None of them appears in its stack frames.
 const FATAL_MARKERS: [&str; 7] =
     ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
 
-/// Returns the last line of `text` with which a program has ended.
+/// Returns the last fatal error message in `text`.
 pub fn fatal_line(text: &str) -> Option<String> {
     let is_fatal =
         |line: &&str| FATAL_MARKERS.iter().any(|marker| line.to_lowercase().contains(marker));
     let lines: Vec<&str> = text.lines().collect();
     let index = lines.iter().rposition(is_fatal)?;
 
-    // Rust prints the message on the line after its place.
+    // Rust prints a panic's location on one line, and its message on the next.
     let count = if lines[index].ends_with(':') { 2 } else { 1 };
     Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
 }
 
-/// Returns the line that most likely explains the crash of the node in `directory`. It searches far back, because
-/// the node may have restarted since. `is_routine` recognizes the errors that a healthy node logs too.
+/// Returns the line that most likely explains why the node in `directory` crashed. We search far
+/// back, because the node may have restarted since. `is_routine` recognizes errors that a healthy
+/// node also logs.
 pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option<String> {
     let fatal = |file: &&str| fatal_line(&tail(&directory.join(file), 16 * BYTES).ok()?);
     let last_error = || {
@@ -64,8 +69,8 @@ pub fn is_error(line: &str) -> bool {
     is_exception(line) || ERROR_MARKERS.iter().any(|error| lowercase.contains(error))
 }
 
-/// Returns the last lines of a log, indented to continue an error message. If none of them looks like an
-/// error, the last earlier line that does is put in front.
+/// Returns a log's last lines, indented to continue an error message. If none of them looks like an
+/// error, we prepend the most recent line that does.
 pub fn log_tail(log: &Path) -> String {
     quote(&last_lines(&output_since(log, 0)))
 }
@@ -77,7 +82,7 @@ fn quote(lines: &[String]) -> String {
     }
 }
 
-/// Returns the end of what was written to a log from the offset `since` on.
+/// Returns the tail of what was written to a log since the offset `since`.
 fn output_since(log: &Path, since: u64) -> String {
     let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
     splitbrain_results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
@@ -98,27 +103,27 @@ fn last_lines(text: &str) -> Vec<String> {
     shown.into_iter().map(str::to_string).collect()
 }
 
-/// Returns whether a line is neither empty nor a frame of a stack trace.
+/// Returns whether a line is worth showing: it is neither empty nor a stack frame.
 fn is_shown(line: &str) -> bool {
     let line = line.trim_start();
     !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
 }
 
-/// Returns the line that most likely explains a failure. After an exception, programs often log a general
-/// error that is the same for every cause.
+/// Returns the line that most likely explains a failure. We prefer an exception, because programs
+/// often follow it with a generic error that is the same for every cause.
 fn most_telling(lines: &[String]) -> Option<&String> {
     let exception = lines.iter().rfind(|line| is_exception(line));
     exception.or_else(|| lines.iter().rfind(|line| is_error(line))).or(lines.last())
 }
 
-/// Returns whether a line begins with the name of an exception, as Java and Python print it.
+/// Returns whether a line starts with an exception name, as Java and Python print it.
 fn is_exception(line: &str) -> bool {
     let line = line.strip_prefix("Caused by: ").unwrap_or(line);
     let name = line.split_once(": ").map_or(line, |(name, _)| name);
     !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
 }
 
-/// The end of a node's logs.
+/// The last lines from a node's logs.
 #[derive(Clone, Debug)]
 pub struct LogTail {
     /// The line that most likely explains a failure.
@@ -128,9 +133,9 @@ pub struct LogTail {
 }
 
 impl LogTail {
-    /// Reads the logs in a node's directory. Many programs log to standard output and only warn on
-    /// standard error, so neither is enough.
-    /// `since` has the offsets at which the latest process began.
+    /// Reads both logs in a node's directory. We need both, since many programs log to standard
+    /// output and only print warnings to standard error. `since` holds the log offsets at which the
+    /// latest process started.
     pub fn read(directory: &Path, since: [u64; 2]) -> LogTail {
         let texts = [0, 1].map(|index| output_since(&directory.join(LOGS[index]), since[index]));
         let stdout = last_lines(&texts[0]);
@@ -143,7 +148,7 @@ impl LogTail {
         LogTail { error_line, quoted }
     }
 
-    /// Describes a failure of the node. `note` goes between `summary` and the quoted lines.
+    /// Describes a node failure. `note` goes between `summary` and the quoted lines.
     pub fn failure(self, summary: String, note: &str) -> TargetFailure {
         TargetFailure {
             summary,
@@ -153,7 +158,7 @@ impl LogTail {
     }
 }
 
-/// Quotes the last lines of those logs of a node that are not empty. The help names their files.
+/// Quotes the last lines from a node's non-empty logs. The help text points to their files.
 fn quote_logs(directory: &Path, stdout: &[String], stderr: &[String]) -> Diagnostic {
     let [stdout_name, stderr_name] = LOGS;
     let see = |path: &Path| format!("see {}", path.display());
@@ -169,7 +174,7 @@ fn quote_logs(directory: &Path, stdout: &[String], stderr: &[String]) -> Diagnos
     }
 }
 
-/// Returns the last `limit` bytes of a file.
+/// Returns a file's last `limit` bytes.
 pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
     let mut file = nofollow::open(log, Access::Read)?;
     let length = file.metadata()?.len();
@@ -179,7 +184,7 @@ pub fn tail(log: &Path, limit: u64) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns whether the last 16 MiB of a log in a node's `directory` contain `text`.
+/// Returns whether `text` appears in the last 16 MiB of either log in a node's `directory`.
 pub fn contains(directory: &Path, text: &str) -> bool {
     let logs = LOGS.map(|log| tail(&directory.join(log), 16 << 20));
     logs.iter().flatten().any(|log| log.contains(text))

@@ -1,9 +1,14 @@
 //! The boundary between a cluster and the place where its nodes run.
 //!
-//! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No path,
-//! `/proc` entry or closure crosses it, and every call is async, so a host may be remote.
+//! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No
+//! path, `/proc` entry or closure crosses this boundary, and every call is async, so a host may be
+//! remote.
 //!
-//! This directory has the trait, the hosts, and the types that they share.
+//! For example, to pause n1, the cluster calls `signal` with `Signal::Pause`. The local host sends
+//! SIGSTOP itself, the SSH, Compose and Kubernetes hosts ask their agents, and the external host
+//! runs the target's `pause` command.
+//!
+//! This directory contains the trait, the hosts, and the types they share.
 
 pub(crate) mod breakpoints;
 pub mod compose;
@@ -35,17 +40,18 @@ pub use sample::ProcessSample;
 use splitbrain_results::secret;
 use splitbrain_targets::{Target, Topology};
 
-/// The time between two checks while waiting for a node to change its state.
+/// How often we poll while waiting for a node to change state.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Returns the nodes to which a load balancer now sends new connections.
+/// Returns the nodes that a load balancer currently sends new connections to.
 pub type Balancer = Box<dyn Fn() -> Vec<NodeId> + Send + Sync>;
 
-/// The machines that run a cluster. Here a "node" is anything that the description starts: a member, a
+/// The machines that run a cluster. Here a "node" is anything that the target starts: a member, a
 /// spare, a sidecar or a service.
 #[async_trait]
 pub trait Host: Send + Sync {
-    /// Returns whether the nodes are the run's own: started by it, watched for exits, and killed at its end.
+    /// Returns whether the run owns the nodes: it starts them, watches for their exits, and kills
+    /// them at the end.
     fn owns_nodes(&self) -> bool;
 
     /// Returns whether the nodes run on a file layer that injects disk faults.
@@ -54,11 +60,12 @@ pub trait Host: Send + Sync {
     /// Starts a node, with the target's own program unless a replacement is given.
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()>;
 
-    /// Signals all processes of a node, and waits a bounded time for the effect.
+    /// Signals all of a node's processes, and waits a bounded time for the signal to take effect.
     ///
     /// # Errors
     ///
-    /// [`TargetFailure`](splitbrain_record::TargetFailure) if a node that has exited is paused or resumed.
+    /// [`TargetFailure`](splitbrain_record::TargetFailure) if we pause or resume a node that has
+    /// exited.
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()>;
 
     /// Forbids or allows all file writes by a node's main process, if there is one.
@@ -67,22 +74,23 @@ pub trait Host: Send + Sync {
     /// Returns a node's main process, if it is alive and visible.
     async fn main_process(&self, node: NodeId) -> Option<ProcessInfo>;
 
-    /// Returns all live processes of a node.
+    /// Returns all of a node's live processes.
     async fn processes(&self, node: NodeId) -> Vec<ProcessInfo>;
 
-    /// Returns the exit status of a node's latest main process, waiting at most `timeout` for it.
+    /// Returns the exit status for a node's latest main process, waiting at most `timeout` for it
+    /// to exit.
     async fn exit_status(&self, node: NodeId, timeout: Duration) -> Option<ExitStatus>;
 
     /// Returns the executable that a node's main process runs.
     async fn program(&self, node: NodeId) -> Option<Program>;
 
-    /// Passes a call to the tracer of a node, and returns its result as JSON. The node must have
+    /// Passes a call to a node's tracer, and returns the result as JSON. The node must have
     /// [`Instrument::Tracer`].
     async fn trace(&self, node: NodeId, _call: TraceCall) -> anyhow::Result<serde_json::Value> {
         anyhow::bail!("{node} cannot be traced")
     }
 
-    /// Runs a command that concerns a node, and returns its exit code and output.
+    /// Runs a command for a node, and returns its exit code and output.
     async fn run(
         &self,
         node: NodeId,
@@ -90,8 +98,8 @@ pub trait Host: Send + Sync {
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)>;
 
-    /// Sets or removes a command line that runs for a node when the run ends, even by SIGKILL of the
-    /// harness or a lost connection. Replaces the node's previous command.
+    /// Sets or removes a node's cleanup command, replacing any previous one. It runs when the run
+    /// ends, even if the harness is killed with SIGKILL or the connection is lost.
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()>;
 
     /// Returns the breakpoints on system calls, if this host can intercept them.
@@ -99,12 +107,12 @@ pub trait Host: Send + Sync {
         None
     }
 
-    /// Returns the containers of the nodes, if commands can run in them.
+    /// Returns the nodes' containers, if commands can run in them.
     fn containers(&self) -> Option<&dyn Containers> {
         None
     }
 
-    /// Returns the files of the nodes.
+    /// Returns the nodes' files.
     fn files(&self) -> &dyn NodeFiles;
 
     /// Returns the load balancer that clients follow, if there is one.
@@ -116,13 +124,15 @@ pub trait Host: Send + Sync {
     ///
     /// # Errors
     ///
-    /// If the host lost control of its nodes, so that the run says nothing about the store.
+    /// If the host lost control of its nodes. The run then tells us nothing about the store.
     async fn shutdown(&self) -> anyhow::Result<()>;
 
-    /// Releases the machines after [`Host::shutdown`], once no connection leads to them any more.
+    /// Releases the machines. Call this after [`Host::shutdown`], once all connections to them are
+    /// closed.
     async fn disconnect(&self) {}
 
-    /// Waits until a machine with nodes or an instrument is gone or unusable, and returns the error to report.
+    /// Waits until a node's machine or an instrument is lost or unusable, and returns the error to
+    /// report.
     async fn fails(&self) -> anyhow::Error {
         std::future::pending().await
     }
@@ -131,13 +141,15 @@ pub trait Host: Send + Sync {
 /// Containers that hold the user's commands.
 #[async_trait]
 pub trait Containers: Send + Sync {
-    /// Returns the executable files in a directory of a running container and in its subdirectories.
+    /// Returns the executable files in a directory and its subdirectories, inside a running
+    /// container.
     async fn programs(&self, process: NodeId, directory: &Path) -> anyhow::Result<Vec<PathBuf>>;
 
-    /// Changes execution `number` of a command so that it runs in a container.
+    /// Rewrites a command's invocation so that it runs in a container, as execution `number`.
     fn wrap(&self, process: NodeId, number: u32, invocation: &mut Invocation);
 
-    /// Signals the processes of an execution, or all processes in the container for `None`.
+    /// Signals an execution's processes, or all processes in the container if `execution` is
+    /// `None`.
     async fn signal(
         &self,
         process: NodeId,
@@ -161,7 +173,7 @@ pub(super) async fn run_line(
     Ok((code, secret::masked(&output)))
 }
 
-/// Replaces `{pid}` in a command line with the ID of a node's main process.
+/// Replaces `{pid}` in a command line with the node's main process ID.
 pub(super) async fn with_pid(host: &dyn Host, node: NodeId, line: &str) -> String {
     let pid = host.main_process(node).await.map_or(0, |process| process.pid);
     line.replace("{pid}", &pid.to_string())
@@ -187,11 +199,12 @@ pub(super) async fn run_template(
 pub enum Signal {
     /// SIGKILL.
     Kill,
-    /// The description's stop signal, SIGTERM by default. It is not an error if the node keeps running.
+    /// The target's stop signal, SIGTERM by default. It is not an error if the node keeps running.
     Terminate,
     /// SIGSTOP.
     Pause,
-    /// SIGSTOP to some of its processes, without waiting for them. The node does not count as paused.
+    /// SIGSTOP to some of the node's processes, without waiting for them. The node doesn't count as
+    /// paused.
     PauseSome(ProcessSample),
     /// SIGCONT.
     Resume,
@@ -204,28 +217,28 @@ pub enum Instrument {
     Disk,
     /// A file layer that records all changes, for crash images.
     Recording,
-    /// A tracer, which gives it false clocks and can set breakpoints in it.
+    /// A tracer, which can give the node false clocks and set breakpoints in it.
     Tracer,
     /// A filter that stops these system calls at breakpoints.
     Calls(breakpoints::FileCall),
 }
 
-/// A live process, as the kernel of its host reports it.
+/// A live process, as reported by its host's kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessInfo {
     /// The process ID on its host.
     pub pid: u32,
-    /// The start time in the host's own unit. It tells apart processes that had the same ID.
+    /// The start time, in the host's own unit. This distinguishes processes that had the same PID.
     pub started: u64,
     /// Whether the process is stopped.
     pub is_stopped: bool,
-    /// Whether its file size limit allows any write.
+    /// Whether the process's file size limit allows it to write at all.
     pub may_write_files: bool,
 }
 
 impl ProcessInfo {
-    /// Returns whether a user's command reported the process, and no kernel. Then `pid` is 0, and
-    /// `started` is a hash of the command's output.
+    /// Returns whether this information came from a user's command rather than a kernel. If so,
+    /// `pid` is 0 and `started` is a hash of the command's output.
     pub fn is_from_command(&self) -> bool {
         self.pid == 0
     }
@@ -254,22 +267,22 @@ impl fmt::Display for Replacement {
     }
 }
 
-/// The executable of a running process.
+/// A running process's executable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
-    /// Its path on the host, for display.
+    /// The executable's path on the host, for display.
     pub path: String,
-    /// The SHA-256 of its contents, in hexadecimal.
+    /// The executable's SHA-256 hash, in hexadecimal.
     pub sha256: String,
 }
 
-/// The way in which a process exited.
+/// How a process exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExitStatus {
-    /// It returned this exit code.
+    /// The process returned this exit code.
     Code(i32),
-    /// It died from the signal with this number.
+    /// The process was killed by the signal with this number.
     Signal(i32),
 }
 

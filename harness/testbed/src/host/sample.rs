@@ -1,21 +1,21 @@
-//! A random choice among the processes of a node, made without knowing them.
+//! Chooses a random subset of a node's processes, without having to list them first.
 
 use rand::RngExt as _;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Percent;
 use splitbrain_history::seed::Seed;
 
-/// A set that has each process with the same probability, independently of the others.
+/// A random set of processes. Each process is included independently, with the same probability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSample {
-    /// The chance of each process.
+    /// The chance that a process is included.
     pub probability: Percent,
-    /// With the same seed, the same process IDs are chosen.
+    /// The same seed always chooses the same PIDs.
     pub seed: Seed,
 }
 
 impl ProcessSample {
-    /// Returns whether the process with this ID on its host is chosen.
+    /// Returns whether the process with this PID on its host is in the sample.
     pub fn contains(self, pid: u32) -> bool {
         self.seed.stream(&pid.to_string()).random_bool(self.probability.fraction())
     }

@@ -1,9 +1,11 @@
-//! Allocates a loopback address for a run, and ports on it.
+//! Allocates a loopback address for a run, and ports on that address.
 //!
-//! Linux treats all of 127.0.0.0/8 as local. Each run picks a random address there and locks it by
-//! listening on a fixed port, so a second harness that picks the same one tries again. Ports lie
-//! outside the kernel's ephemeral range, where an outgoing connection could take one first or
-//! connect to itself.
+//! Linux treats all of 127.0.0.0/8 as local, so each run can have its own address. For example, a
+//! run picks 127.41.7.203 at random, and locks it by listening on port 17170 there. If a second
+//! harness picks the same address, its bind fails and it tries another.
+//!
+//! We allocate ports outside the kernel's ephemeral range. Inside it, an outgoing connection could
+//! take the port first, or connect to itself.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -19,7 +21,7 @@ use super::sandbox;
 /// range.
 const GUARD_PORT: u16 = 17_170;
 
-/// How many addresses are tried. With sixteen million to choose from, repeated failures are not
+/// How many addresses we try. With sixteen million to choose from, this many failures can't be
 /// collisions.
 const ATTEMPTS: usize = 64;
 
@@ -39,15 +41,15 @@ pub enum AddressError {
     NoAddress {
         /// The last address tried.
         last: Ipv4Addr,
-        /// The last error of bind(2).
+        /// The last error from bind(2).
         source: io::Error,
     },
-    /// A given address is locked already.
+    /// The requested address is already locked.
     #[error("lock the loopback address {ip}: {source}")]
     InUse {
         /// The address.
         ip: Ipv4Addr,
-        /// The error of bind(2).
+        /// The error from bind(2).
         source: io::Error,
     },
     /// The kernel's ephemeral range leaves too few ports.
@@ -60,16 +62,16 @@ pub enum AddressError {
         /// The kernel's ephemeral range.
         ephemeral: RangeInclusive<u16>,
     },
-    /// All ports of the run are in use.
+    /// All of the run's ports are in use.
     #[error("find a port for {what} on {ip}: all ports from {first} to {last} are in use")]
     NoPort {
-        /// The purpose of the port.
+        /// What the port was for.
         what: String,
         /// The run's address.
         ip: Ipv4Addr,
-        /// First port of the run.
+        /// The run's first port.
         first: u16,
-        /// Last port of the run.
+        /// The run's last port.
         last: u16,
     },
     /// The kernel's settings or its random source could not be read.
@@ -98,7 +100,7 @@ impl RunAddress {
         RunAddress::locked(ip, guard)
     }
 
-    /// Locks the address that the harness has picked on another machine.
+    /// Locks a given address, which the harness picked on another machine.
     pub fn at(ip: Ipv4Addr) -> Result<RunAddress, AddressError> {
         let guard = TcpListener::bind((ip, GUARD_PORT));
         RunAddress::locked(ip, guard.map_err(|source| AddressError::InUse { ip, source })?)
@@ -117,8 +119,8 @@ impl RunAddress {
         self.ip
     }
 
-    /// Allocates a port at `host`, or at the run's own address for `None`. No lock protects another
-    /// host address from other harnesses, so its port is pseudo-random.
+    /// Allocates a port on `host`, or on the run's own address if `host` is `None`. We hold no lock
+    /// on any other address, so there we pick a pseudo-random port to avoid other harnesses.
     pub fn port_at(
         &self,
         host: Option<Ipv4Addr>,
@@ -139,8 +141,8 @@ impl RunAddress {
         Err(self.no_port(what, host))
     }
 
-    /// Allocates a port on which no process listens, and never the same one twice. `what` names its
-    /// purpose in the error message.
+    /// Allocates a port that no process listens on. Never returns the same port twice. `what`
+    /// describes the port's purpose in the error message.
     pub fn port(&self, what: impl Into<String>) -> Result<SocketAddr, AddressError> {
         let what = what.into();
         let mut next = self.next_port.lock();
@@ -161,9 +163,9 @@ impl RunAddress {
     }
 }
 
-/// Fails if a process listens at the address. The probe never listens itself: a reader of
-/// `/proc/<pid>/fd` can keep the socket open a moment longer, and a listener would then block the
-/// next user of the port.
+/// Fails if a process listens on the address. We only bind, and never listen: anyone reading
+/// `/proc/<pid>/fd` can keep our socket open a moment longer, and a listening socket would then
+/// block the port's next user.
 fn probe(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -190,7 +192,7 @@ fn lock_an_address() -> Result<(Ipv4Addr, TcpListener), AddressError> {
     }
 }
 
-/// Picks a random address. It ignores the run's seed, because two runs with one seed must not
+/// Picks a random address. We ignore the run's seed, because two runs with the same seed must not
 /// collide. The second octet is never 0, which avoids the usual services on 127.0.x.y.
 fn random_address() -> Result<Ipv4Addr, AddressError> {
     const SOURCE: &str = "/dev/urandom";
@@ -213,8 +215,8 @@ pub(crate) fn ephemeral_range() -> Result<RangeInclusive<u16>, AddressError> {
     }
 }
 
-/// Returns the larger of the ranges below and above the ephemeral range. Ports under 10000 are left
-/// to well-known services.
+/// Returns the ports below or above the ephemeral range, whichever are more. Ports under 10000 are
+/// left to well-known services.
 fn usable_ports(ephemeral: &RangeInclusive<u16>) -> Result<RangeInclusive<u16>, AddressError> {
     let below = 10_000..=ephemeral.start().saturating_sub(1);
     let above = match ephemeral.end().checked_add(1) {

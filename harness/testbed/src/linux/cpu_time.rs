@@ -31,8 +31,8 @@ impl CpuTime {
         Some(CpuTime { busy: cpu.user + cpu.nice + cpu.system + other, idle, ours })
     }
 
-    /// Returns the busy share, from 0 to 1, of the machine or of the `processors` that we may use, whichever
-    /// is higher. `elapsed` is the time since `earlier`.
+    /// Returns how busy the CPUs were, from 0 to 1: either the whole machine's load or our own use
+    /// of our `processors`, whichever is higher. `elapsed` is the time since `earlier`.
     pub fn busy_share_since(&self, earlier: CpuTime, elapsed: Duration, processors: u32) -> f64 {
         let busy = self.busy.saturating_sub(earlier.busy);
         let of_machine =

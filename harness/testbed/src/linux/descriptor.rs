@@ -1,4 +1,4 @@
-//! Passes a file descriptor to another process over a Unix socket (`SCM_RIGHTS` of unix(7)).
+//! Passes a file descriptor to another process over a Unix socket (`SCM_RIGHTS` in unix(7)).
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -20,14 +20,14 @@ pub(crate) fn send(socket: &UnixStream, descriptor: BorrowedFd<'_>) -> io::Resul
     Ok(())
 }
 
-/// Blocks until the other end has called [`send`], or has closed the socket, which is an error.
+/// Blocks until the other end calls [`send`]. Fails if it closes the socket instead.
 pub(crate) fn receive(socket: &UnixStream) -> io::Result<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let received =
         recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
     if received.flags.contains(ReturnFlags::CTRUNC) {
-        // The kernel drops a descriptor for which this process has no room.
+        // The kernel drops the descriptor if this process has too many open files.
         return Err(rustix::io::Errno::MFILE.into());
     }
 

@@ -1,4 +1,4 @@
-//! Configures the network interfaces of the current namespace by rtnetlink(7), as ip(8) would.
+//! Configures the current namespace's network interfaces over rtnetlink(7), as ip(8) would.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -24,8 +24,9 @@ use super::netlink::Netlink;
 /// An Ethernet address.
 pub(crate) type Mac = [u8; 6];
 
-/// The largest frame that TCP hands to a new interface. A switch delays and drops whole frames, so smaller
-/// ones make `bandwidth` and `packet` finer, and larger ones are faster.
+/// The largest frame that TCP hands to a new interface. The switch delays and drops whole frames,
+/// so smaller frames make the `bandwidth` and `packet` faults more precise, while larger frames are
+/// faster.
 const SEGMENTATION_MAX: u32 = 16 << 10;
 
 /// A network interface with a fixed name and index.
@@ -75,7 +76,8 @@ impl Interface {
         request(RouteNetlinkMessage::SetLink(message), 0)
     }
 
-    /// `sysctl net.ipv4.conf.NAME.route_localnet=1`. Containers mount `/proc/sys` read-only.
+    /// `sysctl net.ipv4.conf.NAME.route_localnet=1`. We use netlink because containers mount
+    /// `/proc/sys` read-only.
     pub(crate) fn route_localnet(self) -> io::Result<()> {
         let mut settings = InetDevConf::default();
         settings.route_localnet = 1;

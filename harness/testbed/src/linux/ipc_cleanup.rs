@@ -1,9 +1,9 @@
 //! Removes the shared memory that a killed process leaves behind.
 //!
-//! Databases create System V segments to keep two servers off the same data, and remove them only on an
-//! orderly exit. The reaper does it instead, because it outlives a killed harness.
+//! Databases create System V segments to keep two servers off the same data, and only remove them
+//! on an orderly exit. So the reaper removes them instead, since it outlives even a killed harness.
 //!
-//! Process IDs are reused, so objects that are older than the process are left alone.
+//! PIDs are reused, so we leave a segment alone if it is older than the process.
 
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,11 +12,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// exceeds 16 bits.
 const SEGMENTS: &str = "/proc/sysvipc/shm";
 
-/// The error of the objects' timestamps. The kernel's clock is coarse, and segments have whole
-/// seconds.
+/// How far off a segment's timestamp can be. The kernel's clock is coarse, and the timestamps are
+/// whole seconds.
 const STAMP_ERROR: Duration = Duration::from_millis(1100);
 
-/// Removes the unattached segments of these processes. Each comes with a time before its start.
+/// Removes the unattached segments that these processes created. Each PID comes with a time from
+/// before the process started.
 pub(crate) fn remove_segments(creators: &[(u32, SystemTime)]) {
     let table = std::fs::read_to_string(SEGMENTS).unwrap_or_default();
     for segment in unused_segments(&table, creators) {
@@ -24,7 +25,8 @@ pub(crate) fn remove_segments(creators: &[(u32, SystemTime)]) {
     }
 }
 
-/// Returns the IDs of the segments in `table` that one of `creators` has created, and no process uses.
+/// Returns the IDs for the segments in `table` that one of `creators` created and that no process
+/// is using.
 fn unused_segments<'t>(table: &'t str, creators: &[(u32, SystemTime)]) -> Vec<&'t str> {
     let mut unused = Vec::new();
     for segment in table.lines().filter_map(parse_segment) {
@@ -38,10 +40,10 @@ fn unused_segments<'t>(table: &'t str, creators: &[(u32, SystemTime)]) -> Vec<&'
     unused
 }
 
-/// A row of [`SEGMENTS`].
+/// A row in [`SEGMENTS`].
 struct Segment<'t> {
     id: &'t str,
-    /// The ID of the process that has created it.
+    /// The PID that created the segment.
     creator: u32,
     is_attached: bool,
     created: SystemTime,

@@ -7,17 +7,18 @@ use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
 use super::process_table;
 
-/// Raises this process's limit on open files to the hard limit, and returns it; `None` is unlimited.
+/// Raises this process's open file limit to the hard limit, and returns the new limit (`None` if
+/// unlimited).
 ///
-/// The usual soft limit of 1,024 protects programs that use select(2), which the harness does not. Nodes
-/// keep the original limit, because the reaper, their parent, starts before this is called.
+/// The usual soft limit of 1,024 protects programs that use select(2), which the harness doesn't.
+/// Nodes keep the original limit, because their parent, the reaper, starts before this is called.
 pub fn raise_open_files() -> io::Result<Option<u64>> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
     Ok(maximum)
 }
 
-/// Sets the soft `RLIMIT_FSIZE` of a process to 0, or back to its hard limit. Needs no privilege.
+/// Sets a process's soft `RLIMIT_FSIZE` to 0, or back to its hard limit. Needs no privileges.
 ///
 /// # Errors
 ///
@@ -31,7 +32,8 @@ pub fn set_file_size(pid: u32, limited: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the soft `RLIMIT_FSIZE` of a process in bytes; `None` if it is unlimited or the process is gone.
+/// Returns a process's soft `RLIMIT_FSIZE` in bytes, or `None` if it is unlimited or the process is
+/// gone.
 pub(crate) fn file_size(pid: u32) -> Option<u64> {
     bytes(file_size_limit(pid)?.soft_limit)
 }

@@ -1,12 +1,14 @@
-//! One network namespace per node (network_namespaces(7)). Its only way out is a veth(4) pair, whose
-//! other end is a port of the switch.
+//! Gives each node its own network namespace (network_namespaces(7)). The only way out is a veth(4)
+//! pair, whose other end is a port on our switch.
 //!
-//! A node's address is in 127.0.0.0/8, so that an unprivileged harness can offer its ports on the machine
-//! at the same address. Within the namespace, only 127.0.0.0/16 is local.
+//! A node's address is in 127.0.0.0/8, so that an unprivileged harness can offer the node's ports
+//! at the same address on the machine. Within the namespace, only 127.0.0.0/16 is local. For
+//! example, when n1 connects to n2 at 127.41.7.203, its packets leave through `eth0` and reach the
+//! switch, while its packets to 127.0.0.1 stay inside.
 //!
 //! A helper process stays in the namespace and creates sockets there. It passes them to the harness
-//! over a Unix socket, and the proxies use them like any other. The helper exits when the harness
-//! does, and the namespace disappears with its last process and socket.
+//! over a Unix socket, and the proxies use them like any other socket. The helper exits when the
+//! harness does, and the namespace disappears with its last process and socket.
 
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -32,13 +34,13 @@ use super::address::RunAddress;
 use super::interfaces::{Interface, Mac};
 use super::{descriptor, packet_socket, sandbox};
 
-/// The hidden subcommand of the helper.
+/// The hidden subcommand that runs the helper.
 pub(crate) const COMMAND: &str = "__namespace";
 
 /// The hidden subcommand that starts a program in a helper's namespace.
 pub(crate) const ENTER: &str = "__enter";
 
-/// The option of [`ENTER`] that names a hosts file.
+/// The [`ENTER`] option that names a hosts file.
 const HOSTS_OPTION: &str = "--hosts";
 
 /// The advice to give if the kernel refuses to create a namespace.
@@ -46,16 +48,18 @@ pub(crate) const HELP: &str = "run as root, or let users create namespaces, for 
      `sysctl kernel.unprivileged_userns_clone=1` or `sysctl \
      kernel.apparmor_restrict_unprivileged_userns=0`; `user.max_net_namespaces` must not be 0";
 
-/// The running program, even if its file has been replaced. The launcher of a node is the same program.
+/// The running program, even if its file has been replaced. A node's launcher is the same program.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 
 pub(crate) const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 
-/// The two ends of the veth pair. With equal indices, the kernel would take a second to activate them.
+/// The veth pair's two ends. If their indices were equal, the kernel would take a second to
+/// activate them.
 const NODE_END: Interface = Interface { name: "eth0", index: 100 };
 const SWITCH_END: Interface = Interface { name: "port", index: 101 };
 
-/// Returns why the kernel does not let this user create a namespace, if so. It is tried only once.
+/// Returns why the kernel won't let this user create a namespace, or `None` if it will. We only try
+/// once, and cache the result.
 pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
     static REFUSAL: OnceLock<Option<String>> = OnceLock::new();
     if sandbox::is_entered() {
@@ -87,7 +91,7 @@ impl SocketKind {
         SocketKind::UnixSeqPacket,
     ];
 
-    /// Creates such a socket in the namespace of the calling process.
+    /// Creates this kind of socket in the calling process's namespace.
     pub(crate) fn open(self) -> io::Result<OwnedFd> {
         let flags = SockFlag::SOCK_CLOEXEC;
         Ok(match self {
@@ -110,11 +114,11 @@ impl SocketKind {
     }
 }
 
-/// The network namespace of one node. Cheap to clone; the helper ends with the last clone.
+/// One node's network namespace. Cheap to clone; the helper exits when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Namespace {
     helper: Arc<Helper>,
-    /// A packet socket on the far end of the veth pair.
+    /// A packet socket on the veth pair's far end.
     port: Arc<OwnedFd>,
 }
 
@@ -126,15 +130,15 @@ struct Helper {
     sockets: Mutex<SocketSource>,
 }
 
-/// The number of TCP sockets that are requested before they are needed. On a busy machine, waiting
-/// for the helper would make new connections miss their timeouts.
+/// How many TCP sockets we request in advance. On a busy machine, waiting for the helper would make
+/// new connections time out.
 const PREFETCHED: usize = 8;
 
-/// The connection to the helper, which answers each [`SocketKind`] byte with a socket.
+/// The connection to the helper, which responds to each [`SocketKind`] byte with a socket.
 #[derive(Debug)]
 struct SocketSource {
     stream: UnixStream,
-    /// The TCP sockets that were requested and not yet received.
+    /// How many TCP sockets we have requested but not yet received.
     requested: usize,
 }
 
@@ -147,13 +151,13 @@ impl SocketSource {
         Ok(descriptor::receive(&self.stream)?)
     }
 
-    /// Returns a new socket. TCP sockets are requested [`PREFETCHED`] ahead.
+    /// Returns a new socket. For TCP, we stay [`PREFETCHED`] requests ahead.
     fn take(&mut self, kind: SocketKind) -> io::Result<OwnedFd> {
         if kind == SocketKind::Tcp {
             self.stream.write_all(&vec![kind as u8; PREFETCHED + 1 - self.requested])?;
             self.requested = PREFETCHED;
         } else {
-            // The answers come in order, so the prefetched sockets must be discarded first.
+            // Responses arrive in order, so we must discard the prefetched sockets first.
             for _ in 0..std::mem::take(&mut self.requested) {
                 descriptor::receive(&self.stream).ok();
             }
@@ -165,7 +169,7 @@ impl SocketSource {
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        // The helper may have exited already, but its ID cannot be reused before the wait.
+        // The helper may have exited already, but its PID can't be reused until we wait for it.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -206,7 +210,7 @@ impl Namespace {
         Ok(Namespace { helper: Arc::new(helper), port: Arc::new(port) })
     }
 
-    /// Returns the address of the namespace's node.
+    /// Returns the node's address.
     pub fn address(&self) -> &RunAddress {
         &self.helper.address
     }
@@ -218,17 +222,17 @@ impl Namespace {
         enter.into_iter().chain(argv).collect()
     }
 
-    /// Like [`Namespace::wrap`], and the program sees `hosts` as its `/etc/hosts`.
+    /// Like [`Namespace::wrap`], but the program also sees `hosts` as its `/etc/hosts`.
     pub(crate) fn wrap_with_hosts(&self, hosts: &Path, argv: Vec<String>) -> Vec<String> {
         self.wrap([vec![HOSTS_OPTION.to_string(), hosts.display().to_string()], argv].concat())
     }
 
-    /// Returns the Ethernet address of the namespace's node.
+    /// Returns the node's Ethernet address.
     pub(crate) fn mac(&self) -> Mac {
         mac_of(self.address().ip())
     }
 
-    /// Returns a packet socket that has all frames from and to the node.
+    /// Returns a packet socket that carries all frames to and from the node.
     pub fn port(&self) -> io::Result<OwnedFd> {
         self.port.try_clone()
     }
@@ -250,8 +254,8 @@ impl Namespace {
     }
 }
 
-/// Runs the helper: reads the four bytes of the node's address from standard input, creates a
-/// namespace, and serves sockets until standard input closes.
+/// Runs the helper: reads the node's four-byte address from standard input, creates a namespace,
+/// and serves sockets until standard input closes.
 pub(crate) fn main() -> ExitCode {
     let Ok(harness) = io::stdin().as_fd().try_clone_to_owned() else { return ExitCode::FAILURE };
     let mut harness = UnixStream::from(harness);
@@ -287,7 +291,8 @@ fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     let of_node = File::open("/proc/self/ns/net")?;
 
-    // The node must not see the far end. That gets a second namespace, which its socket keeps alive.
+    // The node must not see the far end, so we put it in a second namespace. Our packet socket
+    // keeps that namespace alive.
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     SWITCH_END
         .add_veth(NODE_END, mac_of(address), of_node.as_fd())
@@ -314,7 +319,7 @@ fn configure(address: Ipv4Addr) -> io::Result<()> {
     NODE_END.add_route(multicast, 4, address)?;
     NODE_END.add_route(Ipv4Addr::BROADCAST, 32, address)?;
 
-    // A machine without IPv6 can still test every store that does not ask for it.
+    // Ignore errors, so that a machine without IPv6 can still test stores that don't need it.
     NODE_END.add_address(ipv6_of(address).into(), 64).ok();
     Ok(())
 }
@@ -338,7 +343,7 @@ fn serve(harness: &mut UnixStream, port: OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Execs a program in the namespace of a helper. `args` are the helper's ID, the program and its
+/// Execs a program in a helper's namespace. `args` are the helper's PID, the program and its
 /// arguments.
 pub(crate) fn enter(args: Vec<OsString>) -> ExitCode {
     let error = match exec_in_namespace(args) {
@@ -372,7 +377,7 @@ fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
     }
     setns(network, CloneFlags::CLONE_NEWNET).context("cannot enter a network namespace")?;
 
-    // Some containers forbid mounts. A program that uses addresses works all the same.
+    // Some containers forbid mounts. Only warn, since a program that uses IP addresses still works.
     if let Some(Err(error)) = hosts.map(|hosts| replace_hosts(hosts.as_ref())) {
         writeln!(io::stderr(), "splitbrain: host names such as n1 are unavailable: {error}")?;
     }

@@ -9,10 +9,10 @@ use netlink_packet_core::{
 };
 use rustix::io::retry_on_intr;
 
-/// The most that the kernel returns in one read.
+/// The most bytes that the kernel returns in one read.
 const REPLY_MAX: usize = 32 << 10;
 
-/// A netlink socket. It concerns the network namespace in which it was created.
+/// A netlink socket. It acts on the network namespace in which it was created.
 pub(crate) struct Netlink {
     socket: OwnedFd,
     buffer: Vec<u8>,
@@ -23,8 +23,9 @@ impl Netlink {
         Netlink { socket, buffer: vec![0; REPLY_MAX] }
     }
 
-    /// Sends a request to the kernel, and returns the messages of its reply (netlink(7)). A request that
-    /// changes something needs the flag `NLM_F_ACK`, or it gets no reply on success and this blocks.
+    /// Sends a request to the kernel, and returns the messages in its reply (netlink(7)). A request
+    /// that changes something needs the `NLM_F_ACK` flag. Otherwise it gets no reply on success,
+    /// and this blocks.
     pub(crate) fn request<M>(&mut self, message: M, flags: u16) -> io::Result<Vec<M>>
     where
         M: NetlinkSerializable + NetlinkDeserializable,
@@ -54,7 +55,7 @@ impl Netlink {
                 }
             }
 
-            // Only the reply to a dump, which lists a whole table, takes more than one read.
+            // Only a dump, which lists a whole table, needs more than one read.
             let is_dump = flags & NLM_F_DUMP == NLM_F_DUMP;
             if !is_dump {
                 return Ok(messages);

@@ -7,11 +7,11 @@ use nix::sys::socket::sockopt::{RcvBuf, RcvBufForce};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, bind, setsockopt, socket};
 use nix::{libc, setsockopt_impl, sockopt_impl};
 
-/// The size of `struct virtio_net_hdr`, which precedes each frame. It carries the checksum and the
-/// segmentation that the kernel has left to the device.
+/// The size of `struct virtio_net_hdr`, which precedes each frame. It describes the checksum and
+/// segmentation work that the kernel has left to the device.
 pub(crate) const OFFLOAD_HEADER: usize = 10;
 
-/// The size asked for the receive buffer. Without privileges, `net.core.rmem_max` limits it.
+/// The receive buffer size that we ask for. Without privileges, `net.core.rmem_max` limits it.
 const RECEIVE_BUFFER: usize = 16 << 20;
 
 sockopt_impl!(
@@ -23,7 +23,7 @@ sockopt_impl!(
     bool
 );
 
-/// Opens a non-blocking packet socket on an interface of the current namespace.
+/// Opens a non-blocking packet socket on an interface in the current namespace.
 pub(crate) fn open(interface: &str) -> io::Result<OwnedFd> {
     let mut entries = nix::ifaddrs::getifaddrs()?.filter(|entry| entry.interface_name == interface);
     let address = entries.find_map(|entry| entry.address?.as_link_addr().copied());

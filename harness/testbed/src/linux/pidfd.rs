@@ -1,4 +1,4 @@
-//! The exit status of a process that is not our child, through a pidfd (pidfd_open(2)).
+//! Gets the exit status for a process that isn't our child, using a pidfd (pidfd_open(2)).
 #![expect(unsafe_code, reason = "neither nix nor rustix wraps the ioctl PIDFD_GET_INFO")]
 
 use std::os::fd::{AsRawFd as _, OwnedFd};
@@ -8,10 +8,10 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use crate::host::ExitStatus;
 
-/// `PIDFD_GET_INFO` of linux/pidfd.h, for the first version of its structure.
+/// `PIDFD_GET_INFO` from linux/pidfd.h, for the first version of its structure.
 const GET_INFO: u32 = 0xc040_ff0b;
 
-/// `PIDFD_INFO_EXIT` of linux/pidfd.h.
+/// `PIDFD_INFO_EXIT` from linux/pidfd.h.
 const INFO_EXIT: u64 = 1 << 3;
 
 /// The first version of `struct pidfd_info`.
@@ -24,7 +24,7 @@ struct Info {
     wait_status: i32,
 }
 
-/// A handle that keeps the exit status of a process available after its parent has reaped it.
+/// A handle that keeps a process's exit status available after its parent has reaped it.
 pub(crate) struct Pidfd(OwnedFd);
 
 impl Pidfd {
@@ -33,7 +33,8 @@ impl Pidfd {
         pidfd_open(Pid::from_raw(pid as i32)?, PidfdFlags::empty()).ok().map(Pidfd)
     }
 
-    /// Returns `None` until the process is reaped, and always before Linux 6.15.
+    /// Returns the exit status once the process has been reaped. Always returns `None` before Linux
+    /// 6.15.
     pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
         let mut info = Info { mask: INFO_EXIT, ..Info::default() };
         // SAFETY: this request reads and writes the 64 bytes of one `Info`.
@@ -42,7 +43,7 @@ impl Pidfd {
     }
 }
 
-/// Decodes a status of wait(2).
+/// Decodes a wait(2) status.
 pub(crate) fn decode(wait_status: i32) -> ExitStatus {
     if libc::WIFSIGNALED(wait_status) {
         ExitStatus::Signal(libc::WTERMSIG(wait_status))

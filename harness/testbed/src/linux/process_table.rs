@@ -1,7 +1,10 @@
 //! The kernel's process table, read from `/proc`.
 //!
-//! It finds all processes of a node, even those that have left its process group. Reading the table takes
-//! some milliseconds on a busy machine, so no hot path does it.
+//! We use it to find all of a node's processes, even those that have left its process group. For
+//! example, a start script may fork a daemon, which calls setsid(2) and is orphaned. The daemon
+//! still has the node's directory in `SPLITBRAIN_FOLDER`, so we know which node it belongs to.
+//!
+//! Reading the table takes a few milliseconds on a busy machine, so we never do it on a hot path.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -17,29 +20,30 @@ use procfs::process::{Process, Status};
 use super::limits;
 use crate::host::ProcessInfo;
 
-/// The environment variable that holds a node's directory in all of its processes. A workload's commands
-/// have it too. It is empty in other commands and in drivers.
+/// The environment variable that holds a node's directory, in all of the node's processes. A
+/// workload's commands have it too. It is empty in other commands and in drivers.
 pub(crate) const DIRECTORY_VARIABLE: &str = "SPLITBRAIN_FOLDER";
 
-/// The fields of `/proc/<pid>/stat` that the harness uses.
+/// The `/proc/<pid>/stat` fields that the harness uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessStat {
     /// The process ID.
     pub pid: u32,
-    /// The ID of the parent process.
+    /// The parent's process ID.
     pub parent: u32,
-    /// The ID of the process group.
+    /// The process group ID.
     pub group: u32,
     /// The state letter: `R`, `S`, `T` for stopped, `Z` for a zombie, and so on.
     pub state: char,
-    /// The start time in clock ticks since boot. It tells apart processes that had the same ID.
+    /// The start time in clock ticks since boot. This distinguishes processes that had the same
+    /// PID.
     pub started: u64,
-    /// The CPU time in clock ticks, including that of reaped children.
+    /// The CPU time in clock ticks, including time used by reaped children.
     pub ticks: u64,
 }
 
 impl ProcessStat {
-    /// Reads the state of one process; `None` if it does not exist.
+    /// Reads one process's state; `None` if it does not exist.
     pub fn read(pid: u32) -> Option<ProcessStat> {
         ProcessStat::from_process(&open(pid)?)
     }
@@ -47,7 +51,8 @@ impl ProcessStat {
     fn from_process(process: &Process) -> Option<ProcessStat> {
         let stat = process.stat().ok()?;
 
-        // The first thread may exit before the others, and then stays as a zombie.
+        // The first thread may exit before the others. It then looks like a zombie, though the
+        // process is alive.
         let state = if stat.state == 'Z' && stat.num_threads > 1 {
             state_of_live_thread(process).unwrap_or(stat.state)
         } else {
@@ -65,7 +70,8 @@ impl ProcessStat {
     }
 
     /// Returns whether the process cannot execute another instruction: it is stopped, dead, or in a
-    /// system call with SIGSTOP pending. A vfork(2) parent stays there while its child is stopped.
+    /// system call with SIGSTOP pending. The last case covers a vfork(2) parent, which stays in the
+    /// call while its child is stopped.
     pub fn is_stopped(&self) -> bool {
         let stops_next = |status: Status| {
             status.state.starts_with('T') || contains(status.shdpnd, Signal::SIGSTOP)
@@ -105,12 +111,12 @@ impl ProcessStat {
     }
 }
 
-/// Opens the `/proc` directory of a process.
+/// Opens a process's `/proc` directory.
 pub(crate) fn open(pid: u32) -> Option<Process> {
     Process::new(pid as i32).ok()
 }
 
-/// Returns the state letter of the first thread of a process that has not exited.
+/// Returns the state letter for a process's first live thread.
 fn state_of_live_thread(process: &Process) -> Option<char> {
     let threads = process.tasks().ok()?.flatten();
     let mut states = threads.filter_map(|thread| Some(thread.stat().ok()?.state));
@@ -125,9 +131,10 @@ fn contains(mask: u64, signal: Signal) -> bool {
     mask >> (signal as i32 - 1) & 1 == 1
 }
 
-/// Returns the inodes of a process's sockets; none if access is denied.
+/// Returns the inodes of a process's sockets, or nothing if access is denied.
 ///
-/// The proxies call this for every connection, and `procfs` would also stat every descriptor.
+/// The proxies call this for every connection, so we avoid `procfs`, which would also stat every
+/// descriptor.
 pub(crate) fn sockets(pid: u32) -> impl Iterator<Item = u32> {
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     descriptors.filter_map(|descriptor| {
@@ -141,10 +148,10 @@ pub(crate) fn holds(pid: u32, inode: u32) -> bool {
     sockets(pid).any(|held| held == inode)
 }
 
-/// Returns the oldest visible process that listens at an address.
+/// Returns the oldest visible process that listens on an address.
 ///
-/// The user's commands may kill the result, so a local wildcard listener is never taken for a node on
-/// another machine.
+/// The user's commands may kill this process, so we must never mistake a local wildcard listener
+/// for a node on another machine.
 pub(crate) fn listening_at(address: SocketAddr) -> Option<ProcessStat> {
     let is_local = UdpSocket::bind((address.ip(), 0)).is_ok();
     let table = [procfs::net::tcp(), procfs::net::tcp6()].into_iter().flatten().flatten();
@@ -163,26 +170,27 @@ pub(crate) fn listening_at(address: SocketAddr) -> Option<ProcessStat> {
         .find(|process| inodes.iter().any(|inode| holds(process.pid, *inode as u32)))
 }
 
-/// The main process of a node, with the data needed to recognize its daemons. A daemon leaves both its
+/// A node's main process, with what we need to recognize its daemons. A daemon leaves both its
 /// parent and its process group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Root {
-    /// The ID of the main process and of its process group.
+    /// The main process's ID, which is also its process group ID.
     pub pid: u32,
     /// The node's own working directory.
     pub directory: PathBuf,
-    /// The process that inherits orphans. Without it, only descendants and the process group are found.
+    /// The process that inherits orphans. Without it, we only find descendants and the process
+    /// group.
     pub reaper: Option<u32>,
 }
 
 impl Root {
-    /// Returns the root of a process that has no directory of its own.
+    /// Returns the root for a process that has no directory of its own.
     pub fn alone(pid: u32) -> Root {
         Root { pid, directory: PathBuf::new(), reaper: None }
     }
 
-    /// Returns whether an orphan belongs to this node: by its environment or, if it has cleared that, by
-    /// its working directory.
+    /// Returns whether an orphan belongs to this node. We go by its environment, or by its working
+    /// directory if it has cleared its environment.
     pub(crate) fn includes_orphan(&self, pid: u32) -> bool {
         let Some(process) = open(pid) else { return false };
         let environment = process.environ().unwrap_or_default();
@@ -190,7 +198,7 @@ impl Root {
             return process.cwd().is_ok_and(|cwd| cwd.starts_with(&self.directory));
         };
 
-        // A script that sets the variable may know the directory through a symbolic link.
+        // A script that sets the variable may refer to the directory through a symlink.
         let real = |path: &Path| path.canonicalize().ok();
         let is_same = || real(directory).is_some_and(|path| Some(path) == real(&self.directory));
         directory.starts_with(&self.directory)
@@ -198,7 +206,7 @@ impl Root {
     }
 }
 
-/// A snapshot of all processes. It may miss those that start or exit while it is read.
+/// A snapshot of all processes. It may miss processes that start or exit while we read it.
 #[derive(Clone, Debug)]
 pub struct ProcessTable {
     processes: Vec<ProcessStat>,
@@ -213,8 +221,9 @@ impl ProcessTable {
         }
     }
 
-    /// Reads at least a reaper and its descendants, for a caller that does so often. `foreign` keeps
-    /// the IDs of other processes between calls, so that they are not read again.
+    /// Reads a partial table that includes at least a reaper and its descendants, for callers that
+    /// poll often. `foreign` remembers the other PIDs between calls, so that we don't read them
+    /// again.
     pub(crate) fn read_below(reaper: u32, foreign: &mut BTreeSet<u32>) -> ProcessTable {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -240,10 +249,10 @@ impl ProcessTable {
         self.with_descendants(&|process| process.pid == root || process.group == root)
     }
 
-    /// Returns all processes of a node, including its daemons, sorted by ID.
+    /// Returns all of a node's processes, including its daemons, sorted by ID.
     ///
-    /// `started` lists the process groups that the harness has started. They are never taken for
-    /// daemons, although a sidecar may work in its node's directory.
+    /// `started` lists the process groups that the harness started. We never mistake them for
+    /// daemons, even though a sidecar may run in its node's directory.
     pub fn node(&self, root: &Root, started: &[u32]) -> Vec<ProcessStat> {
         let below_reaper = root.reaper.map(|reaper| self.family(reaper)).unwrap_or_default();
         let ours: BTreeSet<u32> = below_reaper.iter().map(|process| process.pid).collect();
@@ -256,7 +265,7 @@ impl ProcessTable {
         })
     }
 
-    /// Returns the children of a process.
+    /// Returns a process's children.
     pub fn children(&self, parent: u32) -> impl Iterator<Item = &ProcessStat> {
         self.processes.iter().filter(move |process| process.parent == parent)
     }
@@ -283,7 +292,7 @@ mod tests {
     use super::*;
 
     impl ProcessTable {
-        /// Builds a table from the ID, the parent and the process group of each process.
+        /// Builds a table from each process's ID, parent and process group.
         pub fn from_ids(processes: impl IntoIterator<Item = (u32, u32, u32)>) -> ProcessTable {
             let stat = |(pid, parent, group)| ProcessStat {
                 pid,
@@ -300,7 +309,7 @@ mod tests {
     #[test]
     fn a_wildcard_listener_is_found_only_at_a_local_address() {
         let pid_at = |ip: [u8; 4], port| listening_at((ip, port).into()).map(|process| process.pid);
-        // It accepts no connection, and lives only for a moment.
+        // This listener accepts no connections, and only lives for a moment.
         let wildcard = std::net::TcpListener::bind("0.0.0.0:0").unwrap();
         let port = wildcard.local_addr().unwrap().port();
         assert_eq!(pid_at([127, 0, 0, 1], port), Some(std::process::id()));

@@ -1,5 +1,5 @@
-//! Measures how long the threads of a node were runnable but had no processor: the run-queue delay in
-//! `/proc/PID/task/TID/schedstat`. A thread that sleeps or is blocked has none.
+//! Measures how long a node's threads were runnable but waiting for a CPU. This is the run-queue
+//! delay in `/proc/PID/task/TID/schedstat`. Time spent sleeping or blocked doesn't count.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::process_table::ProcessStat;
 
-/// The total delay of each thread at the previous reading, by the thread's directory.
+/// Each thread's total delay at the previous reading, keyed by the thread's `/proc` directory.
 #[derive(Default)]
 pub(crate) struct RunQueueDelays(BTreeMap<PathBuf, Duration>);
 
 impl RunQueueDelays {
-    /// Returns the longest delay of any thread of these processes since the previous call. A sum would
-    /// make a node with many idle threads look starved.
+    /// Returns the longest delay that any thread in these processes had since the previous call. We
+    /// don't add the delays up, since that would make a node with many idle threads look starved.
     pub(crate) fn longest_since_last(&mut self, processes: &[ProcessStat]) -> Duration {
         let before = std::mem::take(&mut self.0);
         for process in processes {

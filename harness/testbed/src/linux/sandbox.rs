@@ -1,8 +1,11 @@
-//! A private network and a private path for one run, so that several clusters can have the same identity.
+//! Gives a run a private network and a private path, so that several clusters can have the same
+//! identity.
 //!
-//! A store writes its addresses, its paths and its cluster's name into its data. To start it on a crash image, we
-//! must give it the same ones as in the recording, and we do that for many images at once. So each such run is
-//! a process with its own namespaces (namespaces(7)), in which we choose these things without randomness.
+//! A store writes its addresses, paths and cluster name into its data. To start it on a crash
+//! image, we must give it the same ones as in the recording, and we do that for many images at
+//! once. So each of these runs is a process with its own namespaces (namespaces(7)), in which we
+//! choose these things deterministically. For example, every sandbox sees its run directory at
+//! `/dev/shm/splitbrain`, and hands out addresses starting at 127.77.1.10.
 
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
@@ -16,20 +19,21 @@ use nix::sched::{CloneFlags, unshare};
 
 use super::namespace::{self, LOOPBACK};
 
-/// The directory that each sandbox has to itself. Any user can write to it outside too.
+/// The directory that is private to each sandbox. Outside a sandbox, any user can write to it too.
 const PRIVATE: &str = "/dev/shm";
 
-/// The path of the run directory in a sandbox.
+/// The run directory's path inside a sandbox.
 pub const ROOT: &str = "/dev/shm/splitbrain";
 
-/// The cluster's name and its password. Nobody can connect from outside.
+/// The cluster's name and password. A fixed password is safe, because nobody can connect from
+/// outside.
 pub(crate) const TOKEN: &str = "splitbrain-crash-image";
 pub(crate) const PASSWORD: &str = "5b117b4a10000000000000000000c0de";
 
-/// The path of the run directory outside, once this process is in a sandbox.
+/// The run directory's real path outside the sandbox. Set once this process has entered a sandbox.
 static OUTER_ROOT: OnceLock<PathBuf> = OnceLock::new();
 
-/// Returns why this machine cannot make sandboxes, if it cannot.
+/// Returns why this machine can't create sandboxes, or `None` if it can.
 pub fn unavailable() -> Option<String> {
     if let Some(why) = namespace::refusal_of_kernel() {
         return Some(format!("it needs namespaces: {why}"));
@@ -51,8 +55,9 @@ pub fn enter(directory: &Path) -> Result<()> {
     mount(Some("tmpfs"), PRIVATE, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, NONE)
         .with_context(|| format!("cannot mount over {PRIVATE}"))?;
 
-    // A symbolic link would not do, because a store may resolve it and save the result. We go through the open
-    // directory, which we have just hidden if the user keeps the results there.
+    // A symlink wouldn't do, because a store may resolve it and save the result. We mount through
+    // the open descriptor, because if the user keeps the results in `/dev/shm`, we just hid the
+    // directory's path.
     fs::create_dir(ROOT)?;
     let source = format!("/proc/self/fd/{}", real.as_raw_fd());
     mount(Some(source.as_str()), ROOT, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
@@ -76,7 +81,7 @@ pub fn with_outer_paths(message: String) -> String {
     }
 }
 
-/// Returns the loopback addresses of a sandbox, in the order in which they are given out.
+/// Returns the loopback address that a sandbox hands out at position `index`.
 pub(crate) fn address(index: usize) -> Ipv4Addr {
     Ipv4Addr::new(127, 77, 1, 10 + index as u8)
 }

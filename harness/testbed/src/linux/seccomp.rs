@@ -1,6 +1,11 @@
-//! Seccomp user notification (seccomp_unotify(2)): the kernel asks us before it executes a system call.
+//! Seccomp user notification (seccomp_unotify(2)): the kernel asks us before it executes a system
+//! call.
 //!
-//! The crates that wrap these calls need libseccomp, a C library that users would have to install.
+//! For example, with a filter on fsync, a node's fsync blocks and we receive a notification. We can
+//! then let the call continue, or make it fail with `EIO`.
+//!
+//! We make the calls ourselves, because the crates that wrap them need libseccomp, a C library that
+//! users would have to install.
 #![expect(unsafe_code, reason = "neither nix nor rustix wraps seccomp(2) and its ioctls")]
 
 use std::mem::offset_of;
@@ -10,7 +15,7 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, c_ulong, seccomp_data, seccomp_notif, sock_filter, sock_fprog};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-/// `AUDIT_ARCH_*` of linux/audit.h. System calls have other numbers in other architectures.
+/// `AUDIT_ARCH_*` from linux/audit.h. System call numbers differ between architectures.
 const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     Some(0xc000_003e)
 } else if cfg!(target_arch = "aarch64") {
@@ -19,20 +24,21 @@ const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     None
 };
 
-/// Without `WAIT_KILLABLE_RECV` (Linux 5.19) any signal ends the wait of a held call, and Go programs signal
-/// themselves all the time. `SPEC_ALLOW` keeps the kernel from enabling mitigations that slow the node down.
+/// Without `WAIT_KILLABLE_RECV` (Linux 5.19), any signal interrupts a held call, and Go programs
+/// signal themselves all the time. `SPEC_ALLOW` keeps the kernel from enabling mitigations that
+/// slow the node down.
 const FLAGS: c_ulong = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
     | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
     | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
 
-/// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` of linux/seccomp.h: the caller and the listener wake each other on
-/// the same processor.
+/// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` from linux/seccomp.h: the caller and the listener wake each
+/// other on the same processor.
 const SYNC_WAKE_UP: c_ulong = 1;
 
-/// The descriptor on which the kernel announces the calls of all processes under one filter.
+/// The descriptor on which the kernel notifies us of calls from all processes under one filter.
 pub(crate) struct Listener(pub(crate) OwnedFd);
 
-/// The number of a system call and a value of its second argument, such as the request of ioctl(2).
+/// A system call number and a value for its second argument, such as an ioctl(2) request.
 #[derive(Clone, Copy)]
 pub(crate) struct Subcall(pub c_long, pub u32);
 
@@ -42,8 +48,8 @@ impl Subcall {
     }
 }
 
-/// Makes the calls with these numbers, and the `subcalls`, wait for the returned listener, in this thread and
-/// in all its future children. This cannot be undone.
+/// Installs a filter in this thread and all its future children. System calls that match `numbers`
+/// or `subcalls` then wait for the returned listener. This cannot be undone.
 pub(crate) fn install(numbers: &[c_long], subcalls: &[Subcall]) -> Result<Listener, Errno> {
     let architecture = ARCHITECTURE.ok_or(Errno::ENOSYS)?;
     let mut steps = build_filter(architecture, numbers, subcalls);
@@ -120,8 +126,8 @@ impl Listener {
         }
     }
 
-    /// Makes a call return `result` without executing it, or with `None` lets the kernel execute it.
-    /// Returns whether it was still waiting.
+    /// Makes a call return `result` without executing it. If `result` is `None`, lets the kernel
+    /// execute the call instead. Returns whether the call was still waiting.
     pub(crate) fn answer(&self, id: u64, result: Option<Result<(), Errno>>) -> bool {
         let (error, flags) = match result {
             Some(Ok(())) => (0, 0),
@@ -135,7 +141,7 @@ impl Listener {
         }
     }
 
-    /// Returns whether a call still waits for its answer.
+    /// Returns whether a call is still waiting for our response.
     pub(crate) fn is_waiting(&self, id: u64) -> bool {
         // SAFETY: this request reads one `u64`.
         unsafe {

@@ -1,4 +1,5 @@
-//! The counters of a link. They measure the store's own traffic, and are the evidence of network faults.
+//! A link's counters. They measure the store's own traffic, and serve as evidence that a network
+//! fault took effect.
 
 use std::time::Instant;
 
@@ -7,62 +8,64 @@ use serde::{Deserialize, Serialize};
 
 use super::link_profile::DueTime;
 
-/// The counters of one directed link. They only grow, so the evidence for a period is the
+/// The counters for one directed link. They only grow, so the evidence for a period is the
 /// difference between two snapshots.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
 )]
 pub struct LinkEvidence {
-    /// Bytes of payload that were forwarded to the receiver.
+    /// Payload bytes that were forwarded to the receiver.
     pub passed: u64,
-    /// The packets with a payload, or the writes of a proxy, that carried those bytes.
+    /// How many packets (or proxy writes) carried the forwarded bytes. Empty packets don't count.
     pub messages: u64,
     /// Bytes that were held until a heal.
     pub held: u64,
     /// Packets that were dropped because the link was cut or their connection was half open.
     pub dropped: u64,
-    /// Connection attempts that a cut has refused.
+    /// Connection attempts that a cut refused.
     pub refused: u64,
-    /// Ports of proxies that were in use until a cut closed them. The kernel refuses the connection
-    /// attempts there without counting them.
+    /// Proxy ports that were in use until a cut closed them. We count these because the kernel
+    /// refuses connection attempts on a closed port without counting them.
     pub ports_closed: u64,
-    /// Connections that a fault has reset, whichever end opened them.
+    /// Connections that a fault reset, whichever end opened them.
     pub connections_reset: u64,
-    /// Connections that a fault has left half open, whichever end opened them.
+    /// Connections that a fault left half open, whichever end opened them.
     pub connections_half_open: u64,
-    /// Statistics of the traffic that a fault delayed.
+    /// Statistics on the traffic that a fault delayed.
     pub slowed: DelayStats,
     /// The TCP packets that were sent under a packet fault.
     pub tcp_packets: PacketStats,
     /// The UDP datagrams that were sent under a packet fault.
     pub udp_packets: PacketStats,
-    /// Chunks that passed a link between regions.
+    /// Chunks that crossed a link between regions.
     pub far: u64,
-    /// The total latency of those chunks in microseconds, without the delays of faults.
+    /// The total latency of those cross-region chunks in microseconds, excluding delays from
+    /// faults.
     pub far_took: u64,
 }
 
 impl LinkEvidence {
-    /// Counts a payload that was forwarded. An empty one, such as an acknowledgment, is not a message.
+    /// Counts a forwarded payload. An empty payload, such as an acknowledgment, doesn't count as a
+    /// message.
     pub(super) fn count_passed(&mut self, bytes: usize) {
         self.passed += bytes as u64;
         self.messages += u64::from(bytes > 0);
     }
 }
 
-/// Statistics of the chunks that a fault delayed. A chunk is the payload of a frame, or one read of a
-/// proxy. A delay is measured from its read to its write, minus the permanent latency of the link.
+/// Statistics on the chunks that a fault delayed. A chunk is one frame's payload, or one read by a
+/// proxy. Its delay is the time from reading it to writing it, minus the link's permanent latency.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
 )]
 pub struct DelayStats {
     /// The number of chunks.
     pub chunks: u64,
-    /// Their total size.
+    /// The chunks' total size.
     pub bytes: u64,
-    /// Their total measured delay, in microseconds.
+    /// The chunks' total measured delay, in microseconds.
     pub late: u64,
-    /// Their total planned delay, in microseconds.
+    /// The chunks' total planned delay, in microseconds.
     pub asked: u64,
     /// The chunks that waited for a bandwidth limit.
     pub waited: u64,
@@ -70,23 +73,23 @@ pub struct DelayStats {
     pub early: u64,
 }
 
-/// The packets of one protocol that were sent on a link under a packet fault.
+/// Counts one protocol's packets on a link during a packet fault.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Add, AddAssign, Sub, Serialize, Deserialize,
 )]
 pub struct PacketStats {
     /// All packets.
     pub sent: u64,
-    /// Those that were dropped.
+    /// Packets that were dropped.
     pub dropped: u64,
-    /// Those that were delivered more than once.
+    /// Packets that were delivered more than once.
     pub duplicated: u64,
-    /// Those that were delivered after a later packet of the link.
+    /// Packets that were overtaken by a later packet on the link.
     pub reordered: u64,
 }
 
 impl LinkEvidence {
-    /// Returns the difference to an earlier snapshot of the same link.
+    /// Returns how much the counters have grown since an earlier snapshot of the same link.
     pub fn since(self, earlier: LinkEvidence) -> LinkEvidence {
         self - earlier
     }

@@ -1,9 +1,9 @@
-//! The ways in which a link can be cut, and the result of several cuts at once.
+//! The ways in which a link can be cut, and what happens when several cuts overlap.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a cut does to the traffic of a link.
+/// What a cut does to a link's traffic.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -18,7 +18,7 @@ pub enum CutAction {
     Reject,
 }
 
-/// The cuts of one link. It opens when all are healed.
+/// The active cuts on one link. The link opens once all of them are healed.
 #[derive(Debug, Default)]
 pub(super) struct Cuts(Vec<CutAction>);
 
@@ -33,7 +33,8 @@ impl Cuts {
         }
     }
 
-    /// Returns the action that applies, which is the last in [`CutAction`]; `None` if the link is open.
+    /// Returns the action that applies, or `None` if the link is open. Among several cuts, the
+    /// action listed last in [`CutAction`] wins.
     pub(super) fn action(&self) -> Option<CutAction> {
         self.0.iter().copied().max()
     }

@@ -21,7 +21,7 @@ const ANY_COOKIE: [u8; 8] = [0xff; 8];
 /// The offsets of `tcpi_bytes_acked` and `tcpi_bytes_received` in `struct tcp_info`.
 const BYTE_COUNTERS: [usize; 2] = [120, 128];
 
-// Sets of states, one bit for each state of net/tcp_states.h.
+// Sets of TCP states, with one bit for each state in net/tcp_states.h.
 const ALL_STATES: u32 = u32::MAX;
 pub(super) const LISTENING: u32 = 1 << 10;
 const SYN_SENT: u32 = 1 << 2;
@@ -29,20 +29,21 @@ pub(super) const TIME_WAIT: u32 = 1 << 6;
 /// ESTABLISHED, FIN_WAIT1, FIN_WAIT2 and CLOSE_WAIT: the handshake is complete, and bytes may flow.
 pub(super) const CONNECTED: u32 = 1 << 1 | 1 << 4 | 1 << 5 | 1 << 8;
 
-/// A TCP or UDP socket. IPv4 addresses of IPv6 sockets are given as IPv4.
+/// A TCP or UDP socket. An IPv6 socket's IPv4-mapped addresses are converted to IPv4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InetSocket {
     pub(super) local: SocketAddr,
-    /// Port 0 if it is not connected.
+    /// The port is 0 if the socket isn't connected.
     pub(super) remote: SocketAddr,
-    /// `None` if no process holds it any more.
+    /// `None` if no process holds the socket any more.
     pub(super) inode: Option<u32>,
     pub(super) uid: u32,
     /// The state, as a set with one bit.
     pub(super) state: u32,
     /// Bytes sent and received, if the kernel counts them.
     pub(super) bytes: Option<u64>,
-    /// The time until its next retransmission, if one has already been in vain.
+    /// The time until the socket's next retransmission, if an earlier one already went
+    /// unacknowledged.
     backoff: Option<Duration>,
 }
 
@@ -50,22 +51,22 @@ pub(super) struct InetSocket {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct UnixSocket {
     pub(super) inode: u32,
-    /// Its path, or `@name` if abstract. An accepted socket has the name of its listener.
+    /// The socket's path, or `@name` if it is abstract. An accepted socket has its listener's name.
     pub(super) name: Option<String>,
-    /// The inode of the other end.
+    /// The other end's inode.
     pub(super) peer: Option<u32>,
 }
 
-/// A netlink socket that sees the sockets of one network namespace.
+/// A netlink socket for inspecting the sockets in one network namespace.
 pub(super) struct SockDiag(Netlink);
 
 impl SockDiag {
-    /// Opens the tables of our own network namespace.
+    /// Opens the socket tables for our own network namespace.
     pub(super) fn open() -> io::Result<SockDiag> {
         Ok(SockDiag(Netlink::new(SocketKind::Diag.open()?)))
     }
 
-    /// Opens the tables of a node's namespace.
+    /// Opens the socket tables for a node's namespace.
     pub(super) fn inside(namespace: &Namespace) -> io::Result<SockDiag> {
         Ok(SockDiag(Netlink::new(namespace.socket(SocketKind::Diag)?)))
     }
@@ -103,7 +104,8 @@ impl SockDiag {
         Ok(self.query(request, 0, inet_socket)?.pop())
     }
 
-    /// Returns the longest time until a retransmission, among the chosen sockets that a process holds.
+    /// Returns the longest time until a retransmission, among the chosen sockets. Ignores sockets
+    /// that no process holds.
     pub(super) fn backoff(
         &mut self,
         is_chosen: impl Fn(&InetSocket) -> bool,

@@ -1,7 +1,8 @@
-//! The delay, jitter and bandwidth of a link, and the due times that follow from them.
+//! A link's delay, jitter and bandwidth, and the resulting due time for each chunk of traffic.
 //!
-//! All connections of a link share its bandwidth: the transmission of a chunk starts when that of
-//! the previous chunk ends. The delay is added afterwards.
+//! All connections on a link share its bandwidth: a chunk's transmission starts when the previous
+//! chunk's ends. We add the delay afterwards. For example, at 1,000 bytes per second with a 50 ms
+//! delay, two 100-byte chunks that arrive together are due after 150 ms and 250 ms.
 
 use std::time::{Duration, Instant};
 
@@ -10,19 +11,19 @@ use rand_xoshiro::rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::seed::Stream;
 
-/// The ways in which a link is slow.
+/// How slow a link is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkProfile {
-    /// The delay of every byte.
+    /// How long every byte is delayed.
     pub delay: Duration,
-    /// The time in which the delay and its jitter grow linearly from zero.
+    /// How long it takes for the delay and jitter to grow linearly from zero to their full value.
     pub ramp: Duration,
-    /// The uniform variation of the delay, up and down; at most `delay`. Bytes of one connection
-    /// keep their order.
+    /// How much the delay varies in either direction, uniformly; at most `delay`. Bytes on one
+    /// connection stay in order.
     pub jitter: Duration,
     /// The bandwidth; `None` for unlimited.
     pub bytes_per_second: Option<u64>,
-    /// The seed of the jitter.
+    /// The random seed for the jitter.
     pub seed: u64,
 }
 
@@ -35,46 +36,46 @@ pub struct PacketProfile {
     pub duplicate: u16,
     /// The packet is held back, so that later ones can overtake it.
     pub reorder: u16,
-    /// How long such a packet is held back.
+    /// How long a reordered packet is held back.
     pub hold: Duration,
-    /// The seed of the random choices.
+    /// The seed for the random choices.
     pub seed: u64,
 }
 
-/// The time at which a chunk is to be forwarded.
+/// When a chunk should be forwarded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DueTime {
     pub(crate) at: Instant,
-    /// Whether the chunk had to wait for the bandwidth limit of a fault.
+    /// Whether the chunk had to wait for a fault's bandwidth limit.
     pub(crate) waited: bool,
-    /// The part of the delay that is due to the distance between regions.
+    /// How much delay comes from the distance between regions.
     pub(super) distance: Duration,
     /// Whether a fault makes the link slow.
     pub(crate) has_fault: bool,
 }
 
-/// Combines all profiles of a link: delays add up, and the lowest bandwidth applies.
+/// Combines all of a link's profiles: delays add up, and the lowest bandwidth applies.
 #[derive(Debug)]
 pub(crate) struct Shaper {
-    /// The permanent profile of the link, without any fault.
+    /// The link's permanent profile, without any faults.
     distance: LinkProfile,
     faults: Vec<ActiveProfile>,
     /// The time at which the last queued transmission ends.
     busy_until: Instant,
 }
 
-/// The profile of a fault that is not healed yet.
+/// The profile for a fault that isn't healed yet.
 #[derive(Debug)]
 struct ActiveProfile {
     profile: LinkProfile,
-    /// The source of its jitter.
+    /// The random source for the jitter.
     rng: Stream,
-    /// The start of its ramp.
+    /// When the ramp started.
     added: Instant,
 }
 
 impl ActiveProfile {
-    /// Draws the delay of a chunk that was read at `now`.
+    /// Draws a random delay for a chunk that was read at `now`.
     fn draw_delay(&mut self, now: Instant) -> Duration {
         let LinkProfile { delay, jitter, ramp, .. } = self.profile;
         let jitter = jitter.min(delay);
@@ -126,7 +127,7 @@ impl Shaper {
         bytes.clamp(*CHUNK.start(), *CHUNK.end()) as usize
     }
 
-    /// Returns the due time of a chunk of `bytes` that was read at `now`.
+    /// Returns the due time for a chunk of `bytes` that was read at `now`.
     pub(crate) fn due(&mut self, bytes: usize, now: Instant) -> DueTime {
         let distance = self.distance.delay;
         let has_fault = !self.faults.is_empty();
@@ -209,7 +210,7 @@ mod tests {
         assert_eq!(dues[2].at - now, 300 * MS);
         assert_eq!(dues.iter().filter(|due| due.waited).count(), 2);
         assert_eq!(shaper.chunk(), 512);
-        // Idle time is not saved up.
+        // An idle link doesn't save up bandwidth.
         assert_eq!(shaper.due(100, now + 1000 * MS).at - now, 1100 * MS);
     }
 

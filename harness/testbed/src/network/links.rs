@@ -1,4 +1,4 @@
-//! The one interface through which faults change links and observe their traffic.
+//! The single interface that faults use to change links and observe their traffic.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub enum LinkChange {
     Cut(CutAction),
     /// Undo one cut with the same action.
     Heal(CutAction),
-    /// Set the permanent latency and bandwidth, such as those between regions.
+    /// Set the permanent latency and bandwidth, for example between regions.
     SetDistance(LinkProfile),
     /// Slow down all traffic from now on. The profiles of several faults add up.
     AddProfile(LinkProfile),
@@ -30,13 +30,14 @@ pub enum LinkChange {
     RemovePacketProfile(PacketProfile),
     /// Reset both ends of every established connection.
     Reset,
-    /// Reset every established connection at the sender of the link, and drop what its other end sends.
+    /// Reset every established connection at the link's sender, and drop whatever the other end
+    /// sends.
     HalfOpen,
-    /// Reset the ends that have survived [`LinkChange::HalfOpen`] on the same links.
+    /// Reset the ends that survived [`LinkChange::HalfOpen`] on the same links.
     EndHalfOpen,
 }
 
-/// Something that carries the traffic of links, or a part of it.
+/// Something that carries all or some link traffic, such as the switch or a machine's proxies.
 #[async_trait]
 pub trait Links: Send + Sync {
     /// Changes links.
@@ -45,11 +46,12 @@ pub trait Links: Send + Sync {
     /// Returns counters that are no older than the call; `None` if the link is unknown or they cannot be read.
     fn traffic(&self, link: Link) -> Option<LinkEvidence>;
 
-    /// Returns the time until every connection that waits for a retransmission will have sent again. TCP
-    /// doubles that wait after each loss (RFC 6298, section 5.5), so a cut outlasts its heal.
+    /// Returns how long it will take until every connection that is waiting to retransmit has done
+    /// so. TCP doubles this wait after each loss (RFC 6298, section 5.5), so a cut's effect
+    /// outlasts its heal.
     fn backoff(&self) -> anyhow::Result<Duration>;
 
-    /// Returns the ways in which the traffic so far was not treated as on a real network.
+    /// Returns the ways in which we have treated the traffic differently from a real network.
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>>;
 
     /// Fails if this can no longer carry the nodes' traffic. It is cheap enough to be polled.
@@ -67,7 +69,7 @@ pub trait Links: Send + Sync {
         None
     }
 
-    /// Begins to look for traffic that no fault can affect.
+    /// Starts looking for traffic that no fault can affect.
     fn watch_bypasses(&self) -> anyhow::Result<()> {
         Ok(())
     }
@@ -78,10 +80,11 @@ pub trait Links: Send + Sync {
     }
 }
 
-/// All carriers of a run: the proxies of each machine, and the switch. Each gets every change.
+/// All of a run's carriers: each machine's proxies, and the switch. Every change goes to all of
+/// them.
 #[derive(Clone)]
 pub(crate) struct AllLinks {
-    /// The carriers on this machine, and then the others.
+    /// The carriers on this machine, followed by the remote carriers.
     pub(crate) parts: Vec<Arc<dyn Links>>,
     /// The processes that use the cluster, such as the user's commands. They run on this machine, and the link
     /// `client->n1` includes their links to n1.
@@ -96,7 +99,8 @@ impl AllLinks {
         AllLinks { local: local.len(), parts: local, callers: Vec::new() }
     }
 
-    /// Returns the links that the carrier at `index` must treat as `links`.
+    /// Returns the links to pass to the carrier at `index`. For a local carrier, we add the
+    /// callers' links to each client link.
     fn with_callers(&self, index: usize, links: &[Link]) -> Vec<Link> {
         let mut all = links.to_vec();
         for &caller in self.callers.iter().filter(|_| index < self.local) {

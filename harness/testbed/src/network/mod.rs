@@ -1,9 +1,13 @@
-//! The network between the nodes and the clients of a run.
+//! The network between a run's nodes and clients.
 //!
-//! Traffic takes one of two paths. A [`switch`] carries the frames between network namespaces and between
-//! containers. [`proxies`] carry the connections of clients, and those between nodes where there can be
-//! no switch. Both implement [`Links`], and a cut on either behaves like a packet filter on a Linux
-//! bridge; `harness/tests/probes/` compares them with one.
+//! Traffic takes one of two paths. A [`switch`] carries the frames between network namespaces and
+//! between containers. [`proxies`] carry the clients' connections, and also the connections between
+//! nodes when we can't use a switch. Both implement [`Links`], and a cut on either behaves like a
+//! packet filter on a Linux bridge; `harness/tests/probes/` compares them with a real bridge.
+//!
+//! Links are directed. For example, to isolate n1 from the other nodes, a fault cuts `n1->n2`,
+//! `n2->n1`, `n1->n3` and `n3->n1`. It then reads those links' counters to prove that traffic was
+//! actually blocked.
 
 mod counters;
 mod cuts;

@@ -1,6 +1,8 @@
-//! Forwards ports inside a network namespace, so that a program finds a server at `localhost:PORT`.
+//! Forwards ports inside a network namespace, so that a program can find a server at
+//! `localhost:PORT`.
 //!
-//! A relay connects to the server from the same namespace, so the traffic still passes the switch and its faults.
+//! A relay connects to the server from the same namespace, so the traffic still goes through the
+//! switch and is subject to faults.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,7 +14,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::diag::{LISTENING, SockDiag};
 use crate::linux::namespace::Namespace;
 
-/// The relays of a run. They close when this is dropped.
+/// A run's relays. Dropping this closes them.
 #[derive(Default)]
 pub(crate) struct Relays(Mutex<JoinSet<()>>);
 
@@ -60,7 +62,7 @@ async fn serve(listener: TcpListener, namespace: Namespace, to: SocketAddr) {
         while connections.try_join_next().is_some() {}
         let namespace = namespace.clone();
         connections.spawn(async move {
-            // A refusal or a reset by the server reaches the client as a reset.
+            // If the server refuses or resets the connection, the client sees a reset.
             if forward(&mut client, namespace, to).await.is_err() {
                 client.set_zero_linger().ok();
             }

@@ -10,7 +10,7 @@ use splitbrain_tracer::channel::Channel;
 
 use super::{LinkChange, LinkEvidence, Links};
 
-/// A method of [`Links`] with its arguments.
+/// A call to a [`Links`] method, with its arguments.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum LinksCall {
     Change(Vec<Link>, LinkChange),

@@ -17,31 +17,31 @@ use super::handle::{PreparedProcess, Process, ProcessError, ProcessSpec, Process
 use crate::host::ExitStatus;
 use crate::host::log_tail::tail;
 
-/// The bytes at the end of a command's output that are read.
+/// We read at most this many bytes from the end of a command's output.
 const OUTPUT_MAX: u64 = 64 << 20;
 
-/// The error that a command did not end in time, and was killed. Secrets are masked.
+/// The error for a command that timed out and was killed. Secrets are masked.
 #[derive(Debug, thiserror::Error)]
 #[error("`{command}` did not finish within {limit:?}; it printed: {output}")]
 pub struct TimedOut {
     command: String,
     limit: Duration,
-    /// The output until then.
+    /// The command's output before it was killed.
     pub output: String,
 }
 
-/// The launcher for the commands of one run. Cheap to clone.
+/// Launches a run's commands. Cheap to clone.
 #[derive(Clone)]
 pub struct Commands {
     processes: Arc<Processes>,
     directory: PathBuf,
     env: BTreeMap<String, String>,
     number: Arc<AtomicU64>,
-    /// The deferred commands of [`Commands::set_cleanup`].
+    /// The deferred commands from [`Commands::set_cleanup`].
     cleanups: Arc<Mutex<BTreeMap<NodeId, Process>>>,
 }
 
-/// Where the standard error of a command goes.
+/// Where a command's standard error goes.
 #[derive(Clone, Copy)]
 enum Stderr {
     InOutput,
@@ -49,7 +49,7 @@ enum Stderr {
 }
 
 impl Commands {
-    /// Creates a launcher that buffers the output of commands in `directory`.
+    /// Creates a launcher that buffers command output in `directory`.
     pub fn new(
         processes: Arc<Processes>,
         directory: PathBuf,
@@ -58,7 +58,7 @@ impl Commands {
         Commands { processes, directory, env, number: Arc::default(), cleanups: Arc::default() }
     }
 
-    /// Returns a launcher whose cleanups do not replace those of this one.
+    /// Returns a launcher with its own set of cleanups, which don't replace this launcher's.
     pub(crate) fn with_own_cleanups(&self) -> Commands {
         Commands { cleanups: Arc::default(), ..self.clone() }
     }
@@ -68,7 +68,7 @@ impl Commands {
         self.number.load(Ordering::Relaxed)
     }
 
-    /// Returns the supervisor of the commands.
+    /// Returns the reaper that supervises the commands.
     pub fn processes(&self) -> &Processes {
         &self.processes
     }
@@ -116,12 +116,12 @@ impl Commands {
         Ok(())
     }
 
-    /// Like [`Launcher::run`], but discards the standard error, where tools print warnings.
+    /// Like [`Launcher::run`], but discards standard error, where tools print warnings.
     pub async fn query(&self, argv: &[String], limit: Duration) -> anyhow::Result<(u16, String)> {
         self.run_in_task(argv, limit, Stderr::Discarded).await
     }
 
-    /// Runs a command in a task of its own, so that its time limit holds and its files are removed even if
+    /// Runs a command in its own task, so that we enforce its timeout and remove its files even if
     /// the caller is cancelled.
     async fn run_in_task(
         &self,
@@ -163,7 +163,7 @@ impl Commands {
 
         match exit {
             Ok(status) => Ok((shell_exit_code(status), output)),
-            // The wait saw no exit within the limit.
+            // The command didn't exit within the limit.
             Err(ProcessError::Unconfirmed { .. }) => {
                 let command = secret::masked(&argv.join(" "));
                 Err(TimedOut { command, limit, output: secret::masked(&output) }.into())
@@ -173,7 +173,8 @@ impl Commands {
     }
 }
 
-/// Returns the exit code that a shell would report: 128 + N after a death by signal N.
+/// Returns the exit code that a shell would report, which is 128 + N if the process was killed by
+/// signal N.
 pub(crate) fn shell_exit_code(status: ExitStatus) -> u16 {
     match status {
         ExitStatus::Code(code) => u16::try_from(code).unwrap_or(u16::MAX),

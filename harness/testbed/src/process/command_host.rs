@@ -1,9 +1,11 @@
 //! The process named `commands`, which is the parent of the user's commands.
 //!
-//! It is to them what init is to a container. The cluster starts it like any node, so the commands inherit its
-//! network, its file layer and its clocks, a fault on it hits all of them, and its log holds their output.
+//! It plays the same role for them as init does in a container. The cluster starts it like any
+//! node, so the commands inherit its network, file layer and clocks. A fault on this process hits
+//! all of them, and its log holds their output.
 //!
-//! The harness opens one connection to its Unix socket for each execution, and they exchange JSON lines:
+//! For each execution, the harness opens a connection to this process's Unix socket, and they
+//! exchange JSON lines:
 //!
 //! ```text
 //! -> {"name": "buy.py", "argv": [...], ...}    start this command
@@ -36,31 +38,32 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::lifeline::Lifeline;
 use super::output::OutputPipe;
 
-/// The private directory with the socket, inside the directory of the process.
+/// The private directory that holds the socket, inside this process's directory.
 pub(crate) const CONTROL: &str = "control";
 pub(crate) const SOCKET: &str = "socket";
 
-/// A longer line of output is split.
+/// We split output lines that are longer than this.
 const LINE_MAX: usize = 64 << 10;
 
-/// The process groups of the commands that have not exited.
+/// The process groups for the commands that are still running.
 static RUNNING: Mutex<BTreeSet<Pid>> = Mutex::new(BTreeSet::new());
 
-/// Ties each process group to our life, including the background processes that a command leaves.
+/// Makes each command's process group die with us, including any background processes that the
+/// command left behind.
 static LIFELINES: Mutex<Vec<(Pid, Lifeline)>> = Mutex::new(Vec::new());
 
 /// The request to start a command.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Invocation {
-    /// The prefix of its lines in the log.
+    /// The prefix for the command's lines in the log.
     pub name: String,
     /// The program and its arguments.
     pub argv: Vec<String>,
-    /// The variables that it gets in addition to ours.
+    /// Environment variables to add to our own.
     pub env: BTreeMap<String, String>,
-    /// Its working directory.
+    /// The command's working directory.
     pub directory: PathBuf,
-    /// The file that gets a copy of its output.
+    /// The file that gets a copy of the command's output.
     pub output: PathBuf,
 }
 
@@ -70,7 +73,8 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Starts commands until SIGTERM arrives. Then passes that signal on, and waits for them.
+/// Starts commands until SIGTERM arrives. Then passes the signal on to them, and waits for them to
+/// exit.
 fn serve(args: &[OsString]) -> anyhow::Result<()> {
     let [address, data] = args else { bail!("expected an address and a directory") };
     fs::create_dir_all(data).context("cannot create the data directory")?;
@@ -81,7 +85,7 @@ fn serve(args: &[OsString]) -> anyhow::Result<()> {
     let control = listen().context("cannot open the control socket")?;
     thread::spawn(move || {
         for connection in control.incoming().flatten() {
-            // An error means that the harness no longer waits for this command.
+            // An error means that the harness is no longer waiting for this command.
             thread::spawn(move || execute(&connection).ok());
         }
     });
@@ -129,7 +133,7 @@ fn execute(mut connection: &UnixStream) -> anyhow::Result<()> {
     Ok(writeln!(connection, "{code}")?)
 }
 
-/// Starts a command in a process group of its own, because scripts often end with `kill 0`.
+/// Starts a command in its own process group, because scripts often end with `kill 0`.
 fn spawn(invocation: &Invocation, output: &io::PipeWriter) -> io::Result<Child> {
     let mut command = Command::new(&invocation.argv[0]);
     command.args(&invocation.argv[1..]).envs(&invocation.env).current_dir(&invocation.directory);
@@ -165,7 +169,7 @@ fn supervise(
 
     let status = child.wait();
     RUNNING.lock().remove(&group);
-    // The children of a command that was told to stop must not go on working during the final checks.
+    // If we told the command to stop, its children must not keep working during the final checks.
     if was_signaled.load(Ordering::SeqCst) {
         killpg(group, Signal::SIGKILL).ok();
     }

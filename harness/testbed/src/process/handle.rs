@@ -1,7 +1,8 @@
 //! The harness's interface to the reaper: starting, signalling and waiting for processes.
 //!
-//! A process counts as stopped, continued or dead only after the kernel has reported that to the
-//! reaper. Every wait is bounded.
+//! A process only counts as stopped, continued or dead once the kernel has reported that to the
+//! reaper. For example, `pause` sends SIGSTOP, waits until the reaper sees the main process stop,
+//! and then checks `/proc` until all its descendants are stopped too. Every wait has a timeout.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -51,7 +52,7 @@ pub enum ProcessError {
         /// The reaper's error message.
         reason: String,
     },
-    /// The kernel did not confirm in time.
+    /// The kernel did not confirm the operation in time.
     #[error("{purpose}: {operation}: not confirmed within {} s", TIMEOUT.as_secs())]
     Unconfirmed {
         /// What the process is for.
@@ -66,7 +67,7 @@ pub enum ProcessError {
         purpose: Purpose,
         /// The requested operation.
         operation: &'static str,
-        /// The exit status of the process.
+        /// The process's exit status.
         status: ExitStatus,
     },
     /// Some processes were still running when the shutdown timed out.
@@ -74,7 +75,7 @@ pub enum ProcessError {
     NotEmpty,
 }
 
-/// A running reaper that is not yet connected.
+/// A running reaper that we haven't connected to yet.
 #[derive(Debug)]
 pub struct Reaper {
     child: Child,
@@ -82,13 +83,14 @@ pub struct Reaper {
 }
 
 impl Reaper {
-    /// Re-executes this program as the reaper. Call it before the async runtime or any other thread
-    /// exists, so that the reaper inherits nothing and predates everything that needs cleaning up.
+    /// Re-executes this program as the reaper. Call this before starting the async runtime or any
+    /// other thread, so that the reaper inherits nothing and exists before anything that needs
+    /// cleaning up.
     pub fn start() -> Result<Reaper, ProcessError> {
         Reaper::start_program(Path::new("/proc/self/exe"))
     }
 
-    /// Starts the reaper from another executable. Tests need this, because they are not
+    /// Starts the reaper from another executable. Tests need this, because their executable isn't
     /// `splitbrain`.
     pub fn start_program(program: &Path) -> Result<Reaper, ProcessError> {
         // Both ends are close-on-exec, so only the reaper inherits one, as its standard input.
@@ -123,12 +125,12 @@ impl Processes {
         self.connection.pid
     }
 
-    /// Returns the process IDs of the commands and drivers that have not exited.
+    /// Returns the PIDs of all commands and drivers that are still running.
     pub fn commands(&self) -> Vec<u32> {
         self.connection.commands()
     }
 
-    /// Forks a process without running its program, so that its ID can be registered with the
+    /// Forks a process without running its program, so that we can register its PID with the
     /// proxies before it opens a connection.
     ///
     /// # Errors
@@ -169,12 +171,13 @@ impl Processes {
         *self.connection.on_exit() = Box::new(listener);
     }
 
-    /// Kills all remaining processes and ends the reaper. After `Ok`, no process of the run exists.
+    /// Kills all remaining processes and stops the reaper. After `Ok`, none of the run's processes
+    /// exist.
     ///
     /// # Errors
     ///
-    /// [`ProcessError::NotEmpty`] on a timeout, [`ProcessError::ReaperLost`] if the reaper had
-    /// exited before.
+    /// [`ProcessError::NotEmpty`] on a timeout, or [`ProcessError::ReaperLost`] if the reaper had
+    /// already exited.
     pub async fn shutdown(&self) -> Result<(), ProcessError> {
         let is_empty =
             timeout(TIMEOUT, self.connection.end()).await.map_err(|_| ProcessError::NotEmpty)?;
@@ -210,15 +213,15 @@ impl PreparedProcess {
         Ok(self.process)
     }
 
-    /// Lets a command execute its program when the reaper ends, even after SIGKILL of the harness.
-    /// Killing the returned process cancels that.
+    /// Defers a command until the reaper shuts down, even if the harness is killed with SIGKILL. To
+    /// cancel it, kill the returned process.
     pub async fn defer(self) -> Result<Process, ProcessError> {
         self.process.call("defer", ReaperCall::Defer { pid: self.pid() }).await?;
         Ok(self.process)
     }
 }
 
-/// A handle to a supervised process. Dropping it does not end the process.
+/// A handle to a supervised process. Dropping it does not kill the process.
 #[derive(Clone)]
 pub struct Process {
     purpose: Purpose,
@@ -228,7 +231,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Returns the process ID, which is also the ID of its process group.
+    /// Returns the process ID, which is also its process group ID.
     pub fn pid(&self) -> u32 {
         self.root.pid
     }
@@ -238,7 +241,7 @@ impl Process {
         &self.root
     }
 
-    /// Returns the process and all that it has started, including daemons.
+    /// Returns the process and everything it started, including daemons.
     pub fn family(&self) -> Vec<ProcessStat> {
         self.family_in(&ProcessTable::read())
     }
@@ -247,23 +250,23 @@ impl Process {
         table.node(&self.root, &self.connection.started())
     }
 
-    /// Passes the exit of one of its descendants to the exit callback.
+    /// Passes a descendant's exit to the exit callback.
     pub(crate) fn report_worker(&self, exit: Exit) {
         self.connection.on_exit()(exit);
     }
 
-    /// Returns whether its whole process group has exited.
+    /// Returns whether the whole process group has exited.
     pub fn is_gone(&self) -> bool {
         self.state.borrow().gone
     }
 
-    /// Returns the exit status, or `None` while the process runs.
+    /// Returns the exit status, or `None` while the process is running.
     pub fn exit_status(&self) -> Option<ExitStatus> {
         self.state.borrow().exit
     }
 
     /// Sends SIGKILL to the whole family, and waits until it is gone, so that its ports and files
-    /// are free. For a process that had already exited, returns the earlier status.
+    /// are free. If the process had already exited, returns that earlier exit status.
     pub async fn kill(&self) -> Result<ExitStatus, ProcessError> {
         if !self.state.borrow().gone {
             self.signal(Signal::SIGKILL, "kill").await?;
@@ -300,14 +303,14 @@ impl Process {
         Ok(())
     }
 
-    /// Sends SIGSTOP to the members of the family that are in `sample`, and does not wait.
+    /// Sends SIGSTOP to the family members that are in `sample`, without waiting.
     pub fn pause_some(&self, sample: ProcessSample) {
         for member in self.family().iter().filter(|member| sample.contains(member.pid)) {
             member.signal(Signal::SIGSTOP);
         }
     }
 
-    /// Sends SIGCONT to the whole family, and waits until the main process runs.
+    /// Sends SIGCONT to the whole family, and waits until the main process is running.
     ///
     /// # Errors
     ///
@@ -321,12 +324,12 @@ impl Process {
     }
 
     /// Sends a stop signal to the process group, and waits until the group has exited. `exits`
-    /// lists the exit codes of an orderly shutdown, and may be empty. If only the main process
+    /// lists the exit codes for an orderly shutdown, and may be empty. If only the main process
     /// exits in time, the others are left running.
     ///
     /// # Errors
     ///
-    /// [`ProcessError::Unconfirmed`] if the main process does not exit in time. It is not killed.
+    /// [`ProcessError::Unconfirmed`] if the main process does not exit in time. We don't kill it.
     pub async fn terminate(
         &self,
         signal: Signal,
@@ -365,12 +368,12 @@ impl Process {
             .ok_or(ProcessError::Unconfirmed { purpose: self.purpose, operation: "wait for exit" })
     }
 
-    /// Returns whether no member of its family can run.
+    /// Returns whether every process in the family is stopped or dead.
     pub fn is_stopped(&self) -> bool {
         self.family().iter().all(ProcessStat::is_stopped)
     }
 
-    /// Makes a call about this process to the reaper. `operation` names it in errors.
+    /// Sends the reaper a call about this process. `operation` names the call in errors.
     async fn call(&self, operation: &'static str, call: ReaperCall) -> Result<(), ProcessError> {
         self.connection.call(self.purpose, operation, call).await.map(drop)
     }
@@ -392,7 +395,7 @@ impl Process {
         }
     }
 
-    /// Waits until the reaper has reported a state that is `reached`, and returns that.
+    /// Waits until the reaper reports a state that satisfies `reached`, and returns that state.
     async fn wait_until(
         &self,
         operation: &'static str,
@@ -419,7 +422,7 @@ impl Process {
     }
 }
 
-/// The exit of a process.
+/// A process's exit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     /// What the process is for.
@@ -428,11 +431,11 @@ pub struct Exit {
     pub pid: u32,
     /// The exit status.
     pub status: ExitStatus,
-    /// The cause of the exit.
+    /// Why the process exited.
     pub cause: ExitCause,
 }
 
-/// Classifies an exit. `asked` is whether the harness had sent a signal that leads to this status.
+/// Classifies an exit. `asked` is true if the harness sent a signal that explains this status.
 pub(crate) fn exit_cause(status: ExitStatus, asked: bool) -> ExitCause {
     if asked {
         ExitCause::Requested

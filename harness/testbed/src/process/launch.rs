@@ -1,8 +1,11 @@
 //! The launcher: a child that waits between fork and exec.
 //!
-//! The reaper re-executes this program as `__launch` and reports its ID. The harness registers the
-//! ID with the proxies, and only then does the launcher exec the node. The launcher also asks the
-//! kernel to kill it with its parent, which covers the case that the reaper itself is killed.
+//! The proxies must know a node's PID before it opens its first connection. So to start n1, the
+//! reaper re-executes this program as `__launch` and reports its PID. The harness registers the PID
+//! with the proxies, and only then does the launcher exec n1's program.
+//!
+//! The launcher also asks the kernel to kill it when its parent dies, in case the reaper itself is
+//! killed.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -18,17 +21,17 @@ use nix::unistd::getppid;
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__launch";
 
-/// The exit code of a launcher that could not exec its program, as in a shell.
+/// The exit code if the launcher can't exec its program, as in a shell.
 const NOT_STARTED: u8 = 127;
 
-/// Waits for a byte on standard input, then execs the program. `args` are the reaper's ID, the
-/// program and its arguments. An error is written back to the same socket; a successful exec just
+/// Waits for a byte on standard input, then execs the program. `args` are the reaper's PID, the
+/// program and its arguments. We write any error back to the same socket; a successful exec just
 /// closes it.
 pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     let Ok(socket) = std::io::stdin().as_fd().try_clone_to_owned() else {
         return ExitCode::from(NOT_STARTED);
     };
-    // The copy closes on exec, the original is replaced by /dev/null.
+    // The copy closes on exec, and the original is replaced with /dev/null.
     let mut socket = UnixStream::from(socket);
     let error = match launch(&mut socket, args) {
         Ok(never) => match never {},
@@ -40,9 +43,9 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     ExitCode::from(NOT_STARTED)
 }
 
-/// Runs in a new child of the reaper, the process that supervises all nodes. Has the kernel kill this
-/// process when the reaper dies, waits until the reaper allows the start with a byte on `socket`, and execs
-/// the program. `args` are the reaper's ID, the program and its arguments. Returns only on failure.
+/// Runs in a new child of the reaper (the process that supervises all nodes). We ask the kernel to
+/// kill us when the reaper dies, wait for the reaper's go-ahead byte on `socket`, and exec the
+/// program. `args` are the reaper's PID, the program and its arguments. Only returns on failure.
 fn launch(
     socket: &mut UnixStream,
     args: Vec<OsString>,
@@ -53,12 +56,12 @@ fn launch(
     let program = args.next().ok_or(usage)?;
 
     prctl::set_pdeathsig(Signal::SIGKILL).map_err(|error| format!("set PDEATHSIG: {error}"))?;
-    // The reaper may have died before the line above; then the signal never comes.
+    // If the reaper died before the line above, the signal will never come.
     if getppid().as_raw() != reaper {
         return Err("the supervising process has exited".into());
     }
 
-    // The reaper's blocked signals are inherited; the node starts with none.
+    // We inherited the reaper's blocked signals, but the node must start with none.
     SigSet::empty().thread_set_mask().map_err(|error| format!("unblock signals: {error}"))?;
 
     let mut go = [0];

@@ -1,8 +1,11 @@
-//! Has the kernel kill a process group when the reaper dies, even by SIGKILL.
+//! Makes the kernel kill a process group when the reaper dies, even by SIGKILL.
 //!
-//! The parent-death signal reaches only the reaper's own children, not a server behind `sh -c`. But when
-//! one end of a pipe is closed, the kernel sends the I/O signal of the other end to its owner. That owner
-//! can be a process group, and the signal can be SIGKILL (fcntl(2), "Managing signals").
+//! The parent-death signal only reaches the reaper's own children. For example, if a node runs `sh
+//! -c server`, it would kill the shell but miss the server.
+//!
+//! So we use a pipe. When one end is closed, the kernel sends an I/O signal to the other end's
+//! owner. That owner can be a process group, and the signal can be SIGKILL (fcntl(2), "Managing
+//! signals").
 #![expect(unsafe_code, reason = "neither nix nor rustix wraps F_SETOWN and F_SETSIG")]
 
 use std::io;
@@ -14,14 +17,14 @@ use nix::libc;
 /// From `<asm-generic/fcntl.h>`; the `libc` crate lacks it.
 const F_SETSIG: libc::c_int = 10;
 
-/// A pipe whose closing kills a process group. The kernel refers to the group itself, so a later group
-/// with the same ID is safe.
+/// A pipe that kills a process group when it is closed. The kernel refers to the group itself
+/// rather than its ID, so a later group with the same ID is safe.
 pub(crate) struct Lifeline {
     _ends: [OwnedFd; 2],
 }
 
 impl Lifeline {
-    /// Ties the life of a process group to the returned value.
+    /// Ties a process group's lifetime to the returned value.
     pub(crate) fn attach(group: u32) -> io::Result<Lifeline> {
         let (reader, writer) = io::pipe()?;
         let ends = [OwnedFd::from(reader), OwnedFd::from(writer)];

@@ -18,18 +18,19 @@ pub(crate) enum ReaperCall {
     Prepare(ProcessSpec),
     /// Let a prepared process exec its program.
     Run { pid: u32 },
-    /// Run a prepared process when the reaper ends.
+    /// Run a prepared process when the reaper shuts down.
     Defer { pid: u32 },
     /// Send a signal to a child and its whole family.
     Signal { pid: u32, signal: i32 },
-    /// Ask the process group of a child to shut down.
+    /// Ask a child's process group to shut down.
     Stop { pid: u32, stop: StopRequest },
 }
 
-/// A report of the reaper.
+/// A report from the reaper.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Report {
-    /// The process was forked. This precedes the answer and all other reports about it.
+    /// The process was forked. This comes before the call's response, and before any other report
+    /// about the process.
     Forked { pid: u32, purpose: Purpose },
     /// The kernel reported the process stopped.
     Stopped { pid: u32 },
@@ -37,11 +38,11 @@ pub(crate) enum Report {
     Continued { pid: u32 },
     /// The process has exited. `asked` is true if a signal from the reaper explains the status.
     Exited { pid: u32, status: ExitStatus, asked: bool },
-    /// Another member of the process group `pid` crashed after its parent had exited.
+    /// Another member of process group `pid` crashed after its parent had exited.
     Crashed { pid: u32, member: u32, status: ExitStatus },
-    /// The process and its whole group have exited; after a kill, so have its daemons.
+    /// The process and its whole group have exited. After a kill, so have its daemons.
     Gone { pid: u32 },
-    /// No child is left, and the reaper exits.
+    /// No children are left, and the reaper is exiting.
     Empty,
 }
 
@@ -50,7 +51,7 @@ pub(crate) enum Report {
 pub enum Purpose {
     /// A node, a sidecar or a service.
     Node(NodeId),
-    /// A process that a node has started itself.
+    /// A process that a node started itself.
     Worker(NodeId),
     /// A target's command, a check script or a driver.
     Command,
@@ -75,14 +76,14 @@ pub struct ProcessSpec {
     pub program: PathBuf,
     /// The arguments, without the program's name.
     pub args: Vec<String>,
-    /// Variables added to the environment of the harness.
+    /// Variables added to the harness's environment.
     pub env: BTreeMap<String, String>,
-    /// The working directory, which must exist. A node must not share it: orphans that work there
-    /// are taken for processes of the node.
+    /// The working directory, which must exist. A node must not share it, because we assume that
+    /// any orphan in that directory belongs to the node.
     pub cwd: PathBuf,
-    /// The file to which standard output is appended. It is created if necessary.
+    /// The file that standard output is appended to. It is created if necessary.
     pub stdout: PathBuf,
-    /// The same for standard error.
+    /// The file that standard error is appended to. It is created if necessary.
     pub stderr: PathBuf,
 }
 
@@ -95,7 +96,7 @@ impl ProcessSpec {
         }
     }
 
-    /// Returns the data that identifies the descendants, once the process has the ID `pid`.
+    /// Returns the data that identifies the process's descendants, once we know its `pid`.
     pub(crate) fn root(&self, pid: u32, reaper: u32) -> Root {
         match self.directory() {
             Some(directory) => Root { pid, directory: directory.into(), reaper: Some(reaper) },

@@ -1,7 +1,8 @@
-//! Carries the output of a process to its log through a pipe, as a container runtime does.
+//! Carries a process's output to its log through a pipe, as a container runtime does.
 //!
-//! If a process had the log itself as its standard error, `echo >/dev/stderr` would truncate the log. Each
-//! pipe has its own thread, so a process waits only for the disk, never for the harness.
+//! If a process had the log file itself as its standard error, `echo >/dev/stderr` would truncate
+//! the log. Each pipe has its own thread, so a process only ever waits for the disk, never for the
+//! harness.
 
 use std::io::{self, PipeReader, PipeWriter, Read as _, Write};
 use std::os::fd::AsFd as _;
@@ -12,10 +13,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::stat::{Mode, fchmod};
 use parking_lot::Mutex;
 
-/// The capacity that we ask for, in bytes. The kernel limits the total capacity of a user's pipes.
+/// The pipe capacity that we ask for, in bytes. The kernel limits the total capacity across a
+/// user's pipes.
 const CAPACITY: usize = 256 << 10;
 
-/// The reading end of a pipe. Its thread copies the output until the last writer has closed the pipe.
+/// A pipe's reading end. Its thread copies the output until the last writer closes the pipe.
 #[derive(Clone)]
 pub(crate) struct OutputPipe(Arc<Shared>);
 
@@ -30,11 +32,11 @@ struct Log {
 }
 
 impl OutputPipe {
-    /// Opens a pipe to `log`, and returns it with the end for the process.
+    /// Opens a pipe to `log`. Also returns the writing end, for the process.
     pub(crate) fn open(log: impl Write + Send + 'static) -> io::Result<(OutputPipe, PipeWriter)> {
         let (reader, writer) = io::pipe()?;
         fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
-        // The default capacity works too, with more context switches.
+        // If this fails, the default capacity works too, just with more context switches.
         fcntl(&reader, FcntlArg::F_SETPIPE_SZ(CAPACITY as i32)).ok();
         // A process that has switched to another user must still be able to open /dev/stderr.
         fchmod(&writer, Mode::from_bits_truncate(0o622)).ok();
@@ -79,13 +81,15 @@ impl OutputPipe {
 }
 
 impl Log {
-    /// Drops the bytes if the disk is full. The cluster watches the free space, and reports that.
+    /// Appends to the log. If the disk is full we drop the bytes; the cluster watches the free
+    /// space and reports that.
     fn append(&mut self, bytes: &[u8]) {
         self.file.write_all(bytes).ok();
         self.is_in_line = !bytes.ends_with(b"\n");
     }
 
-    /// Keeps the last line of a killed process apart from the first line of its successor.
+    /// Terminates a killed process's unfinished last line, so that the next process starts on a new
+    /// line.
     fn end_line(&mut self) {
         if self.is_in_line {
             self.append(b"\n");

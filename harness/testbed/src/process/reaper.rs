@@ -1,11 +1,15 @@
-//! The reaper: a small process that supervises every process of a run.
+//! The reaper: a small process that supervises every process in a run.
 //!
-//! It is the parent of all nodes and, as a subreaper, inherits their orphans. When its socket to
-//! the harness closes, for whatever reason, it runs the deferred commands, kills and reaps all
-//! children, and exits. As the parent, it is also the only process to which the kernel reports stops
-//! and exits. It has no policy: it never restarts or retries.
+//! It is the parent of all nodes and, as a subreaper, inherits their orphans. As the parent, it is
+//! also the only process that the kernel tells about stops and exits. For example, to kill n1, the
+//! harness sends a `Signal` call. The reaper signals n1's processes, reports `Exited` when it reaps
+//! the main process, and reports `Gone` once none are left. It has no policy of its own, and never
+//! restarts or retries anything.
 //!
-//! Only its main thread may fork, because a child's parent-death signal is tied to the thread that
+//! When its socket to the harness closes, for whatever reason, the reaper runs the deferred
+//! commands, kills and reaps all children, and exits.
+//!
+//! Only the main thread may fork, because a child's parent-death signal is tied to the thread that
 //! forked it (prctl(2), PR_SET_PDEATHSIG). The other threads copy the children's output.
 
 use std::collections::BTreeMap;
@@ -45,7 +49,7 @@ pub(crate) const COMMAND: &str = "__reaper";
 /// How long a wrapper may take to die from a signal that it does not handle.
 const WRAPPER_DIES: Duration = Duration::from_secs(1);
 
-/// How long the deferred commands may delay the end of the nodes.
+/// How long we wait for the deferred commands before killing the nodes.
 const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs a hidden subcommand (the reaper or one of its helpers), or returns `None` if this
@@ -99,7 +103,8 @@ fn reap() -> io::Result<()> {
     Ok(())
 }
 
-/// Blocks SIGCHLD and the signals that would end the reaper, and returns a descriptor that gets them.
+/// Blocks SIGCHLD and the signals that would kill the reaper, and returns a descriptor that
+/// receives them.
 fn block_signals() -> io::Result<SignalFd> {
     // Block the signals instead of ignoring them: the launcher unblocks them for the node, whereas
     // an ignored signal would stay ignored there.
@@ -114,7 +119,7 @@ fn block_signals() -> io::Result<SignalFd> {
     Ok(SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?)
 }
 
-/// The state of the reaper.
+/// The reaper's state.
 struct Supervisor {
     reports: UnixStream,
     children: BTreeMap<u32, Child>,
@@ -128,9 +133,9 @@ struct Child {
     output: Vec<OutputPipe>,
     /// Kills the process group if the reaper is killed; `None` if the kernel does not support that.
     _lifeline: Option<Lifeline>,
-    /// The socket that releases the prepared process; `None` once it runs.
+    /// The socket that releases the prepared process; `None` once it is running.
     release: Option<UnixStream>,
-    /// Whether the prepared process runs when the reaper ends.
+    /// Whether the prepared process should run when the reaper shuts down.
     is_deferred: bool,
     /// When the process was forked.
     since: SystemTime,
@@ -143,7 +148,8 @@ struct Child {
 }
 
 impl Child {
-    /// Completes its log. The harness reads that as soon as it learns of an exit.
+    /// Flushes the child's output to its log, which the harness reads as soon as it learns about an
+    /// exit.
     fn drain_output(&self) {
         self.output.iter().for_each(|pipe| _ = pipe.drain());
     }
@@ -159,8 +165,8 @@ impl Child {
             || self.stop.as_ref().is_some_and(|(stop, sent)| stop.explains(exit, sent.elapsed()))
     }
 
-    /// Returns whether the exit of an orphan in this process group is a crash. A wrapper such as
-    /// `sh start.sh` that exits first leaves the server itself as an orphan.
+    /// Returns whether an orphan in this process group exited with a crash. We care because a
+    /// wrapper such as `sh start.sh` may exit first, leaving the server itself as an orphan.
     fn is_crash_of_member(&self, exit: ExitStatus) -> bool {
         match (&self.stop, exit) {
             // Helpers may abort when their server is killed.
@@ -174,7 +180,7 @@ impl Child {
 }
 
 impl Supervisor {
-    /// Serves calls, and returns the error that ends the connection.
+    /// Serves calls until the connection fails, and returns that error.
     fn serve(&mut self, socket: &UnixStream, signals: &SignalFd) -> io::Result<()> {
         loop {
             let mut ready = [socket.as_fd(), signals.as_fd()]
@@ -188,7 +194,7 @@ impl Supervisor {
             self.collect()?;
             self.forget_gone()?;
 
-            // Without a buffer, whose contents would not wake poll(2).
+            // Read unbuffered, because buffered bytes wouldn't wake poll(2).
             if ready[0].any() != Some(false) {
                 let (request, _) = frame::receive(&mut &*socket)?;
                 self.answer(request)?;
@@ -210,7 +216,7 @@ impl Supervisor {
         self.send(Message::Answer(number, Ok(serde_json::to_value(result)?)))
     }
 
-    /// Forks a launcher for the process, and begins to track it.
+    /// Forks a launcher for the process, and starts tracking it.
     fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
         let (release, theirs) =
             UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
@@ -235,7 +241,8 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Lets a launcher exec its program. It writes an error to its socket, or just closes that.
+    /// Lets a launcher exec its program. The launcher either writes an error to its socket, or just
+    /// closes it on success.
     fn run(&mut self, pid: u32) -> Result<u32, String> {
         let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
         let mut release =
@@ -258,9 +265,9 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// Runs the commands that were deferred to the end, such as the `heal` of a fault, in parallel. Their
-    /// processes already exist, and wait for the permission to exec. This comes before the nodes are
-    /// killed, so that a `{pid}` in a command is still valid.
+    /// Runs the deferred commands in parallel, such as a fault's `heal`. Their processes already
+    /// exist, and are waiting for permission to exec. We do this before killing the nodes, so that
+    /// a `{pid}` in a command is still valid.
     fn run_deferred(&mut self) {
         let mut deferred = Vec::new();
         let mut others = Vec::new();
@@ -275,7 +282,7 @@ impl Supervisor {
             return;
         }
 
-        // A command that is still running could undo the work of a deferred one.
+        // A command that is still running could undo a deferred command's work.
         for pid in others {
             self.signal(pid, Signal::SIGKILL as i32).ok();
         }
@@ -294,8 +301,8 @@ impl Supervisor {
         self.children.keys().copied().collect()
     }
 
-    /// Signals a child and its family. The child must still be tracked, because only then is its ID
-    /// certain to name its process group.
+    /// Signals a child and its family. We must still be tracking the child, or we couldn't be sure
+    /// that its PID still refers to its process group.
     fn signal(&mut self, pid: u32, signal: i32) -> Result<u32, String> {
         let signal = Signal::try_from(signal).map_err(|_| format!("no signal {signal}"))?;
         let started = self.started();
@@ -316,14 +323,15 @@ impl Supervisor {
         signal_group(pid, signal)
     }
 
-    /// Collects all pending state changes from the kernel, and reports those of tracked children.
+    /// Collects all pending state changes from the kernel, and reports them for the children we
+    /// track.
     fn collect(&mut self) -> io::Result<()> {
         let all = WaitPidFlag::WEXITED
             | WaitPidFlag::WSTOPPED
             | WaitPidFlag::WCONTINUED
             | WaitPidFlag::WNOHANG;
         loop {
-            // Peek first: the group of a process can only be read until it is reaped.
+            // Peek first, because we can't read a process's group after reaping it.
             let pid = match waitid(Id::All, all | WaitPidFlag::WNOWAIT).map(|status| status.pid()) {
                 Ok(None) | Err(Errno::ECHILD) => return Ok(()),
                 Err(Errno::EINTR) => continue,
@@ -335,7 +343,7 @@ impl Supervisor {
         }
     }
 
-    /// Stops tracking the children of which no process is left, and reports them as gone.
+    /// Stops tracking the children that have no processes left, and reports them as gone.
     fn forget_gone(&mut self) -> io::Result<()> {
         let started = self.started();
         let mut gone = Vec::new();
@@ -359,13 +367,13 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Returns a lower bound for the start time of the process with this ID.
+    /// Returns a lower bound on when the process with this PID started.
     fn since(&self, pid: u32) -> SystemTime {
         self.children.get(&pid).map_or(self.since, |child| child.since)
     }
 
-    /// Reports the state change of a tracked child, or the crash of an orphan in the process group of one.
-    /// `group` is the process group of the process that has changed.
+    /// Reports a tracked child's state change, or the crash of an orphan in a tracked child's
+    /// process group. `group` is the changed process's group.
     fn report_change(&mut self, status: WaitStatus, group: Option<u32>) -> io::Result<()> {
         let Some(pid) = status.pid().map(|pid| pid.as_raw() as u32) else { return Ok(()) };
         let is_child = self.children.contains_key(&pid);
@@ -401,8 +409,8 @@ impl Supervisor {
         self.reports.write_all(&frame::encode(&message, &[])?)
     }
 
-    /// Kills and reaps until no child is left. It kills only direct children, whose IDs cannot be
-    /// reused before they are reaped. Their children are then reparented to the reaper in turn.
+    /// Kills and reaps until no children are left. We only kill direct children, whose PIDs can't
+    /// be reused until we reap them. Their children are then reparented to us, and killed in turn.
     fn kill_all(&self) {
         let reaper = std::process::id();
         let mut reaped = Vec::new();
@@ -421,8 +429,8 @@ impl Supervisor {
         ipc_cleanup::remove_segments(&reaped);
     }
 
-    /// Reaps the children that have exited, and adds each to `reaped` with a time before its start.
-    /// Returns whether any child is left.
+    /// Reaps the children that have exited, and adds each to `reaped` with a time from before it
+    /// started. Returns whether any children are left.
     fn reap_exited(&self, reaped: &mut Vec<(u32, SystemTime)>) -> bool {
         loop {
             match waitid(Id::All, WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG) {
@@ -440,8 +448,8 @@ impl Supervisor {
     }
 }
 
-/// Starts a launcher in a process group of its own, and returns its ID and the pipes for its output. It waits
-/// for a byte on `release`.
+/// Starts a launcher in its own process group, and returns its PID and output pipes. The launcher
+/// waits for a byte on `release`.
 fn spawn_launcher(
     spec: &ProcessSpec,
     release: UnixStream,
@@ -488,9 +496,9 @@ fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
     }
 }
 
-/// Signals, from the top down, the parents in a group that will die from the signal, and waits for
-/// each. Otherwise such a wrapper could reap its child just before dying, and the exit status of
-/// the real server would be lost.
+/// Signals the wrappers in a process group first, from the top down, and waits for each to die. A
+/// wrapper is a parent that doesn't handle the signal. If we signaled everything at once, a wrapper
+/// could reap its child just before dying, and we would lose the real server's exit status.
 fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
     let Some(wrapper) = ProcessStat::read(pid) else { return };
     let children = || table.children(pid).filter(|child| child.group == wrapper.group);
@@ -507,7 +515,7 @@ fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
     children().for_each(|child| end_wrappers(table, child.pid, signal));
 }
 
-/// Signals every live process of a node, and returns their number.
+/// Signals all of a node's live processes, and returns how many there were.
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
     let mut living = ProcessTable::read().node(root, started);
     living.retain(|process| !process.is_dead());
@@ -515,13 +523,13 @@ fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
     living.len()
 }
 
-/// Returns whether the process group has no child of the reaper, alive or zombie.
+/// Returns whether the reaper has no children in this process group, alive or zombie.
 fn group_is_empty(group: u32) -> bool {
     let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
     waitid(Id::PGid(Pid::from_raw(group as i32)), peek) == Err(Errno::ECHILD)
 }
 
-/// Adds a pipe that leads to a log, and returns its end for the process.
+/// Adds a pipe that leads to a log, and returns the writing end for the process.
 fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> Result<PipeWriter, String> {
     let opened = nofollow::open(path, Access::Append).and_then(OutputPipe::open);
     let (pipe, writer) = opened.map_err(|error| format!("open {}: {error}", path.display()))?;

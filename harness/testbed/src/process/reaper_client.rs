@@ -1,4 +1,4 @@
-//! The harness's end of the channel to the reaper. It tracks the state of each process.
+//! The harness's end of the channel to the reaper. It tracks each process's state.
 
 use std::collections::HashMap;
 use std::io;
@@ -19,12 +19,12 @@ use crate::host::ExitStatus;
 /// The callback for every exit.
 pub(crate) type OnExit = Box<dyn FnMut(Exit) + Send>;
 
-/// The state of one process, as the reaper has reported it.
+/// A process's state, as reported by the reaper.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ProcessState {
     pub(crate) stopped: bool,
     pub(crate) exit: Option<ExitStatus>,
-    /// Whether its whole process group has exited too.
+    /// Whether the whole process group has exited too.
     pub(crate) gone: bool,
 }
 
@@ -34,7 +34,7 @@ pub(crate) struct Connection {
     reported: Arc<Reported>,
 }
 
-/// What the reports of the reaper have said.
+/// What the reaper has reported so far.
 struct Reported {
     processes: Mutex<HashMap<u32, Tracked>>,
     on_exit: Mutex<OnExit>,
@@ -49,7 +49,7 @@ struct Tracked {
 }
 
 impl Connection {
-    /// Starts reading the reports of the reaper with this process ID.
+    /// Starts reading reports from the reaper, whose process ID is `pid`.
     pub(crate) fn open(pid: u32, socket: UnixStream) -> io::Result<Arc<Connection>> {
         let reported = Arc::new(Reported {
             processes: Mutex::default(),
@@ -78,12 +78,12 @@ impl Connection {
         running.map(|(pid, _)| *pid).collect()
     }
 
-    /// Subscribes to the state of a process; `None` if it is gone.
+    /// Subscribes to a process's state; `None` if the process is gone.
     pub(crate) fn watch(&self, pid: u32) -> Option<watch::Receiver<ProcessState>> {
         self.reported.processes.lock().get(&pid).map(|process| process.state.subscribe())
     }
 
-    /// Makes a call, and returns the ID of the process. `purpose` and `operation` are for errors.
+    /// Makes a call, and returns the process ID. `purpose` and `operation` are used in errors.
     pub(crate) async fn call(
         &self,
         purpose: Purpose,
@@ -103,7 +103,7 @@ impl Connection {
         Err(ProcessError::Refused { purpose, operation, reason })
     }
 
-    /// Ends the reaper, and returns whether it has confirmed that no process is left.
+    /// Stops the reaper, and returns whether it confirmed that no processes are left.
     pub(crate) async fn end(&self) -> bool {
         self.channel.end();
         self.channel.ended().await;
@@ -114,8 +114,8 @@ impl Connection {
 impl Observer<ReaperCall> for Arc<Reported> {
     type Report = Report;
 
-    /// Updates the known state of the processes from a report of the reaper, the process that starts and
-    /// supervises them.
+    /// Updates the known process states with a report from the reaper, which starts and supervises
+    /// the processes.
     fn report(
         &mut self,
         _: &Arc<Channel<ReaperCall>>,
@@ -130,12 +130,12 @@ impl Observer<ReaperCall> for Arc<Reported> {
             Report::Stopped { pid } => self.update(pid, |state| state.stopped = true),
             Report::Continued { pid } => self.update(pid, |state| state.stopped = false),
             Report::Exited { pid, status, asked } => {
-                // A process that the reaper has started leads its own process group, so `pid` names both.
-                // `asked` means that a signal from the reaper explains the status.
+                // A process that the reaper started leads its own process group, so `pid` names
+                // both. `asked` means that a signal from the reaper explains the status.
                 self.announce_exit(pid, pid, status, exit_cause(status, asked));
                 self.update(pid, |state| state.exit = Some(status));
             }
-            // Another process of the group has crashed after its parent had exited.
+            // Another process in the group crashed after its parent had exited.
             Report::Crashed { pid: group, member, status } => {
                 self.announce_exit(group, member, status, ExitCause::Crash)
             }
@@ -145,7 +145,7 @@ impl Observer<ReaperCall> for Arc<Reported> {
                     process.state.send_modify(|state| state.gone = true);
                 }
             }
-            // No child is left, and the reaper exits.
+            // No children are left, and the reaper is exiting.
             Report::Empty => self.is_empty.store(true, Ordering::SeqCst),
         }
         Ok(())
@@ -165,7 +165,7 @@ impl Reported {
         }
     }
 
-    /// Passes the exit of `pid`, a member of the process group `group`, to the callback.
+    /// Tells the callback that `pid`, a process in `group`, has exited.
     fn announce_exit(&self, group: u32, pid: u32, status: ExitStatus, cause: ExitCause) {
         let Some(purpose) = self.processes.lock().get(&group).map(|process| process.purpose) else {
             return;

@@ -1,4 +1,8 @@
-//! Decides whether an exit is the orderly response to a stop request, or a crash.
+//! Decides whether an exit is an orderly response to a stop request, or a crash.
+//!
+//! For example, after we send SIGTERM, it is fine for a node to die of SIGTERM, or to exit promptly
+//! with code 1. A panic (code 101) or SIGSEGV is still a crash. If the target lists the exit codes
+//! for an orderly shutdown, we accept those codes and no others.
 
 use std::time::Duration;
 
@@ -10,17 +14,17 @@ use crate::host::exit_kind::ExitKind;
 /// A request to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StopRequest {
-    /// The number of the signal that is sent to the process group.
+    /// The signal number to send to the process group.
     pub(crate) signal: i32,
-    /// The exit codes of an orderly shutdown; empty if the description lists none.
+    /// The exit codes for an orderly shutdown; empty if the target lists none.
     pub(crate) exits: Vec<i32>,
     /// How long the process may take to exit.
     pub(crate) within: Duration,
 }
 
 impl StopRequest {
-    /// Returns whether this request explains the exit of a node's main process, `after` it was
-    /// sent.
+    /// Returns whether this request explains how a node's main process exited. `after` is the time
+    /// since we sent the request.
     pub(crate) fn explains(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(signal) => signal == self.signal,
@@ -31,9 +35,9 @@ impl StopRequest {
         }
     }
 
-    /// Returns whether `status` shows a crash of a process whose wrapper was stopped by this
-    /// request. The process may be the server or any helper, so the exit code of a shell that got
-    /// the same signal does not count as a crash.
+    /// Returns whether `status` is a crash, for a process whose wrapper was stopped by this
+    /// request. The process may be the server or any helper, so we also accept the exit code from a
+    /// shell that got the same signal.
     pub(crate) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(_) => status.kind() == ExitKind::Crash,

@@ -1,5 +1,8 @@
-//! The order in which replicas began to lead. Many stores report no epoch, so only this order tells a
-//! leader from a deposed one that has not noticed yet.
+//! Tracks the order in which replicas claimed to be leader.
+//!
+//! Many stores report no epoch, so this order is the only way to tell the real leader from a
+//! deposed leader that hasn't noticed yet. For example, we pause the leader n2, and n1 takes over.
+//! When n2 resumes, both claim to lead, but n1's claim is newer, so we treat n1 as the leader.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +10,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Role;
 use splitbrain_targets::{GroupId, NodeStatus};
 
-/// The claims to lead a group. A claim lasts while its node is silent.
+/// The nodes' claims to lead a group. A claim stays in place while its node isn't responding.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Claims {
     by_node: BTreeMap<NodeId, BTreeMap<GroupId, Claim>>,
@@ -21,7 +24,7 @@ struct Claim {
 }
 
 impl Claims {
-    /// Takes note of a node's answer. A claim in another epoch is a new one.
+    /// Records a node's response. A claim in a different epoch counts as a new claim.
     pub(super) fn update(&mut self, node: NodeId, status: &NodeStatus) {
         let claims = self.by_node.entry(node).or_default();
         let earlier = std::mem::take(claims);
@@ -38,7 +41,8 @@ impl Claims {
         }
     }
 
-    /// Returns the number of a node's claim, if it has one. A later claim has a higher number.
+    /// Returns the sequence number for a node's claim, if it has one. Later claims have higher
+    /// numbers.
     pub(super) fn number(&self, node: NodeId, group: GroupId) -> Option<u64> {
         Some(self.by_node.get(&node)?.get(&group)?.number)
     }

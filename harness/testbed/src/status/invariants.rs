@@ -1,7 +1,11 @@
-//! Records what the judge needs to check the invariants: who led which epoch, and which numbers fell.
+//! Records what the judge needs to check the invariants: who led each epoch, and whether an epoch
+//! or commit index ever went down.
 //!
-//! A node gets its next poll only after the previous one has ended, so its answers are in order.
-//! Answers of different nodes are not, and are never compared by their time.
+//! For example, if n1 reports that it is the leader in epoch 5 in two consecutive polls, we emit an
+//! event that says so. If n2 does the same, the judge can see that epoch 5 had two leaders.
+//!
+//! We only poll a node again after its previous poll has finished, so one node's responses are in
+//! order. Responses from different nodes are not, and we never compare them by time.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +14,23 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Decrease, Event, Leadership, Role};
 use splitbrain_targets::{GroupId, NodeStatus, Replica};
 
-/// Compares each answer of one node with the previous one.
+/// Compares each response from one node with its previous response.
 pub(super) struct InvariantTracker {
     node: NodeId,
     /// When the previous poll was sent.
     asked: Micros,
-    /// The answer to it. Empty if there was none, because the node may have restarted since.
+    /// The response to the previous poll. Empty if there was none, because the node may have
+    /// restarted since.
     previous: Vec<Replica>,
-    /// The groups that the node led by its last answer.
+    /// The groups that the node led, according to its last response.
     claims: BTreeMap<GroupId, Claim>,
 }
 
-/// How long a leader must report a later epoch to count as its leader. At first it may only have heard
-/// of its successor, and not yet stepped down.
+/// How long a leader must keep reporting a higher epoch before we consider it that epoch's leader.
+/// At first, it may just have heard from its successor and not stepped down yet.
 const STEP_DOWN_TIME: Micros = Micros(1_000_000);
 
-/// The epoch in which a node reports that it leads.
+/// A node's claim to lead an epoch.
 #[derive(Clone, Copy)]
 struct Claim {
     epoch: u64,
@@ -34,20 +39,22 @@ struct Claim {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ClaimState {
-    /// A second answer is needed. A store may read its role and its epoch at different moments, so one
-    /// answer can pair values that never held together.
+    /// We need a second response. A store may read its role and its epoch at different moments, so
+    /// a single response can combine values that were never true at the same time.
     New,
-    /// The node led an earlier epoch, and has reported this one without a gap since the given poll.
+    /// The node led an earlier epoch, and has reported this epoch in every poll since the given
+    /// time.
     Raised(Option<Micros>),
     Recorded,
 }
 
 impl Claim {
-    /// Returns the state after another answer with the same epoch, to a poll sent at `asked`.
+    /// Returns the state after another response with the same epoch, to a poll sent at `asked`.
     fn repeated(self, asked: Micros, follows_silence: bool) -> ClaimState {
         match self.state {
             ClaimState::Raised(_) if follows_silence => ClaimState::Raised(None),
-            // The first answer may have come long after its poll, so the time counts from the second.
+            // The first response may have come long after its poll, so we start the clock at the
+            // second.
             ClaimState::Raised(None) => ClaimState::Raised(Some(asked)),
             ClaimState::Raised(Some(since)) if asked.0 < since.0 + STEP_DOWN_TIME.0 => self.state,
             _ => ClaimState::Recorded,
@@ -60,7 +67,7 @@ impl InvariantTracker {
         InvariantTracker { node, asked: Micros(0), previous: Vec::new(), claims: BTreeMap::new() }
     }
 
-    /// Returns the events for the answer to a poll that was sent at `asked`.
+    /// Returns the events for the response to a poll that was sent at `asked`.
     pub(super) fn observe(&mut self, answer: Option<&NodeStatus>, asked: Micros) -> Vec<Event> {
         let replicas = answer.map(|answer| answer.replicas.clone()).unwrap_or_default();
 
@@ -73,7 +80,7 @@ impl InvariantTracker {
             }
         }
 
-        // The claims of a silent node last until it answers again.
+        // If a node isn't responding, its claims stay in place until it responds again.
         if answer.is_some() {
             self.claims = claims;
         }
@@ -82,7 +89,7 @@ impl InvariantTracker {
         events
     }
 
-    /// Adds an event for each number of a replica that is lower than in the previous answer.
+    /// Adds an event if a replica's epoch or commit index is lower than in the previous response.
     fn report_decreases(&self, replica: &Replica, events: &mut Vec<Event>) {
         let group = replica.group;
         let Some(before) = self.previous.iter().find(|before| before.group == group) else {
@@ -97,17 +104,18 @@ impl InvariantTracker {
         }
     }
 
-    /// Returns the decrease of a number, if both answers have it and it has fallen.
+    /// Returns how a number decreased, if both responses include it and it went down.
     fn decrease(&self, group: GroupId, from: Option<u64>, to: Option<u64>) -> Option<Decrease> {
         let (from, to) = from.zip(to)?;
         (to < from).then_some(Decrease { node: self.node, group, from, to, since: self.asked })
     }
 
-    /// Returns the state of a replica's claim to lead in an epoch, after its answer to the poll sent at
-    /// `asked`; `None` if it makes no such claim.
+    /// Updates a replica's claim to lead an epoch, given its response to the poll sent at `asked`.
+    /// Returns `None` if it makes no such claim.
     ///
-    /// A single answer may pair a role and an epoch that never held together. So a claim becomes
-    /// `Recorded`, and adds [`Event::Led`] to `events`, only when later answers have confirmed it.
+    /// A single response may combine a role and an epoch that were never true at the same time. So
+    /// a claim only becomes `Recorded`, and adds [`Event::Led`] to `events`, once later responses
+    /// confirm it.
     fn next_claim(
         &self,
         replica: &Replica,
@@ -122,8 +130,9 @@ impl InvariantTracker {
 
         let state = match self.claims.get(&group) {
             Some(claim) if claim.epoch == epoch => {
-                // The same claim again. That confirms a `New` one at once, and a `Raised` one after a time
-                // that restarts if a poll gets no answer. Such a poll leaves `previous` empty.
+                // The same claim again. This confirms a `New` claim immediately. A `Raised` claim
+                // is confirmed after a delay, which restarts if a poll gets no response (leaving
+                // `previous` empty).
                 let follows_silence = self.previous.is_empty();
                 let state = claim.repeated(asked, follows_silence);
                 let is_newly_confirmed =
@@ -133,16 +142,17 @@ impl InvariantTracker {
                 }
                 state
             }
-            // A leader that raises its epoch may only have heard of its successor, and not yet stepped
-            // down. Such a claim must last for `STEP_DOWN_TIME`; `None` says that this has not begun.
+            // A leader that raises its epoch may just have heard from its successor and not stepped
+            // down yet. The claim must last for `STEP_DOWN_TIME`; `None` means that the clock
+            // hasn't started.
             Some(claim) if claim.epoch < epoch => ClaimState::Raised(None),
             _ => ClaimState::New,
         };
         Some(Claim { epoch, state })
     }
 
-    /// Returns whether the last answer named a new leader. The second answer should follow at once,
-    /// because a fault may be waiting for that leader.
+    /// Returns whether the last response made a new claim to lead. If so, we should poll again
+    /// right away, because a fault may be waiting for that leader.
     pub(super) fn awaits_confirmation(&self) -> bool {
         !self.previous.is_empty()
             && self.claims.values().any(|claim| claim.state == ClaimState::New)
@@ -155,7 +165,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns the events for answers of a role, an epoch and a commit index.
+    /// Returns the events for a series of responses, each with a role, an epoch and a commit index.
     fn observed(answers: &[(Role, u64, Option<u64>)]) -> Vec<String> {
         let mut tracker = InvariantTracker::new(NodeId(1));
         let events = answers.iter().zip(0..).flat_map(|(&(role, epoch, committed), poll)| {

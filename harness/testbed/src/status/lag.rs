@@ -1,8 +1,11 @@
-//! Measures the replication lag of one group in time, from the positions that nodes report.
+//! Measures one group's replication lag as a duration, from the log positions that nodes report.
 //!
-//! A node has been behind since the leader first reported a commit index that the node has not applied.
-//! Only reports from before the node was asked count, so a slow answer causes no lag. A node that replays
-//! its log after a restart has been behind only since it was last up to date.
+//! A node's lag starts when the leader first reports a commit index that the node hasn't applied.
+//! For example, the leader reports index 10 at 1.0 s and index 20 at 1.2 s. If we poll n2 at 1.5 s
+//! and it has applied 15, it is 0.3 s behind.
+//!
+//! We only count leader reports from before we polled the node, so a slow response doesn't look
+//! like lag. If a node replays its log after a restart, we count from when it was last up to date.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +16,16 @@ use splitbrain_targets::{GroupId, Replica};
 
 use super::ClusterStatus;
 
-/// The resolution of lag events in microseconds: two polling intervals.
+/// The resolution of lag events, in microseconds. This is two polling intervals.
 const RESOLUTION: u64 = 100_000;
 
-/// The history of positions from which lag is computed.
+/// The history of positions that we compute lag from.
 #[derive(Default)]
 pub(super) struct LagTracker {
     group: GroupId,
     /// The commit indices that the leader has reported, sorted by both time and index.
     commits: Vec<Commit>,
-    /// Until when each node is known to have been up to date.
+    /// The latest time at which we know each node was up to date.
     up_to_date: BTreeMap<NodeId, Micros>,
     /// The last applied index that each node reported.
     applied: BTreeMap<NodeId, u64>,
@@ -36,11 +39,11 @@ struct Commit {
     index: u64,
 }
 
-/// The lag of a node in units of [`RESOLUTION`].
+/// A node's lag in units of [`RESOLUTION`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct RoundedLag {
     measured: u64,
-    /// The delay that the node itself reports, if it does.
+    /// The delay that the node itself reports, if any.
     reported: Option<u64>,
 }
 
@@ -49,8 +52,9 @@ impl LagTracker {
         LagTracker { group, ..LagTracker::default() }
     }
 
-    /// Takes in the answer of `node` to the poll sent at `asked`, which `status` already has. Returns an
-    /// event if its lag behind the leader's commit index, rounded to [`RESOLUTION`], has changed.
+    /// Processes `node`'s response to the poll sent at `asked`. `status` must already include that
+    /// response. Returns an event if the node's lag behind the leader's commit index has changed,
+    /// after rounding to [`RESOLUTION`].
     pub(super) fn observe(
         &mut self,
         status: &ClusterStatus,
@@ -72,8 +76,8 @@ impl LagTracker {
             self.record_commit(committed, now);
         }
 
-        // The lag is measured in log positions and in time (`behind`). Only commits that were known before
-        // the poll count, so that a slow answer causes no lag.
+        // We measure the lag both in log positions and in time (`behind`). Only commits that we
+        // knew about before the poll count, so that a slow response doesn't look like lag.
         let last_commit = self.commits_before(asked).last()?.index;
         let positions = last_commit.saturating_sub(applied);
         let behind = self.measure_lag(node, applied, asked);
@@ -105,21 +109,22 @@ impl LagTracker {
         &self.commits[..self.commits.partition_point(|commit| commit.reported_at < time)]
     }
 
-    /// Notes until when a node was up to date, and returns the time from then until it was asked.
+    /// Records when a node was last up to date, and returns the time from then until we polled it.
     fn measure_lag(&mut self, node: NodeId, applied: u64, asked: Micros) -> Micros {
         let commits = self.commits_before(asked);
         let oldest_missing = commits.get(commits.partition_point(|commit| commit.index <= applied));
         let behind_since = oldest_missing.map_or(asked, |commit| commit.reported_at);
 
-        // This time never goes back, although the applied index does while a node replays its log.
+        // This time never goes backwards, even though the applied index does while a node replays
+        // its log.
         let up_to_date = self.up_to_date.entry(node).or_default();
         *up_to_date = behind_since.max(*up_to_date);
         Micros(asked.0 - up_to_date.0)
     }
 }
 
-/// Returns whether a node leads, and no other one does in the same or a later epoch. With two leaders in
-/// one epoch, it is unknown whose commit index counts.
+/// Returns whether a node is the leader, with no other leader in the same or a later epoch. With
+/// two leaders in one epoch, we wouldn't know whose commit index to use.
 fn is_sole_leader(status: &ClusterStatus, node: NodeId, replica: &Replica) -> bool {
     let mut leaders =
         status.leaders(replica.group).filter(|(_, leader)| leader.epoch >= replica.epoch);
@@ -141,7 +146,7 @@ mod tests {
         })
     }
 
-    /// Returns the lag in the event for a node that answers at once, in milliseconds.
+    /// Polls a node that responds instantly, and returns the lag from its event in milliseconds.
     fn observe(
         lags: &mut LagTracker,
         at: u64,

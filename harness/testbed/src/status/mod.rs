@@ -1,7 +1,12 @@
-//! The status of the cluster: which nodes answer, which replicas lead, and how far each one is.
+//! The cluster's status: which nodes are responding, which replicas are leaders, and how far each
+//! replica has progressed.
 //!
-//! One [`StatusPoller`] asks the nodes. All other code reads or waits on the [`ClusterStatus`] that it
-//! publishes, so waiting adds no load to the store under test.
+//! A single [`StatusPoller`] polls the nodes. All other code reads or waits on the
+//! [`ClusterStatus`] that it publishes, so waiting adds no load to the store under test.
+//!
+//! For example, after we kill the leader n1, its next poll fails and it counts as not responding.
+//! Once n2 reports that it is the leader, the poller emits a role event, and wakes any fault that
+//! is waiting for a new leader.
 
 mod claims;
 mod invariants;
@@ -27,13 +32,14 @@ pub(super) use poller::StatusPoller;
 /// A commit index for each group that reports one.
 pub type CommitIndices = BTreeMap<GroupId, u64>;
 
-/// The latest status of every node.
+/// Every node's latest status.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterStatus {
     samples: BTreeMap<NodeId, StatusSample>,
-    /// The groups in each node's last answer, so that a silent node remains a member.
+    /// The groups in each node's last response, so that a node remains a member while it isn't
+    /// responding.
     hosted: BTreeMap<NodeId, Vec<GroupId>>,
-    /// The replicas that claimed to lead in their last answers.
+    /// The replicas that claimed to be leader in their last responses.
     claims: Claims,
     /// `None` if the store is not sharded.
     owners: Option<Arc<Owners>>,
@@ -44,12 +50,13 @@ pub struct ClusterStatus {
 struct StatusSample {
     /// When the request was sent. The status describes some later moment.
     asked: Instant,
-    /// `None` if the node did not answer.
+    /// `None` if the node did not respond.
     status: Option<NodeStatus>,
     is_spare: bool,
 }
 
-/// Builds the current status of a cluster with one replica per node; `None` is a silent node.
+/// Builds a current status for a cluster with one replica per node. `None` is a node that isn't
+/// responding.
 impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
     fn from_iter<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(nodes: I) -> ClusterStatus {
         let mut status = ClusterStatus::default();
@@ -58,7 +65,7 @@ impl FromIterator<(NodeId, Option<Replica>)> for ClusterStatus {
     }
 }
 
-/// Adds newer answers.
+/// Adds newer responses.
 impl Extend<(NodeId, Option<Replica>)> for ClusterStatus {
     fn extend<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(&mut self, nodes: I) {
         for (node, replica) in nodes {
@@ -76,7 +83,7 @@ impl ClusterStatus {
         self.samples.insert(node, sample);
     }
 
-    /// Returns the initial members, and the spares that answer.
+    /// Returns the initial members, and the spares that are responding.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         let samples = self.samples.iter();
         samples
@@ -84,17 +91,18 @@ impl ClusterStatus {
             .map(|(node, _)| *node)
     }
 
-    /// Returns whether a node answered the latest request.
+    /// Returns whether a node responded to the latest request.
     pub fn answers(&self, node: NodeId) -> bool {
         self.status(node).is_some()
     }
 
-    /// Returns the members that did not answer the latest request.
+    /// Returns the members that did not respond to the latest request.
     pub fn silent_nodes(&self) -> Vec<NodeId> {
         self.nodes().filter(|node| !self.answers(*node)).collect()
     }
 
-    /// Returns a copy in which every node that was last asked before `instant` counts as silent.
+    /// Returns a copy in which any node that was last polled before `instant` counts as not
+    /// responding.
     pub fn since(&self, instant: Instant) -> ClusterStatus {
         let mut recent = self.clone();
         for sample in recent.samples.values_mut().filter(|sample| sample.asked < instant) {
@@ -103,7 +111,7 @@ impl ClusterStatus {
         recent
     }
 
-    /// Returns the status of all other nodes.
+    /// Returns the status without this node.
     pub fn without(mut self, node: NodeId) -> ClusterStatus {
         self.samples.remove(&node);
         self
@@ -115,27 +123,28 @@ impl ClusterStatus {
         self
     }
 
-    /// Returns the groups that have a replica on a node that answers.
+    /// Returns the groups that have a replica on a responding node.
     pub fn groups(&self) -> BTreeSet<GroupId> {
         self.all_replicas().map(|(_, replica)| replica.group).collect()
     }
 
-    /// Returns the owners of the keys, if the store is sharded.
+    /// Returns the key owners, if the store is sharded.
     pub fn owners(&self) -> Option<Arc<Owners>> {
         self.owners.clone()
     }
 
-    /// Returns the group that owns a key; `None` if the store has not named it yet.
+    /// Returns the group that owns a key, or `None` if the store hasn't told us yet.
     pub fn owner(&self, key: &Key) -> Option<GroupId> {
         self.owners.as_ref().map_or(Some(GroupId::DEFAULT), |owners| owners.get(key))
     }
 
-    /// Returns the leader of the group that owns a key.
+    /// Returns the leader for the group that owns a key.
     pub fn leader_of(&self, key: &Key) -> Option<NodeId> {
         self.leader(self.owner(key)?)
     }
 
-    /// Returns the nodes of each group by their last answers, including those that are silent now.
+    /// Returns each group's nodes according to their last responses, including nodes that aren't
+    /// responding now.
     pub fn members(&self) -> BTreeMap<GroupId, Vec<NodeId>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for (node, groups) in &self.hosted {
@@ -146,7 +155,7 @@ impl ClusterStatus {
         members
     }
 
-    /// Returns whether another group than those of a node is known to own a key.
+    /// Returns whether we know that a key belongs to a group with no replica on this node.
     pub fn is_no_replica(&self, node: NodeId, key: &Key) -> bool {
         let Some(owners) = &self.owners else { return false };
         let Some(groups) = self.hosted.get(&node) else { return false };
@@ -162,12 +171,12 @@ impl ClusterStatus {
             .collect()
     }
 
-    /// Returns a node's replica of a group.
+    /// Returns a node's replica for a group.
     pub fn replica(&self, node: NodeId, group: GroupId) -> Option<&Replica> {
         self.status(node)?.replicas.iter().find(|replica| replica.group == group)
     }
 
-    /// Returns the replicas of a group on the nodes that answer.
+    /// Returns a group's replicas on the responding nodes.
     pub fn replicas(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Replica)> {
         self.all_replicas().filter(move |(_, replica)| replica.group == group)
     }
@@ -177,7 +186,8 @@ impl ClusterStatus {
         self.replicas(group).filter(|(_, replica)| replica.role == Role::Leader)
     }
 
-    /// Returns the leader with the highest epoch. Of several, it is the one that began to lead last.
+    /// Returns the leader with the highest epoch. If there is a tie, the most recent claim to lead
+    /// wins.
     pub fn leader(&self, group: GroupId) -> Option<NodeId> {
         self.leading_replica(group).map(|(node, _)| node)
     }
@@ -188,8 +198,8 @@ impl ClusterStatus {
             .max_by_key(|(node, replica)| (replica.epoch, self.claims.number(*node, group)))
     }
 
-    /// Returns the leaders of a group, without those that had already been replaced at the time of
-    /// `before` and have not noticed since.
+    /// Returns a group's leaders, except for stale leaders that had already been replaced in
+    /// `before` and still haven't noticed.
     pub fn leaders_not_deposed(
         &self,
         group: GroupId,
@@ -201,24 +211,24 @@ impl ClusterStatus {
         })
     }
 
-    /// Returns the highest epoch that any replica of a group reports.
+    /// Returns the highest epoch that any replica in a group reports.
     pub fn latest_epoch(&self, group: GroupId) -> Option<u64> {
         self.replicas(group).filter_map(|(_, replica)| replica.epoch).max()
     }
 
-    /// Returns the highest commit index that any replica of a group reports.
+    /// Returns the highest commit index that any replica in a group reports.
     pub fn commit_index(&self, group: GroupId) -> Option<u64> {
         self.replicas(group).filter_map(|(_, replica)| replica.position.committed()).max()
     }
 
-    /// Returns the highest commit index of every group.
+    /// Returns each group's highest commit index.
     pub fn commit_indices(&self) -> CommitIndices {
         let groups = self.groups().into_iter();
         groups.filter_map(|group| Some((group, self.commit_index(group)?))).collect()
     }
 
-    /// Returns the commit index of a group's leader. In a leaderless store it is the highest one,
-    /// provided that all nodes answer.
+    /// Returns the commit index that a group's leader reports. In a leaderless store, returns the
+    /// highest commit index, provided that all nodes are responding.
     pub fn authoritative_commit_index(&self, group: GroupId) -> Option<u64> {
         match self.leading_replica(group) {
             Some((_, leader)) => leader.position.committed(),
@@ -240,13 +250,14 @@ impl ClusterStatus {
             && replicas.all(|replica| replica.position != Position::Unknown)
     }
 
-    /// Returns whether all nodes answer, and every group either follows one leader in one epoch or
-    /// has no roles at all.
+    /// Returns whether all nodes are responding, and every group either follows one leader in one
+    /// epoch or has no roles at all.
     pub fn is_ready(&self) -> bool {
         self.all_answer() && self.groups().into_iter().all(|group| self.is_group_ready(group))
     }
 
-    /// Returns whether the replicas of a group that answer follow one leader in one epoch, or have no roles.
+    /// Returns whether a group's responding replicas all follow one leader in one epoch, or have no
+    /// roles.
     pub fn is_group_ready(&self, group: GroupId) -> bool {
         let Some((node, leader)) = self.leading_replica(group) else {
             return self.is_leaderless(group);
@@ -262,9 +273,10 @@ impl ClusterStatus {
         self.is_ready() && self.all_replicas().all(|(_, replica)| has_reached(replica))
     }
 
-    /// Returns whether all replicas of a node have reached their goals, in their leader's epoch.
+    /// Returns whether all of a node's replicas have reached their goals, in their leader's epoch.
     ///
-    /// A lag need never reach zero under load, so it only has to be no larger than in `before`.
+    /// If a replica reports a lag instead of a log position, it may never reach zero under load. So
+    /// the lag only has to be no larger than in `before`.
     pub fn has_caught_up(
         &self,
         node: NodeId,
@@ -273,7 +285,7 @@ impl ClusterStatus {
     ) -> bool {
         let Some(status) = self.status(node) else { return false };
 
-        // A restarted node may answer before it has opened its replicas.
+        // A restarted node may respond before it has opened its replicas.
         if status.replicas.is_empty() {
             return self.has_positions() && before.hosted.get(&node).is_none_or(Vec::is_empty);
         }
@@ -291,7 +303,7 @@ impl ClusterStatus {
         goal: Option<u64>,
         before: Option<&Replica>,
     ) -> bool {
-        // A log from another epoch may hold other entries at the same indices.
+        // A log from another epoch may hold different entries at the same indices.
         let follows = match self.leading_replica(replica.group) {
             Some((_, leader)) => replica.epoch == leader.epoch,
             None => self.is_leaderless(replica.group),
@@ -311,7 +323,8 @@ impl ClusterStatus {
         self.nodes().filter_map(|node| Some((node, self.why_node_lags(node, goals)?))).collect()
     }
 
-    /// Returns why a node keeps the cluster from settling: it is silent, or one of its replicas lags.
+    /// Returns why a node keeps the cluster from settling: either it isn't responding, or one of
+    /// its replicas is lagging.
     fn why_node_lags(&self, node: NodeId, goals: &CommitIndices) -> Option<String> {
         let Some(status) = self.status(node) else { return Some("is not responding".to_string()) };
         for replica in &status.replicas {
@@ -325,7 +338,7 @@ impl ClusterStatus {
     fn why_replica_lags(&self, replica: &Replica, goals: &CommitIndices) -> Option<String> {
         let leader = self.leader(replica.group);
         match (replica.role, replica.position, goals.get(&replica.group)) {
-            // Of two leaders neither is behind: each has data of its own.
+            // If there are two leaders, neither is behind. Each has its own data.
             (Role::Leader, ..) => None,
             (Role::Follower | Role::Candidate, ..) if leader.is_none() => {
                 Some("has no leader".to_string())

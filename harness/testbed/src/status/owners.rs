@@ -1,7 +1,9 @@
-//! Which group of a sharded store owns each key.
+//! Tracks which group owns each key in a sharded store.
 //!
-//! Keys can move, and a workload can have thousands. So the store is asked about a key when a client
-//! uses it, unless the last answer is recent. Each new answer is an event.
+//! Keys can move, and a workload can have thousands, so we can't poll them all. Instead, we ask the
+//! store about a key when a client uses it, unless we asked recently. For example, if a client
+//! writes `k7` and the store now names group 2 instead of group 1, we emit an event that says the
+//! key moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use super::poller::INTERVAL;
 use crate::clock::micros;
 use crate::events::EventLog;
 
-/// The time for which an answer counts as recent.
+/// How long a response counts as recent.
 const RECENT: Duration = Duration::from_millis(200);
 
 /// The latest known owner of each key.
@@ -30,17 +32,17 @@ pub struct Owners {
 
 #[derive(Debug, Default)]
 struct OwnerTable {
-    /// The last answer for each key.
+    /// The last response for each key.
     known: BTreeMap<Key, Answer>,
     /// The keys to ask about next.
     due: BTreeSet<Key>,
-    /// The keys that are asked about even if no client uses them.
+    /// The keys that we ask about even if no client uses them.
     watched: BTreeSet<Key>,
-    /// Why the last request without an answer failed.
+    /// The error from the last failed request.
     error: Option<String>,
 }
 
-/// The owner that the store has named for a key.
+/// The owner that the store named for a key.
 #[derive(Clone, Copy, Debug)]
 struct Answer {
     group: GroupId,
@@ -63,7 +65,7 @@ impl OwnerTable {
         self.due.clone()
     }
 
-    /// Stores an answer, and emits an event if it is the first or the key has moved.
+    /// Stores a response, and emits an event if it is the first for this key or the key has moved.
     fn record(&mut self, key: Key, answer: Answer, events: &EventLog) {
         self.due.remove(&key);
         let previous = self.known.insert(key.clone(), answer);
@@ -71,7 +73,7 @@ impl OwnerTable {
             return;
         }
 
-        // The key has moved at some time after the previous request.
+        // The key moved at some point after the previous request.
         let age = previous.map(|previous| micros(previous.asked.elapsed()));
         let moved_after = age.map(|age| Micros(events.now().0.saturating_sub(age.0)));
         events.emit(Event::Owner { key, group: answer.group, moved_after });
@@ -89,7 +91,7 @@ impl Owners {
         self.table.lock().known.values().map(|answer| answer.group).collect()
     }
 
-    /// Makes the poller ask about a key, unless the last answer is recent.
+    /// Makes the poller ask about a key, unless the last response is recent.
     pub fn request(&self, key: &Key) {
         self.table.lock().request(key);
     }
@@ -105,17 +107,18 @@ impl Owners {
         self.table.lock().watched.insert(key.clone());
     }
 
-    /// Asks about these keys, and waits until all have a recent answer, at most `bound` for each.
+    /// Asks about these keys, and waits until each has a recent response. Waits at most `bound` per
+    /// key.
     ///
     /// # Errors
     ///
-    /// A message with the first key that has none, and the last error.
+    /// If a key gets no response in time. The message names the first such key, and the last error.
     pub async fn refresh(&self, keys: &[&Key], bound: Duration) -> Result<(), String> {
         for key in keys {
             self.request(key);
         }
 
-        // In the order in which they are asked.
+        // Wait in sorted order, which is the order the poller asks in.
         for key in BTreeSet::from_iter(keys) {
             let began = Instant::now();
             while self.table.lock().due.contains(*key) {
@@ -130,8 +133,9 @@ impl Owners {
         Ok(())
     }
 
-    /// Keeps the table of a sharded store up to date: asks the nodes which group owns each key for which an
-    /// answer is wanted ("due"), one key at a time. A key stays due until a node answers. Never returns.
+    /// Keeps a sharded store's owner table up to date. For each key that is "due", we ask a node
+    /// which group owns it, one key at a time. A key stays due until a node responds. Never
+    /// returns.
     pub(super) async fn poll(
         self: Arc<Self>,
         target: Arc<Target>,
@@ -146,7 +150,7 @@ impl Owners {
         loop {
             let due = self.table.lock().collect_due();
             for key in due {
-                // The nodes that answer, beginning with the one that is most likely to know.
+                // The responding nodes, starting with the node that is most likely to know.
                 let nodes = informed_first(&status.borrow(), &key);
                 let attempt = failures.remove(&key).unwrap_or(0);
                 if nodes.is_empty() {
@@ -155,7 +159,7 @@ impl Owners {
                 let node = nodes[attempt % nodes.len()];
 
                 let asked = Instant::now();
-                // A node that has just been paused must not hold up the questions about all other keys.
+                // A node that was just paused must not hold up the requests for all other keys.
                 let owner = tokio::select! {
                     owner = target.owner(&topology, node, &key, timeout) => owner,
                     _ = status.wait_for(|status| !status.answers(node)) => Err("no response".to_string()),
@@ -174,8 +178,8 @@ impl Owners {
     }
 }
 
-/// Returns the nodes that answer and hold data. The leader of the key's last owner is first, because
-/// other nodes can learn of a move much later.
+/// Returns the responding nodes that hold data. The leader for the key's last known owner comes
+/// first, because other nodes may learn about a move much later.
 fn informed_first(status: &ClusterStatus, key: &Key) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = status.all_replicas().map(|(node, _)| node).collect();
     nodes.dedup();

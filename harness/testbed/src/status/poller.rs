@@ -1,4 +1,9 @@
-//! The only code that asks nodes for their status. It connects directly to their real ports.
+//! Polls the nodes for their status. No other code does this. We connect directly to the nodes'
+//! real ports.
+//!
+//! Each node has its own polling task. For example, if we pause n1, its request hangs, and once the
+//! response is overdue we publish n1 as not responding. Meanwhile, n2 and n3 are still polled on
+//! schedule.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -19,16 +24,16 @@ use super::response_times::ResponseTimes;
 use super::{ClusterStatus, Owners, StatusSample};
 use crate::events::EventLog;
 
-/// The time between two samples of a node. Ten samples fit into the shortest election timeout that
-/// works on a busy machine.
+/// The time between two samples from a node. Ten samples fit into the shortest election timeout
+/// that works on a busy machine.
 pub(super) const INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the nodes are asked.
+/// How often we poll the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Polling {
-    /// A fault begins on a change of role, which must be seen soon.
+    /// A fault is triggered by a role change, so we must see the change quickly.
     Fast,
-    /// Often enough for the measures of a report.
+    /// Often enough for a report's measurements.
     #[default]
     Normal,
     /// Nothing depends on exact times. In a search, frequent polls would cost as much as the load.
@@ -36,7 +41,8 @@ pub enum Polling {
 }
 
 impl Polling {
-    /// Returns the pause after a request that took this long. A slow node is left alone for as long.
+    /// Returns how long to pause after a request that took `took`. In fast mode, we give a slow
+    /// node as much rest as its response took, up to the normal interval.
     fn pause(self, took: Duration) -> Duration {
         match self {
             Polling::Fast => took.clamp(INTERVAL / 5, INTERVAL),
@@ -46,19 +52,20 @@ impl Polling {
     }
 }
 
-/// The time that a wait for fresh samples allows for killing a status command that has timed out.
+/// Extra time that we allow, when waiting for fresh samples, to kill a status command that timed
+/// out.
 const KILL_GRACE: Duration = Duration::from_secs(4);
 
-/// Polls all nodes, publishes their status, and emits events for changes of role and lag.
+/// Polls all nodes, publishes their status, and emits events when a role or lag changes.
 #[derive(Default)]
 pub(crate) struct StatusPoller {
     status: watch::Sender<ClusterStatus>,
     /// Wakes all tasks before their interval has passed.
     refresh: watch::Sender<()>,
-    /// One task per node, so that a paused node delays no other sample.
+    /// One task per node, so that a paused node doesn't delay the other nodes' samples.
     tasks: tokio::sync::Mutex<JoinSet<()>>,
     polling: Polling,
-    /// The limit of one request.
+    /// The timeout for one request.
     timeout: Duration,
 }
 
@@ -67,8 +74,8 @@ impl StatusPoller {
         StatusPoller { polling, timeout, ..StatusPoller::default() }
     }
 
-    /// Starts a task for each member and each spare that polls its status. For a sharded store, one more
-    /// task polls which group owns each key.
+    /// Starts a polling task for each member and spare. For a sharded store, one more task polls
+    /// which group owns each key.
     pub(crate) async fn start(
         &self,
         target: &Arc<Target>,
@@ -97,8 +104,8 @@ impl StatusPoller {
                 lags: lags.clone(),
                 invariants: has_invariants.then(|| InvariantTracker::new(node)),
                 response_times: ResponseTimes::default(),
-                // A spare does not run yet. Its last role is preset to "silent", which is that of any node
-                // in an empty status, so that its silence is not reported as a change.
+                // A spare isn't running yet. We preset its last role to "not responding" (every
+                // node's role in an empty status), so that we don't report that as a change.
                 last_role: is_spare.then(|| role_event(&ClusterStatus::default(), node)),
                 last_replicas: None,
             };
@@ -124,7 +131,8 @@ impl StatusPoller {
 
         let is_fresh =
             |status: &ClusterStatus| status.samples.values().all(|sample| sample.asked >= now);
-        // A request that is in flight must end before the next one is sent.
+        // A request that is in flight must finish before we send the next one, so allow for two
+        // timeouts.
         let limit = 2 * self.timeout + KILL_GRACE;
         tokio::time::timeout(limit, self.watch().wait_for(is_fresh)).await.ok();
         self.status.borrow().since(now)
@@ -139,7 +147,7 @@ fn is_spare(target: &Target, node: NodeId) -> bool {
     target.spare_nodes().any(|spare| spare == node)
 }
 
-/// Returns the status before the first poll, in which all nodes are silent.
+/// Returns the status before the first poll, in which no node is responding.
 fn initial_status(target: &Target) -> ClusterStatus {
     let mut status = ClusterStatus::default();
     if target.description().is_sharded() {
@@ -193,7 +201,8 @@ impl NodePoller {
         }
     }
 
-    /// Awaits a request, and publishes the node as silent for as long as the answer is overdue.
+    /// Awaits a request, and publishes the node as not responding for as long as the response is
+    /// overdue.
     async fn await_answer(
         &mut self,
         request: impl Future<Output = Option<NodeStatus>>,
@@ -225,7 +234,8 @@ impl NodePoller {
             let sample = StatusSample { asked, status: answer, is_spare: self.is_spare };
             status.insert(self.node, sample);
 
-            // Inside the closure, so that the events precede any reaction to the new status.
+            // Emit inside the closure, so that the events come before any reaction to the new
+            // status.
             self.emit_changes(status, &groups, asked_at);
         });
     }
@@ -255,7 +265,8 @@ impl NodePoller {
     }
 }
 
-/// Returns the event for a node's role. In a sharded store that is the highest role of its replicas.
+/// Returns the event for a node's role. In a sharded store, we use the highest role among its
+/// replicas.
 fn role_event(status: &ClusterStatus, node: NodeId) -> Event {
     if let Some(replica) = status.replica(node, GroupId::DEFAULT) {
         return Event::Role {
@@ -275,7 +286,7 @@ fn highest_role(status: &NodeStatus) -> Role {
     [Role::Leader, Role::Candidate, Role::Follower].into_iter().find(has).unwrap_or(Role::Up)
 }
 
-/// Returns the event for the replicas of a node, if the store is sharded and the node answers.
+/// Returns the event for a node's replicas, if the store is sharded and the node is responding.
 fn replicas_event(status: &ClusterStatus, node: NodeId) -> Option<Event> {
     let is_sharded = status.owners.is_some();
     if !is_sharded {

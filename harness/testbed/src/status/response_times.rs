@@ -1,18 +1,22 @@
-//! Learns how fast a node answers, and from that when an answer is overdue.
+//! Learns how fast a node usually responds, so that we can tell when a response is overdue.
 //!
-//! `timeouts.status` must allow for slow stores. If it also decided when a node counts as silent, a
-//! paused leader of a fast store would seem to lead for that long.
+//! We can't use `timeouts.status` for this, because it must allow for slow stores. A fast store's
+//! paused leader would then appear to lead for that whole timeout. Instead, we wait twice the
+//! node's median response time, but at least 300 ms. For example, a node that responds in 5 ms is
+//! overdue after 300 ms, and a node that takes 1 s is overdue after 2 s.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// No answer is overdue before this. A fast node needs some tens of milliseconds on a busy machine.
+/// A response is never overdue sooner than this. Even a fast node needs tens of milliseconds on a
+/// busy machine.
 const OVERDUE_MIN: Duration = Duration::from_millis(300);
 
-/// The number of answers that are kept. Their median ignores the one answer that a pause delays.
+/// How many response times we keep. Taking their median ignores the one response that a pause
+/// delays.
 const WINDOW: usize = 5;
 
-/// The durations of a node's latest answers.
+/// A node's latest response times.
 #[derive(Debug, Default)]
 pub(super) struct ResponseTimes(VecDeque<Duration>);
 
@@ -22,7 +26,7 @@ impl ResponseTimes {
         self.0.truncate(WINDOW);
     }
 
-    /// Returns the time without an answer after which the node counts as silent.
+    /// Returns how long we wait for a response before the node counts as not responding.
     pub(super) fn overdue_after(&self) -> Duration {
         let mut sorted = Vec::from(self.0.clone());
         sorted.sort();

@@ -1,8 +1,9 @@
-//! Keeps the help text of an error that crosses a channel or reaches the user.
+//! Preserves an error's help text when the error crosses a channel or reaches the user.
 
 use splitbrain_record::Diagnostic;
 
-/// Returns the [`Diagnostic`] in an error, with the contexts above it in front of its message.
+/// Finds the [`Diagnostic`] in an error chain, and prefixes its message with the contexts that wrap
+/// it.
 pub fn find_diagnostic(error: &anyhow::Error) -> Option<Diagnostic> {
     let mut contexts = String::new();
     for cause in error.chain() {

@@ -1,8 +1,11 @@
-//! The frames of a channel, and its heartbeat.
+//! A channel's wire format and heartbeat.
 //!
-//! A frame has the lengths of a JSON message and of the raw bytes that follow it, as two big-endian `u32`,
-//! and then both. An empty frame is a heartbeat. Each direction has a thread of its own, so that a busy
-//! runtime does not look like a lost connection.
+//! A frame starts with two big-endian `u32` lengths, followed by a JSON message and then raw bytes
+//! with those lengths. For example, the message `null` without raw bytes is `00000004 00000000`
+//! followed by `null`. An empty frame is a heartbeat.
+//!
+//! Each direction has its own thread, so that a busy async runtime doesn't look like a lost
+//! connection.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
@@ -14,7 +17,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The longest time without a frame.
+/// How long a sender may be idle before it sends a heartbeat.
 const HEARTBEAT: Duration = Duration::from_millis(250);
 
 /// Whether an idle sender shows that it is alive.
@@ -26,7 +29,7 @@ pub enum Heartbeat {
     Off,
 }
 
-/// The sending end. Its thread ends with the last clone, or when a write fails.
+/// The sending end. Its thread exits when the last clone is dropped, or when a write fails.
 #[derive(Clone)]
 pub struct Sender(mpsc::Sender<Vec<u8>>);
 
@@ -45,18 +48,18 @@ impl Sender {
         Ok(Sender(sender))
     }
 
-    /// Queues a frame, and never blocks. Only the receiving end reports a lost connection.
+    /// Queues a frame without blocking. Only the receiving end reports a lost connection.
     ///
     /// # Errors
     ///
-    /// Those of [`encode`].
+    /// If [`encode`] fails.
     pub fn send(&self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
         self.0.send(encode(message, bytes)?).ok();
         Ok(())
     }
 }
 
-/// Writes the frames of a [`Sender`], and a heartbeat after each `interval` without one.
+/// Writes a [`Sender`]'s frames, and a heartbeat whenever `interval` passes without one.
 fn write_frames(
     mut output: impl Write,
     frames: mpsc::Receiver<Vec<u8>>,
@@ -84,10 +87,12 @@ pub fn encode(message: &impl Serialize, bytes: &[u8]) -> io::Result<Vec<u8>> {
     Ok([&json_length.to_be_bytes()[..], &bytes_length.to_be_bytes(), &json, bytes].concat())
 }
 
-/// The start of an agent's lines before the first frame. A login script or Compose may print others.
+/// The prefix for the lines that an agent prints before its first frame. We need it because a login
+/// script or Compose may print lines too.
 pub const MARKER: &str = "splitbrain-agent: ";
 
-/// Returns the rest of the next line with the marker. It reads no further, because frames follow.
+/// Finds the next line with the marker, and returns the text after it. We must not read past that
+/// line, because frames follow.
 pub fn next_marked_line(mut input: impl Read) -> io::Result<String> {
     let mut line = Vec::new();
     loop {
@@ -103,7 +108,7 @@ pub fn next_marked_line(mut input: impl Read) -> io::Result<String> {
     }
 }
 
-/// An input whose reads fail after a time without a byte.
+/// An input whose reads time out if no byte arrives within the given duration.
 pub struct Timed<R>(pub R, pub Duration);
 
 impl<R: Read + AsFd> Read for Timed<R> {
@@ -132,7 +137,7 @@ pub fn receive<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<(T, Vec
             continue;
         }
 
-        // The upper half is the length of the JSON, and the lower half that of the bytes.
+        // The upper half is the JSON's length, and the lower half is the raw bytes' length.
         let mut json = vec![0; (lengths >> 32) as usize];
         let mut bytes = vec![0; lengths as u32 as usize];
         input.read_exact(&mut json)?;

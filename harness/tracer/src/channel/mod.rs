@@ -1,7 +1,12 @@
-//! The connection from the harness to a helper process: the reaper, or an agent on a host or in a container.
+//! The connection from the harness to a helper process: the reaper, or an agent on a host or in a
+//! container.
 //!
-//! The harness sends numbered calls. The helper answers each, and sends reports in between. Both sides are
-//! the same build of the same program, so the format has no version. A helper ends when its input closes.
+//! The harness sends numbered calls. The helper responds to each one, and can send reports in
+//! between. For example, the harness sends call 7, receives a report that a process exited, and
+//! then receives the result for call 7.
+//!
+//! Both sides are the same build of the same program, so the format has no version. A helper exits
+//! when its input closes.
 
 pub mod errors;
 pub mod frame;
@@ -44,10 +49,10 @@ pub enum Message<R> {
     Report(R),
 }
 
-/// The error of a call. A finding about the store and an error with a help text keep their types.
+/// A call's error. Store failures and errors with a help text keep their types across the channel.
 #[derive(Serialize, Deserialize)]
 pub enum Failure {
-    /// A failure of the store.
+    /// A store failure.
     Target(TargetFailure),
     /// An error with a help text.
     Diagnostic(Diagnostic),
@@ -64,13 +69,13 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-/// Takes all that is not an answer, in the order in which it came. Its methods run on the thread that
-/// reads the answers, so they must not wait for one.
+/// Receives everything other than call results, in order. Its methods run on the thread that reads
+/// the results, so they must not wait for one.
 pub trait Observer<C>: Send + 'static {
-    /// The events that the other side sends by itself.
+    /// The events that the helper sends without being asked.
     type Report: DeserializeOwned;
 
-    /// An error makes the helper unusable.
+    /// Handles a report. Returning an error marks the helper as failed.
     fn report(
         &mut self,
         channel: &Arc<Channel<C>>,
@@ -78,21 +83,22 @@ pub trait Observer<C>: Send + 'static {
         bytes: Vec<u8>,
     ) -> anyhow::Result<()>;
 
-    /// Returns why the connection has ended, given the error of the last read.
+    /// Explains why the connection ended, given the last read's error.
     fn closed(self, error: io::Error) -> String;
 }
 
-/// The result of a call, and the raw bytes of its frame.
+/// A call's result, and the raw bytes from its frame.
 type Answer = (Result<Json, Failure>, Vec<u8>);
 
-/// The harness's end of a connection whose calls have the type `C`. Dropping it ends the helper.
+/// The harness's end of a connection whose calls have the type `C`. Dropping it makes the helper
+/// exit.
 pub struct Channel<C> {
-    /// The helper in messages, such as `host db1`.
+    /// The helper's name in messages, such as `host db1`.
     name: String,
     stream: UnixStream,
     sender: Sender,
     next_call: AtomicU64,
-    /// The unanswered calls; `None` once the connection has ended.
+    /// The calls still waiting for a result; `None` once the connection has ended.
     calls: Mutex<Option<HashMap<u64, oneshot::Sender<Answer>>>>,
     /// The first reason why the run cannot continue with this helper.
     failure: watch::Sender<Option<String>>,
@@ -101,8 +107,8 @@ pub struct Channel<C> {
 }
 
 impl<C: Serialize + 'static> Channel<C> {
-    /// Starts to read from a helper. With `silence`, both sides send heartbeats, and a helper that is
-    /// silent for that long counts as gone.
+    /// Starts reading from a helper. If `silence` is set, both sides send heartbeats, and we
+    /// consider the helper gone if it sends nothing for that long.
     pub fn open(
         name: String,
         stream: UnixStream,
@@ -129,8 +135,8 @@ impl<C: Serialize + 'static> Channel<C> {
         Ok(channel)
     }
 
-    /// Reads the messages of the helper process, and passes each answer to its caller and each report to
-    /// `observer`. When the connection ends, it fails the channel and all calls that still wait.
+    /// Reads the helper's messages, passing each result to its caller and each report to
+    /// `observer`. When the connection ends, we fail the channel and all pending calls.
     fn read(channel: Weak<Self>, mut input: impl io::Read, mut observer: impl Observer<C>) {
         let error = loop {
             let (message, bytes) = match frame::receive(&mut input) {
@@ -165,7 +171,8 @@ impl<C: Serialize + 'static> Channel<C> {
         }
     }
 
-    /// Makes a call, and returns its result. It has no timeout: the end of the connection ends all calls.
+    /// Makes a call, and returns its result. There is no timeout, because all calls fail when the
+    /// connection ends.
     pub async fn call<T: DeserializeOwned>(&self, call: C) -> anyhow::Result<T> {
         Ok(self.call_with(call, &[]).await?.0)
     }
@@ -191,7 +198,7 @@ impl<C: Serialize + 'static> Channel<C> {
         self.begin(call, &[]).ok();
     }
 
-    /// Sends a call, and returns the receiver of its answer.
+    /// Sends a call, and returns a receiver for its result.
     fn begin(&self, call: C, bytes: &[u8]) -> io::Result<oneshot::Receiver<Answer>> {
         let number = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
@@ -216,7 +223,7 @@ impl<C: Serialize + 'static> Channel<C> {
         }
     }
 
-    /// Returns why the run cannot continue with this helper, if it cannot.
+    /// Returns why the run cannot continue with this helper, or `None` if it is healthy.
     pub fn failure(&self) -> Option<String> {
         self.failure.borrow().clone()
     }

@@ -1,6 +1,8 @@
-//! The function table of a Go program, which `strip` keeps because the runtime needs it.
+//! Reads a Go program's function table. The Go runtime needs this table, so it survives `strip`,
+//! and we can find a function such as `main.(*Log).Append` even in a release build.
 //!
-//! The layout is that of `pcHeader`, `functab` and `moduledata` in Go's `runtime/symtab.go`, since 1.18.
+//! The layout follows `pcHeader`, `functab` and `moduledata` in Go's `runtime/symtab.go`, since
+//! 1.18.
 
 use std::ffi::CStr;
 
@@ -9,10 +11,10 @@ use object::{Object as _, ObjectSection as _, ObjectSegment as _};
 
 use super::{Elf, Function, runtimes};
 
-/// The first word of the table in Go 1.18, and from 1.20 on.
+/// The table's first word in Go 1.18, and from 1.20 on.
 const MAGIC_NUMBERS: [u32; 2] = [0xffff_fff0, 0xffff_fff1];
 
-/// The offsets of fields in `pcHeader`.
+/// Field offsets in `pcHeader`.
 const COUNT: usize = 8;
 const TEXT_START: usize = 24;
 const NAMES: usize = 32;
@@ -21,10 +23,10 @@ const FUNCTIONS: usize = 64;
 /// The offset of `text` in `moduledata`.
 const MODULE_TEXT: usize = 176;
 
-/// The instruction `int3`, with which the linker fills the gaps between functions.
+/// The `int3` instruction, which the linker uses to fill the gaps between functions.
 const PADDING: u8 = 0xcc;
 
-/// Returns the functions of a Go program, or `None` for any other file.
+/// Returns a Go program's functions, or `None` for any other file.
 pub(super) fn functions(elf: &Elf<'_>) -> Option<anyhow::Result<Vec<Function>>> {
     section(elf, ".go.buildinfo")?;
     Some(read(elf))
@@ -36,17 +38,18 @@ fn read(elf: &Elf<'_>) -> anyhow::Result<Vec<Function>> {
     let is_known = u32_at(table, 0).is_some_and(|magic| MAGIC_NUMBERS.contains(&magic));
     ensure!(is_known, "its function table has an unknown format; expected Go 1.18 or later");
 
-    // From Go 1.26 on, the header has no address.
+    // From Go 1.26 on, the header no longer has the code's start address.
     let of_module = || u64_at(section(elf, ".go.module")?, MODULE_TEXT);
     let text = u64_at(table, TEXT_START).filter(|start| *start != 0).or_else(of_module);
 
-    // A breakpoint inside an instruction would crash the node, and look like a bug of the store.
+    // Verify the addresses: a breakpoint in the middle of an instruction would crash the node, and
+    // look like a store bug.
     text.and_then(|text| entries(table, text))
         .filter(|functions| matches_code(elf, functions))
         .context("its function table does not match its code")
 }
 
-/// Returns all functions of the table. `text` is the address at which the code begins.
+/// Returns all functions in the table. `text` is the address at which the code starts.
 fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
     let names = table.get(u64_at(table, NAMES)? as usize..)?;
     let functab = table.get(u64_at(table, FUNCTIONS)? as usize..)?;
@@ -54,8 +57,8 @@ fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
 
     let mut functions = Vec::new();
     for index in 0..count {
-        // An entry has two offsets: that of the code, and that of the details, whose second word is the
-        // offset of the name.
+        // Each entry has two offsets: one to the function's code, and one to its details. The
+        // second word in the details is the name's offset.
         let address = text + u64::from(u32_at(functab, 8 * index)?);
         let details = u32_at(functab, 8 * index + 4)? as usize;
         let name_offset = u32_at(functab, details + 4)? as usize;
@@ -66,7 +69,8 @@ fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
     Some(functions)
 }
 
-/// Returns whether most functions begin after padding, as they do if their addresses are right.
+/// Returns whether most functions are preceded by padding, as they are if we got their addresses
+/// right.
 fn matches_code(elf: &Elf<'_>, functions: &[Function]) -> bool {
     let padded = functions.iter().filter(|function| follows_padding(elf, function.address));
     2 * padded.count() > functions.len()

@@ -1,4 +1,8 @@
-//! Finds the entries of functions in a running process.
+//! Finds function entry points in a running process, so that we can set breakpoints on them.
+//!
+//! For example, to find `Log::append`, we list the code that the process has mapped, and read each
+//! file's function table. We then match the names, and convert each match's file offset to an
+//! address in the process.
 
 mod go;
 mod pattern;
@@ -23,27 +27,27 @@ pub use pattern::FunctionPattern;
 
 type Elf<'a> = ElfFile64<'a, object::Endianness>;
 
-/// A function of a program or a shared library.
+/// A function in a program or a shared library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Function {
-    /// Its demangled name, without parameters.
+    /// The demangled name, without parameters.
     name: String,
-    /// Its virtual address in the file.
+    /// The function's virtual address in the file.
     address: u64,
-    /// Whether it belongs to the runtime or the standard library of its language.
+    /// Whether the function belongs to its language's runtime or standard library.
     is_of_runtime: bool,
 }
 
-/// The functions of a file, each with the offset of its first instruction in that file.
+/// A file's functions, each with the file offset of its first instruction.
 type Table = Arc<Vec<(u64, Function)>>;
 
-/// A part of a file that a process has mapped as code.
+/// A file range that a process has mapped as code.
 struct CodeMapping {
     path: PathBuf,
     map: MemoryMap,
 }
 
-/// Tells a file from all others, and from its own earlier versions.
+/// Identifies one version of one file, as a cache key.
 #[derive(PartialEq, Eq, Hash)]
 struct FileVersion {
     device: u64,
@@ -52,19 +56,20 @@ struct FileVersion {
     ctime_nsec: i64,
 }
 
-/// Some functions of a process.
+/// The functions that we found in a process.
 pub(super) struct Located {
     pub pid: u32,
-    /// The address and the name of each.
+    /// Each function's address and name.
     pub functions: Vec<(u64, String)>,
 }
 
-/// Returns the addresses and names of the functions of a process that `pattern` selects, for breakpoints.
-/// Without a pattern, these are all but those of the language's runtime. An exited process has none.
+/// Finds the functions in a process that `pattern` selects, so that we can set breakpoints. Without
+/// a pattern, we select everything outside the language runtime. Returns no functions if the
+/// process has exited.
 ///
 /// # Errors
 ///
-/// If the program runs on a virtual machine, has no names of functions, or has none that match.
+/// If the program runs on a virtual machine, has no function names, or has none that match.
 pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Result<Located> {
     let gone = Located { pid, functions: Vec::new() };
     let Some((program, code)) = code_of(pid) else { return Ok(gone) };
@@ -77,8 +82,8 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
         bail!(Diagnostic::new(message, "`pause` and `slow` stop all of its threads"));
     }
 
-    // Read the table of functions of each file that is mapped as code. If no file can be opened, the
-    // process counts as exited.
+    // Read the function table from each file that is mapped as code. If we can't open any, we
+    // assume that the process has exited.
     let mut tables = Vec::new();
     for CodeMapping { path, map } in &code {
         if runtimes::is_system_library(path) {
@@ -92,7 +97,7 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
         return Ok(gone);
     }
 
-    // A table has offsets in its file, which `mapped` converts to addresses in the process.
+    // The tables have file offsets, which `mapped` converts to addresses in the process.
     let all: Vec<_> = tables.iter().flat_map(|(map, table)| mapped(map, table)).collect();
     let functions = select(&all, pattern);
     if functions.is_empty() {
@@ -101,7 +106,7 @@ pub(super) fn locate(pid: u32, pattern: Option<&FunctionPattern>) -> anyhow::Res
     Ok(Located { pid, functions })
 }
 
-/// Returns why none of the functions of a program was selected.
+/// Explains why we didn't select any of a program's functions.
 fn explain_no_match(
     program: &Path,
     all: &[(u64, &Function)],
@@ -121,7 +126,7 @@ fn explain_no_match(
     }
 }
 
-/// Returns the program of a process, and the executable mappings of files.
+/// Returns a process's program, and its executable file mappings.
 fn code_of(pid: u32) -> Option<(PathBuf, Vec<CodeMapping>)> {
     let process = Process::new(pid as i32).ok()?;
 
@@ -137,7 +142,8 @@ fn code_of(pid: u32) -> Option<(PathBuf, Vec<CodeMapping>)> {
     Some((program, code))
 }
 
-/// Opens a file that a process has mapped. Its program can be opened even after it was replaced.
+/// Opens a file that a process has mapped. For its program, this works even if the file was since
+/// replaced.
 fn open(pid: u32, path: &Path, program: &Path) -> std::io::Result<File> {
     if path == program {
         File::open(format!("/proc/{pid}/exe"))
@@ -146,7 +152,7 @@ fn open(pid: u32, path: &Path, program: &Path) -> std::io::Result<File> {
     }
 }
 
-/// Returns the functions of a file that are in one of its mappings, with their addresses there.
+/// Returns the functions in `table` that lie within `map`, with their addresses in the process.
 fn mapped<'a>(
     map: &MemoryMap,
     table: &'a Table,
@@ -160,7 +166,8 @@ fn mapped<'a>(
     })
 }
 
-/// Selects the functions with exactly the name `pattern`, or else all that match it outside of runtimes.
+/// Selects the functions named exactly `pattern`. If there are none, selects all matching functions
+/// outside language runtimes.
 fn select(all: &[(u64, &Function)], pattern: Option<&FunctionPattern>) -> Vec<(u64, String)> {
     let Some(pattern) = pattern else {
         return select_by(all, |function| !function.is_of_runtime);
@@ -173,7 +180,7 @@ fn select(all: &[(u64, &Function)], pattern: Option<&FunctionPattern>) -> Vec<(u
     select_by(all, |function| !function.is_of_runtime && pattern.matches(&function.name))
 }
 
-/// Returns the address and the name of each selected function.
+/// Returns each selected function's address and name.
 fn select_by(
     all: &[(u64, &Function)],
     is_selected: impl Fn(&Function) -> bool,
@@ -182,7 +189,8 @@ fn select_by(
     selected.map(|(address, function)| (*address, function.name.clone())).collect()
 }
 
-/// Returns the functions of a file. Each file is read once, because all nodes and runs share their programs.
+/// Returns a file's functions. We cache the result, because all nodes and runs use the same
+/// programs.
 fn table_of(mut file: File) -> anyhow::Result<Table> {
     static TABLES: LazyLock<Mutex<HashMap<FileVersion, Table>>> = LazyLock::new(Mutex::default);
 
@@ -216,7 +224,7 @@ fn parse(bytes: &[u8]) -> anyhow::Result<Vec<(u64, Function)>> {
     Ok(functions.into_iter().filter_map(with_offset).collect())
 }
 
-/// Returns the offset in the file from which a virtual address is loaded.
+/// Converts a virtual address to the file offset that it is loaded from.
 fn file_offset(elf: &Elf<'_>, address: u64) -> Option<u64> {
     for segment in elf.segments() {
         let (offset, size) = segment.file_range();

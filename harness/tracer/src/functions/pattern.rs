@@ -1,18 +1,18 @@
-//! The name of a function, or a part of it.
+//! A pattern that matches function names.
 
 use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Text that a function's name must contain, in which `*` stands for any text. No other character is
-/// special, so a name such as `main.(*Log).Append` matches itself.
+/// Text that a function's name must contain, with `*` as a wildcard. No other character is special,
+/// so a name such as `main.(*Log).Append` matches itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
 pub struct FunctionPattern(String);
 
 impl FunctionPattern {
-    /// Returns whether the name of a function matches.
+    /// Returns whether a function name matches.
     pub fn matches(&self, name: &str) -> bool {
         let after_all_parts =
             self.0.split('*').try_fold(name, |rest, part| Some(rest.split_once(part)?.1));

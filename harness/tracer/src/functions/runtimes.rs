@@ -1,8 +1,10 @@
-//! Tells the code of a store from that of its language. A stall in the latter says little about the store.
+//! Distinguishes a store's own code from its language's runtime and standard library. For example,
+//! a stall in `main.(*Log).Append` can expose a race in the store, but a stall in `runtime.gopark`
+//! tells us little.
 
 use std::path::Path;
 
-/// The beginnings of the names of programs and libraries that run code of their own kind.
+/// File name prefixes for virtual machines and interpreters, each with the name to show the user.
 const VIRTUAL_MACHINES: [(&str, &str); 9] = [
     ("libjvm.", "the JVM"),
     ("beam.", "Erlang's BEAM"),
@@ -24,7 +26,7 @@ const SYSTEM_LIBRARIES: &[&str] = &[
     "libevent_core",
 ];
 
-/// The top-level directories of Go's standard library.
+/// The top-level directories in Go's standard library.
 #[rustfmt::skip]
 const GO_PACKAGES: &[&str] = &[
     "archive", "bufio", "bytes", "cmp", "compress", "container", "context", "crypto", "database",
@@ -57,7 +59,7 @@ pub(super) fn is_system_library(path: &Path) -> bool {
 }
 
 pub(super) fn is_of_go(name: &str) -> bool {
-    // The compiler generates these.
+    // These functions are compiler-generated.
     if ["type:", "type..", "go:"].iter().any(|prefix| name.starts_with(prefix)) {
         return true;
     }
@@ -69,11 +71,12 @@ pub(super) fn is_of_go(name: &str) -> bool {
         return name.starts_with("golang.org/x/");
     }
 
-    // Functions in assembly have no package.
+    // Assembly functions have no package.
     !name.contains('.') || begins_with_one_of(name, GO_PACKAGES, &['.', '/'])
 }
 
-/// The method of a trait belongs to its type. For a generic or a primitive type it belongs to the trait.
+/// Returns whether a Rust function belongs to the runtime. A trait method belongs to its type's
+/// crate, or to the trait's crate if the type is generic or primitive.
 pub(super) fn is_of_rust(name: &str) -> bool {
     let before_first_colon = name.split(':').next().unwrap_or_default();
     let first_crate =
@@ -85,7 +88,8 @@ pub(super) fn is_of_cpp(name: &str) -> bool {
     begins_with_one_of(name, CPP_NAMESPACES, &[':', ' '])
 }
 
-/// C reserves the names that begin with two underscores for its implementation.
+/// Returns whether a C function belongs to the runtime. C reserves names that start with two
+/// underscores for the implementation.
 pub(super) fn is_of_c(name: &str) -> bool {
     name.starts_with("__") || name == "_start" || begins_with_one_of(name, C_ALLOCATORS, &['_'])
 }

@@ -1,4 +1,4 @@
-//! The functions in the ELF symbol tables of C, C++ and Rust programs.
+//! Reads functions from the ELF symbol tables in C, C++ and Rust programs.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use object::{Object as _, ObjectSymbol as _, SymbolKind};
 
 use super::{Elf, Function, runtimes};
 
-/// Returns the functions of a file. A stripped one has only those that it exports.
+/// Returns a file's functions. For a stripped file, we only find the exported ones.
 pub(super) fn functions(elf: &Elf<'_>) -> Vec<Function> {
     let mut by_address = BTreeMap::new();
     for symbol in elf.symbols().chain(elf.dynamic_symbols()) {
         let is_function =
             symbol.kind() == SymbolKind::Text && symbol.is_definition() && symbol.size() > 0;
 
-        // The compiler gives the rare branches of a function a symbol of their own.
+        // Skip `.cold` symbols. The compiler creates them for a function's rarely taken branches.
         if is_function
             && let Ok(name) = symbol.name()
             && !name.contains(".cold")
@@ -36,13 +36,14 @@ fn demangled(symbol: &str, address: u64) -> Function {
     }
 }
 
-/// Leaves out the hash, which differs between builds. A C++ name is refused, because it ends with parameters.
+/// Demangles a Rust name, leaving out the hash, which differs between builds. C++ names don't
+/// parse, because they end with parameter types.
 fn demangle_rust(symbol: &str) -> Option<String> {
     rustc_demangle::try_demangle(symbol).ok().map(|demangled| format!("{demangled:#}"))
 }
 
 fn demangle_cpp(symbol: &str) -> Option<String> {
-    // The library would also take a C name such as `i` for the name of a type.
+    // Without this check, the demangler would mistake a C name such as `i` for a type name.
     if !symbol.starts_with("_Z") {
         return None;
     }

@@ -1,7 +1,8 @@
-//! Breakpoints that the first thread to hit them removes.
+//! One-shot breakpoints. We replace an instruction's first byte with `int3`, and put the original
+//! byte back when the first thread hits it.
 //!
-//! One that is no longer wanted stays in place until it is hit. So a forked process, which has a copy of its
-//! parent's breakpoints, needs no bookkeeping of its own.
+//! A breakpoint that we no longer want stays in place until it is hit. This way, a forked process,
+//! which inherits a copy of its parent's breakpoints, needs no separate bookkeeping.
 
 use std::collections::HashMap;
 use std::io;
@@ -9,7 +10,7 @@ use std::io;
 use super::memory::Memory;
 use crate::message::OnHit;
 
-/// The instruction `int3`.
+/// The `int3` instruction.
 const BREAKPOINT: u8 = 0xcc;
 
 #[derive(Default)]
@@ -22,7 +23,8 @@ pub(super) struct Breakpoints {
 }
 
 impl Breakpoints {
-    /// Sets a breakpoint at the beginning of an instruction. The process may be running.
+    /// Sets a breakpoint at `address`, which must be where an instruction starts. The process may
+    /// be running.
     pub(super) fn set(&mut self, memory: &Memory, address: u64, on_hit: OnHit) -> io::Result<()> {
         let mut byte = [0];
         memory.read(address, &mut byte)?;
@@ -40,7 +42,7 @@ impl Breakpoints {
         self.replaced.contains_key(&address)
     }
 
-    /// Removes a breakpoint that a thread has hit, and returns what happens to the thread.
+    /// Removes a breakpoint that a thread hit, and returns what should happen to the thread.
     pub(super) fn hit(&mut self, memory: &Memory, address: u64) -> io::Result<OnHit> {
         memory.write(address, &[self.replaced[&address]])?;
 
@@ -49,7 +51,7 @@ impl Breakpoints {
         Ok(on_hit)
     }
 
-    /// Ignores all breakpoints from now on, and returns those that were hit.
+    /// Ignores all breakpoints from now on, and returns the addresses that were hit.
     pub(super) fn clear(&mut self) -> Vec<u64> {
         self.wanted.clear();
         std::mem::take(&mut self.hits)

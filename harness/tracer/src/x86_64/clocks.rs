@@ -1,4 +1,7 @@
-//! The false time of a node as a function of the real time. `vdso.s` computes the same function.
+//! Computes a node's false time from the real time. `vdso.s` computes the same function.
+//!
+//! A false clock shows `start + (real - since) * rate`, plus any strobe. For example, if we slow a
+//! clock to 50% when it shows 100 s, it shows 105 s after ten real seconds.
 
 use std::time::Duration;
 
@@ -7,16 +10,16 @@ use nix::time::ClockId;
 
 use crate::{ClockKind, Skew};
 
-/// Nanoseconds. A timeout that means "for ever" does not fit into 64 bits.
+/// Nanoseconds. We need 128 bits, because a timeout that means "forever" doesn't fit into 64.
 pub(super) type Nanos = i128;
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
 
-/// The right speed. Rates are fixed-point numbers with 32 binary places.
+/// Normal speed. Rates are fixed-point numbers with 32 fractional bits.
 const RIGHT_RATE: Nanos = 1 << 32;
 
-/// The clocks of clock_gettime(2) that show the false wall clock, and the false steady clock. All others
-/// measure CPU time, and stay right.
+/// The clock_gettime(2) clock IDs that show the false wall clock; `STEADY_IDS` has the same for the
+/// steady clock. All other clocks measure CPU time, and we leave them alone.
 pub(super) const WALL_IDS: [clockid_t; 4] = [
     libc::CLOCK_REALTIME,
     libc::CLOCK_REALTIME_COARSE,
@@ -31,7 +34,7 @@ pub(super) const STEADY_IDS: [clockid_t; 5] = [
     libc::CLOCK_BOOTTIME_ALARM,
 ];
 
-/// Returns the false clock that the argument of a system call names, if it names one.
+/// Returns the false clock for a system call's clock ID argument, if there is one.
 pub(super) fn kind_of(id: u64) -> Option<ClockKind> {
     let id = id as clockid_t;
     if WALL_IDS.contains(&id) {
@@ -43,7 +46,7 @@ pub(super) fn kind_of(id: u64) -> Option<ClockKind> {
     }
 }
 
-/// Returns the real clock on which a false one is based.
+/// Returns the real clock that a false clock is based on.
 pub(super) fn real_id(clock: ClockKind) -> clockid_t {
     match clock {
         ClockKind::Wall => libc::CLOCK_REALTIME,
@@ -63,20 +66,20 @@ fn nanos(duration: Duration) -> Nanos {
 /// One false clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FalseClock {
-    /// The real time of its latest change.
+    /// The real time when the clock was last changed.
     since: Nanos,
-    /// What it showed then, without the strobe.
+    /// What the clock showed at `since`, without the strobe.
     start: Nanos,
     rate: Nanos,
     strobe: Option<Strobe>,
 }
 
-/// Puts a clock ahead in every second period, beginning with the first.
+/// Puts a clock ahead in every other period, starting with the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Strobe {
     /// How far the clock is ahead.
     by: Nanos,
-    /// The real length of a period.
+    /// The period's length in real time.
     period: Nanos,
 }
 
@@ -85,7 +88,7 @@ impl FalseClock {
         FalseClock { since, start: since, rate: RIGHT_RATE, strobe: None }
     }
 
-    /// Returns what it shows at a real time.
+    /// Returns what the clock shows at the real time `real`.
     pub(super) fn at(&self, real: Nanos) -> Nanos {
         let elapsed = real - self.since;
         let ahead = match self.strobe {
@@ -95,14 +98,14 @@ impl FalseClock {
         self.start + elapsed * self.rate / RIGHT_RATE + ahead
     }
 
-    /// Returns the first real time, from `now` on, at which it shows at least `time`.
+    /// Returns the first real time, from `now` on, at which the clock shows at least `time`.
     pub(super) fn reaches(&self, time: Nanos, now: Nanos) -> Nanos {
         let without_strobe =
             |time: Nanos| (self.since + self.real_span(time - self.start)).max(now);
         let Some(Strobe { by, period }) = self.strobe else { return without_strobe(time) };
 
-        // While it is ahead, it shows `time` earlier. If that moment is in a period in which it is not
-        // ahead, the start of the next period counts.
+        // While the strobe has the clock ahead, it reaches `time` earlier. If that moment falls in
+        // a period where the clock isn't ahead, it gets there when the next period starts.
         let if_ahead = without_strobe(time - by);
         let periods = (if_ahead - self.since) / period;
         let when_ahead =
@@ -110,7 +113,7 @@ impl FalseClock {
         when_ahead.min(without_strobe(time))
     }
 
-    /// Returns the real time in which it advances by `span`, rounded up.
+    /// Returns how much real time the clock needs to advance by `span`, rounded up.
     pub(super) fn real_span(&self, span: Nanos) -> Nanos {
         (span * RIGHT_RATE + self.rate - 1).div_euclid(self.rate)
     }
@@ -123,14 +126,15 @@ impl FalseClock {
         *self == FalseClock::right(self.since)
     }
 
-    /// Returns its fields in the order in which `vdso.s` expects them. A period of 0 means no strobe.
+    /// Returns the clock's fields in the order that `vdso.s` expects. A period of 0 means no
+    /// strobe.
     pub(super) fn to_words(self) -> [i64; 5] {
         let Strobe { by, period } = self.strobe.unwrap_or(Strobe { by: 0, period: 0 });
         [self.since, self.start, self.rate, by, period].map(|word| word as i64)
     }
 }
 
-/// The two false clocks of a node.
+/// A node's two false clocks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clocks {
     pub skew: Skew,
@@ -161,7 +165,7 @@ impl Clocks {
         self.get(clock).at(real_now(clock))
     }
 
-    /// Replaces the skew. `real` returns the real time of a clock.
+    /// Replaces the skew. `real` returns a clock's real time.
     pub(super) fn set(&mut self, skew: Skew, real: impl Fn(ClockKind) -> Nanos) {
         let since = real(ClockKind::Steady);
         let mut steady = FalseClock { start: self.steady.at(since), ..FalseClock::right(since) };

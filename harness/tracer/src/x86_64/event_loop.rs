@@ -1,4 +1,5 @@
-//! The loop of the tracer. It has one thread, because only the thread that has attached may use ptrace(2).
+//! The tracer's main loop, which alternates between handling stopped threads and the harness's
+//! calls. It is single-threaded, because only the thread that attached may use ptrace(2).
 
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
@@ -22,13 +23,14 @@ use crate::PRIVILEGE_HELP;
 use crate::channel::{Message, NumberedCall, frame};
 use crate::message::{Failed, TracerCommand};
 
-/// The most stops that are handled before the harness gets its turn. Busy threads stop again at once.
+/// How many stops we handle before giving the harness a turn. We need a limit because busy threads
+/// stop again immediately.
 const STOPS_AT_ONCE: usize = 64;
 
-/// How long the tracer outlives the harness at most.
+/// The longest time that the tracer outlives the harness.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Runs the tracer until the harness closes the socket at standard input.
+/// Runs the tracer until the harness closes the socket on standard input.
 pub(crate) fn serve() -> anyhow::Result<()> {
     let harness = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut tracer = EventLoop { harness, tracees: Tracees::new()?, expected: None };
@@ -38,7 +40,7 @@ pub(crate) fn serve() -> anyhow::Result<()> {
     Err(error)
 }
 
-/// Returns the text of an error for the harness, with advice if a permission was missing.
+/// Formats an error for the harness, with advice if we lacked a permission.
 fn explain(error: &anyhow::Error) -> String {
     let message = format!("{error:#}");
     let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
@@ -56,14 +58,15 @@ struct EventLoop {
 }
 
 impl EventLoop {
-    /// Handles the stops of traced threads and the calls of the harness, until the harness is gone.
+    /// Handles thread stops and harness calls until the harness is gone.
     fn run(&mut self) -> anyhow::Result<()> {
-        // SIGCHLD announces that a thread has stopped, and `READY` that a new process asks to be traced.
+        // SIGCHLD tells us that a thread has stopped, and `READY` that a new process wants to be
+        // traced.
         let mask = SigSet::from_iter([SIGCHLD, READY]);
         mask.thread_block()?;
         let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK)?;
 
-        // Stops are handled in batches, so that a busy node cannot keep the calls waiting.
+        // Handle stops in batches, so that a busy node can't starve the harness's calls.
         let mut has_more_stops = false;
         loop {
             let mut ready = [self.harness.as_fd(), signals.as_fd()]
@@ -73,7 +76,7 @@ impl EventLoop {
                 Err(Errno::EINTR) => continue,
                 result => result?,
             };
-            // Any event on the socket of the harness counts, also its closing, which the read below finds.
+            // Any event on the harness's socket counts. If it was closed, the read below finds out.
             let has_call = ready[0].any() != Some(false);
 
             self.handle_signal(&signals)?;
@@ -90,7 +93,8 @@ impl EventLoop {
         }
     }
 
-    /// Takes one pending signal, and attaches to the expected process if its wrapper has sent that.
+    /// Takes one pending signal. If it is `READY` from the expected wrapper, attaches to that
+    /// process.
     fn handle_signal(&mut self, signals: &SignalFd) -> anyhow::Result<()> {
         if let Some(signal) = signals.read_signal()?
             && signal.ssi_signo == READY as u32
@@ -111,7 +115,7 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Returns whether more threads may have stopped.
+    /// Handles one batch of stops. Returns whether more threads may be waiting.
     fn handle_stops(&mut self) -> anyhow::Result<bool> {
         for _ in 0..STOPS_AT_ONCE {
             let Some((thread, status)) = kernel::next_status()? else { return Ok(false) };
@@ -145,7 +149,8 @@ impl EventLoop {
 }
 
 fn attach(pid: Tid) -> anyhow::Result<()> {
-    // A fault may have killed it in the meantime. The kernel then refuses as it does for lack of permission.
+    // A fault may have killed the process in the meantime. The kernel then returns the same error
+    // as for a missing permission.
     match kernel::seize(pid) {
         Err(error) if processes::program(pid).is_some() => {
             Err(error).with_context(|| format!("cannot attach to process {pid}"))

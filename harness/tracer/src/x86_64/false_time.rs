@@ -1,4 +1,8 @@
-//! Keeps one thread on the false clocks, at each of its stops.
+//! A per-thread state machine that keeps a thread on the false clocks. It runs each time the thread
+//! stops.
+//!
+//! For example, after execve(2) a thread goes through `InExec` and `Mapping` while we install our
+//! vDSO. If it later calls nanosleep(2), we translate the timeout, and it is `Waiting`.
 
 use nix::libc;
 
@@ -13,22 +17,22 @@ use super::waits::Wait;
 use super::{other_clocks, processes, raw_clocks};
 use crate::{ClockKind, Skew};
 
-/// What the false clocks need of a thread next.
+/// What we need to do at a thread's next stop to keep its clocks false.
 #[derive(Default)]
 pub(super) enum FalseTime {
     #[default]
     Nothing,
-    /// It has loaded a new program, and has not yet returned from execve(2).
+    /// The thread loaded a new program, and hasn't returned from execve(2) yet.
     InExec,
-    /// It maps the pages of the new vDSO.
+    /// The thread is mapping the pages for our vDSO.
     Mapping(Box<Replacement>),
-    /// It may be in a call with a timeout.
+    /// The thread may be in a call with a timeout.
     Waiting(Box<Wait>),
-    /// It is in a call whose results include the real time.
+    /// The thread is in a call whose results include the real time.
     Reading,
 }
 
-/// A thread that is stopped, with the clocks of its node.
+/// A stopped thread, with its node's clocks.
 pub(super) struct Stopped<'a> {
     pub thread: Tid,
     pub process: Tid,
@@ -67,7 +71,8 @@ impl FalseTime {
         }
     }
 
-    /// Returns whether the thread must be interrupted, now that the clocks are `new`.
+    /// Returns whether we must interrupt the thread, because its timeout is wrong under the `new`
+    /// clocks.
     pub(super) fn is_outdated(&self, new: &Clocks) -> bool {
         matches!(self, FalseTime::Waiting(wait) if wait.is_outdated(new))
     }
@@ -80,7 +85,8 @@ impl FalseTime {
 impl Stopped<'_> {
     fn begin_mapping(&self) -> anyhow::Result<FalseTime> {
         let mut registers = kernel::registers(self.thread)?;
-        // Such a program keeps the real clocks, and a clock fault has no evidence in it.
+        // We don't support 32-bit programs. They keep the real clocks, so clock faults find no
+        // evidence.
         if !registers.is_64_bit() {
             return Ok(FalseTime::Nothing);
         }
@@ -103,7 +109,8 @@ impl Stopped<'_> {
 
     fn begin_call(&mut self, previous: Option<Wait>) -> anyhow::Result<FalseTime> {
         let call = kernel::registers(self.thread)?;
-        // The kernel can restart a changed call without telling the tracer. It has the real timeout already.
+        // The kernel can restart a call that we changed without telling us. That call already has
+        // the real timeout.
         if vdso::is_in_changed_call(&call) {
             return Ok(FalseTime::after(previous));
         }
@@ -142,7 +149,8 @@ impl Stopped<'_> {
         Ok(FalseTime::Nothing)
     }
 
-    /// Returns the registers with which a thread reads a clock or sets a timer, unless its own are right.
+    /// Translates a call that reads a clock or sets a timer. Returns the thread's new registers, or
+    /// `None` if they need no change.
     fn translate_other(&mut self, call: &Registers) -> anyhow::Result<Option<Registers>> {
         if vdso::is_report(call) {
             self.note_reading(vdso::reported_clock(call, self.clocks));
@@ -165,7 +173,8 @@ impl Stopped<'_> {
         }
     }
 
-    /// Lets a call go on that this stop may have interrupted. `wait` is the thread's latest call with a timeout.
+    /// Resumes a call that this stop may have interrupted. `wait` is the thread's latest call with
+    /// a timeout.
     fn continue_call(&self, wait: Option<Wait>) -> anyhow::Result<FalseTime> {
         let runs_handler = || match self.status {
             Status::SignalDelivery(signal) => processes::has_handler(self.thread, signal),

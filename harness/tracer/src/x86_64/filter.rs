@@ -1,27 +1,32 @@
-//! The seccomp filter that stops a thread for its tracer when a system call depends on a clock.
+//! The seccomp filter that stops a thread for the tracer when a system call depends on a clock.
+//!
+//! Each stop costs microseconds, so we stop as few calls as we can. For example, `epoll_wait` with
+//! a 100 ms timeout stops so that we can translate the timeout, but with a timeout of 0 or -1 it
+//! runs at full speed.
 
 use std::mem::offset_of;
 
 use nix::libc::{self, c_long, seccomp_data, sock_filter};
 
-/// `AUDIT_ARCH_X86_64` of linux/audit.h. The calls of a 32-bit program have other numbers.
+/// `AUDIT_ARCH_X86_64` from linux/audit.h. 32-bit programs use different system call numbers.
 const ARCHITECTURE: u32 = 0xc000_003e;
 
 const SIGN: u32 = 1 << 31;
 
-/// The bits of a futex operation that are not flags.
+/// The mask that strips the flags from a futex operation.
 pub(super) const FUTEX_COMMAND: u32 = 0x7f;
 
-/// The condition under which a call stops. A stop takes microseconds, so waits without a timeout must pass.
+/// When a call stops for the tracer. A stop takes microseconds, so we let waits without a timeout
+/// through.
 enum Condition {
     Always,
-    /// The argument at this position is a pointer other than null.
+    /// The argument at this position is a non-null pointer.
     NotNull(usize),
     /// The argument at this position is a positive `int`.
     Positive(usize),
     /// The call is `FUTEX_WAIT` or `FUTEX_WAIT_BITSET` with a timeout.
     FutexWait,
-    /// The first argument is no clock of CPU time.
+    /// The first argument isn't a CPU-time clock.
     NoCpuClock,
 }
 
@@ -68,7 +73,7 @@ pub(super) fn program() -> Vec<sock_filter> {
 
     for (call, condition) in &CALLS {
         let tests = allow_unless(condition);
-        // Any other call skips these tests and the answer that follows them.
+        // If this is a different call, skip its tests and the return instruction after them.
         program.push(skip_if(libc::BPF_JEQ, *call as u32, 0, tests.len() as u8 + 1));
         program.extend(tests);
         program.push(answer(libc::SECCOMP_RET_TRACE));
@@ -78,8 +83,8 @@ pub(super) fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Returns BPF instructions that let the system call pass if the condition is false. Otherwise they fall
-/// through to the instructions after them, which stop the call for the tracer.
+/// Returns BPF instructions that allow the system call if the condition is false. Otherwise they
+/// fall through to the following instructions, which stop the call for the tracer.
 fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
     match *condition {
         Condition::Always => Vec::new(),
@@ -87,23 +92,23 @@ fn allow_unless(condition: &Condition) -> Vec<sock_filter> {
         Condition::Positive(argument) => {
             [vec![load(low_half(argument))], allow_if_equal(0), allow_if_negative()].concat()
         }
-        // The argument of futex(2) at position 3 is the timeout.
+        // futex(2) has its timeout at position 3.
         Condition::FutexWait => [allow_unless_futex_waits(), allow_if_null(3)].concat(),
         Condition::NoCpuClock => [
             vec![load(low_half(0))],
             allow_if_equal(libc::CLOCK_PROCESS_CPUTIME_ID as u32),
             allow_if_equal(libc::CLOCK_THREAD_CPUTIME_ID as u32),
-            // The CPU clocks of other processes and threads have negative IDs.
+            // Other processes' and threads' CPU clocks have negative IDs.
             allow_if_negative(),
         ]
         .concat(),
     }
 }
 
-/// Returns instructions that let the call pass if the pointer at this position of its arguments is null.
+/// Returns instructions that allow the call if the argument at this position is a null pointer.
 fn allow_if_null(argument: usize) -> Vec<sock_filter> {
-    // BPF words have 32 bits, so the pointer is null if the OR of its halves is 0. `BPF_TAX` keeps the low
-    // half in the register X.
+    // BPF words have 32 bits, so we OR the pointer's two halves and compare with 0. `BPF_TAX` saves
+    // the low half in register X.
     let or_of_halves = vec![
         load(low_half(argument)),
         instruction(libc::BPF_MISC | libc::BPF_TAX, 0),
@@ -113,29 +118,29 @@ fn allow_if_null(argument: usize) -> Vec<sock_filter> {
     [or_of_halves, allow_if_equal(0)].concat()
 }
 
-/// Returns instructions that let futex(2) pass unless its operation, at position 1, is one of the waits.
+/// Returns instructions that allow futex(2) unless its operation, at position 1, is a wait.
 fn allow_unless_futex_waits() -> Vec<sock_filter> {
     vec![
         load(low_half(1)),
         instruction(libc::BPF_ALU | libc::BPF_AND | libc::BPF_K, FUTEX_COMMAND),
-        // Both waits jump past the answer.
+        // Both wait operations jump over the return instruction.
         skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT as u32, 2, 0),
         skip_if(libc::BPF_JEQ, libc::FUTEX_WAIT_BITSET as u32, 1, 0),
         answer(libc::SECCOMP_RET_ALLOW),
     ]
 }
 
-/// Returns instructions that let the call pass if the loaded word is `value`.
+/// Returns instructions that allow the call if the loaded word is `value`.
 fn allow_if_equal(value: u32) -> Vec<sock_filter> {
     vec![skip_if(libc::BPF_JEQ, value, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]
 }
 
-/// Returns instructions that let the call pass if the loaded word has its sign bit set.
+/// Returns instructions that allow the call if the loaded word has its sign bit set.
 fn allow_if_negative() -> Vec<sock_filter> {
     vec![skip_if(libc::BPF_JSET, SIGN, 0, 1), answer(libc::SECCOMP_RET_ALLOW)]
 }
 
-/// Returns the offset in `seccomp_data` of the low 32 bits of an argument. Each argument takes 8 bytes.
+/// Returns the offset of an argument's low 32 bits in `seccomp_data`. Each argument takes 8 bytes.
 fn low_half(argument: usize) -> usize {
     offset_of!(seccomp_data, args) + 8 * argument
 }
@@ -148,7 +153,7 @@ fn load(offset: usize) -> sock_filter {
     instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32)
 }
 
-/// Skips one number of instructions if the loaded word passes the test, and another if it does not.
+/// Skips `jt` instructions if the loaded word passes the test, and `jf` instructions if it doesn't.
 fn skip_if(test: u32, value: u32, jt: u8, jf: u8) -> sock_filter {
     sock_filter { jt, jf, ..instruction(libc::BPF_JMP | test | libc::BPF_K, value) }
 }

@@ -1,4 +1,5 @@
-//! The system calls of the tracer: ptrace(2), waitpid(2), prctl(2), seccomp(2) and timerfd_settime(2).
+//! Wrappers for the tracer's system calls: ptrace(2), waitpid(2), prctl(2), seccomp(2) and
+//! timerfd_settime(2).
 #![expect(
     unsafe_code,
     reason = "the wrappers of nix fail on real-time signals, and lack `PTRACE_LISTEN`"
@@ -12,43 +13,43 @@ use nix::libc::{self, c_int, sock_filter, sock_fprog};
 
 use super::registers::Registers;
 
-/// `SI_KERNEL` of asm-generic/siginfo.h, which the instruction `int3` gives its signal.
+/// `SI_KERNEL` from asm-generic/siginfo.h. A signal caused by `int3` has this code.
 const SENT_BY_KERNEL: c_int = 0x80;
 
-/// The ID of a thread. That of a process is the ID of its first thread.
+/// A thread ID. A process's ID is its first thread's ID.
 pub(super) type Tid = u32;
 
-/// What the kernel reports about a thread. The names of the stops are those of ptrace(2).
+/// What the kernel reports about a thread. The stops are named as in ptrace(2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
     Exited,
-    /// It is about to receive this signal.
+    /// The thread is about to receive this signal.
     SignalDelivery(c_int),
-    /// A signal has stopped its process.
+    /// A signal stopped the thread's process.
     GroupStop,
-    /// It is about to make a call that the filter matches.
+    /// The thread is about to make a call that our filter matches.
     Seccomp,
-    /// It enters or leaves a system call, after [`Resume::UntilSyscall`].
+    /// The thread is entering or leaving a system call, after [`Resume::UntilSyscall`].
     Syscall,
-    /// Its process has loaded a new program.
+    /// The thread's process loaded a new program.
     Exec,
-    /// It is new, was interrupted or continued, or has created a thread or a process.
+    /// The thread is new, was interrupted or continued, or created a thread or a process.
     Other,
 }
 
-/// The way in which a stop ends.
+/// How to resume a stopped thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Resume {
-    /// The thread runs, and receives the signal.
+    /// The thread runs, and receives the signal if one is given.
     Continue(Option<c_int>),
-    /// The same, until it next enters or leaves a system call.
+    /// Like `Continue`, but the thread stops again when it next enters or leaves a system call.
     UntilSyscall(Option<c_int>),
-    /// It stays in its group-stop until SIGCONT.
+    /// The thread stays in its group-stop until SIGCONT.
     Listen,
 }
 
-/// Attaches to a process and to all threads and processes that it will create. The kernel kills them when
-/// the calling thread ends.
+/// Attaches to a process, and to all threads and processes that it creates later. The kernel kills
+/// them when the calling thread exits.
 pub(super) fn seize(pid: Tid) -> nix::Result<()> {
     let options = libc::PTRACE_O_EXITKILL
         | libc::PTRACE_O_TRACECLONE
@@ -60,7 +61,7 @@ pub(super) fn seize(pid: Tid) -> nix::Result<()> {
     request(libc::PTRACE_SEIZE as _, pid, options)
 }
 
-/// Makes a thread stop soon. A system call in which it waits is interrupted.
+/// Makes a thread stop soon. If it is blocked in a system call, the call is interrupted.
 pub(super) fn interrupt(thread: Tid) -> nix::Result<()> {
     request(libc::PTRACE_INTERRUPT as _, thread, 0)
 }
@@ -75,7 +76,7 @@ pub(super) fn resume(thread: Tid, how: Resume) -> nix::Result<()> {
     }
 }
 
-/// Makes one of the requests above, whose data is a number.
+/// Makes a ptrace request whose data argument is a number rather than a pointer.
 fn request(request: u32, thread: Tid, data: c_int) -> nix::Result<()> {
     // SAFETY: these requests take no pointer, and so touch no memory of this process.
     let result = unsafe { libc::ptrace(request as _, thread, 0_usize, data as usize) };
@@ -138,7 +139,8 @@ fn decode(status: c_int) -> Status {
     }
 }
 
-/// An `itimerspec`: the seconds and nanoseconds of the interval, and those until the next expiration.
+/// An `itimerspec`: the interval and the time until the next expiration, each as seconds and
+/// nanoseconds.
 pub(super) type TimerSetting = [[i64; 2]; 2];
 
 pub(super) fn timer(timer: BorrowedFd<'_>) -> nix::Result<TimerSetting> {
@@ -156,7 +158,8 @@ pub(super) fn set_timer(timer: BorrowedFd<'_>, setting: TimerSetting) -> nix::Re
     Errno::result(result).map(drop)
 }
 
-/// Lets a process that is no ancestor attach to this one. Without Yama nothing forbids that, and the call fails.
+/// Lets `tracer` attach to this process even though it isn't our ancestor. Without Yama this call
+/// fails, but then we don't need it.
 pub(super) fn allow_tracer(tracer: Tid) {
     // SAFETY: this request takes a number.
     unsafe { libc::prctl(libc::PR_SET_PTRACER, libc::c_ulong::from(tracer), 0, 0, 0) };

@@ -1,4 +1,5 @@
-//! The memory of a traced process, through `/proc/PID/mem`. Its code can be written too.
+//! Accesses a traced process's memory through `/proc/PID/mem`, which even lets us write to its
+//! code.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
@@ -6,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 
 use super::kernel::Tid;
 
-/// The address space that a process had when this was opened. After an exec, every access fails.
+/// A process's address space at the time we opened it. After an exec, every access fails.
 pub(super) struct Memory(File);
 
 impl Memory {
@@ -33,7 +34,7 @@ impl Memory {
         self.write(address, words.as_flattened())
     }
 
-    /// Returns the words from an address to the end of its mapping, each with its own address.
+    /// Returns the words from `address` until its mapping ends, each with its own address.
     pub(super) fn words_from(&self, address: u64) -> io::Result<impl Iterator<Item = (u64, u64)>> {
         let mut reader = BufReader::new(&self.0);
         reader.seek(SeekFrom::Start(address))?;

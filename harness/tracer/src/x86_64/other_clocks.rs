@@ -1,4 +1,6 @@
-//! The less usual ways to read the time. The tracer shifts some of them, and reports the use of the others.
+//! The less common ways to read the time. We shift some of them, such as times(2), to the false
+//! time. Others, such as `/proc/uptime`, still show the real time, so we report when a node uses
+//! them.
 
 use std::ffi::{CStr, OsStr};
 use std::mem::offset_of;
@@ -18,7 +20,7 @@ use crate::ClockKind;
 /// The unit of times(2) on x86-64.
 const TICK: Nanos = SECOND / 100;
 
-/// A source of the real time, and the clock that it shows.
+/// A source of real time, and which clock it shows.
 pub(super) type Unshifted = (&'static str, ClockKind);
 
 const FILES: [Unshifted; 4] = [
@@ -28,7 +30,8 @@ const FILES: [Unshifted; 4] = [
     ("/dev/rtc0", ClockKind::Wall),
 ];
 
-/// Returns whether a call has the time among other results, so that [`shift`] must change it when it returns.
+/// Returns whether a call's results include the time, so that [`shift`] must change them when it
+/// returns.
 pub(super) fn needs_shift(call: &Registers) -> bool {
     match call.call() {
         libc::SYS_times | libc::SYS_sysinfo | libc::SYS_adjtimex => true,
@@ -37,7 +40,8 @@ pub(super) fn needs_shift(call: &Registers) -> bool {
     }
 }
 
-/// Puts the false time into the results of a call that has succeeded. Returns the clock that it read on purpose.
+/// Puts the false time into a successful call's results. Returns the clock that the caller meant to
+/// read, if any.
 pub(super) fn shift(
     call: &mut Registers,
     memory: &Memory,
@@ -47,12 +51,12 @@ pub(super) fn shift(
     let steady = clocks.now(ClockKind::Steady);
 
     match call.call() {
-        // The origin of these ticks is arbitrary.
+        // These ticks count from an arbitrary origin.
         libc::SYS_times => {
             call.set_result((steady / TICK) as i64);
             Ok(Some(ClockKind::Steady))
         }
-        // Most callers want the size of the memory.
+        // Most callers only want the memory size, so this doesn't count as reading a clock.
         libc::SYS_sysinfo => {
             let uptime = first + offset_of!(libc::sysinfo, uptime) as u64;
             memory.write_words(uptime, &[(steady / SECOND + 1) as i64])?;
@@ -74,7 +78,7 @@ pub(super) fn shift(
     }
 }
 
-/// Returns the source of the real time that a call is about to read or open, if any.
+/// Returns the unshifted time source that a call is about to read or open, if any.
 pub(super) fn unshifted(thread: Tid, call: &Registers, memory: &Memory) -> Option<Unshifted> {
     let [first, second, ..] = call.arguments();
     match call.call() {
@@ -93,14 +97,14 @@ pub(super) fn unshifted(thread: Tid, call: &Registers, memory: &Memory) -> Optio
     }
 }
 
-/// Returns the sources of the real time that a process keeps open.
+/// Returns the unshifted time sources that a process has open.
 pub(super) fn held_open(process: Tid) -> Vec<Unshifted> {
     let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
     descriptors.filter_map(|entry| by_path(&fs::read_link(entry.path()).ok()?)).collect()
 }
 
 fn opened_file(thread: Tid, directory: i32, address: u64, memory: &Memory) -> Option<Unshifted> {
-    // The read ends early at the end of a mapping, but not before the string does.
+    // Ignore a short read. It stops where the mapping ends, and the string must end before that.
     let mut bytes = [0; libc::PATH_MAX as usize];
     memory.read(address, &mut bytes).ok();
     let name = OsStr::from_bytes(CStr::from_bytes_until_nul(&bytes).ok()?.to_bytes());

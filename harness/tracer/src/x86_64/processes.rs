@@ -1,4 +1,4 @@
-//! What the tracer needs to know about the processes of its threads.
+//! What the tracer needs to know about the processes that its threads belong to.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -10,7 +10,7 @@ use nix::libc::c_int;
 use super::kernel::Tid;
 use super::memory::Memory;
 
-/// The memory of each process, which is opened when it is first needed.
+/// Each process's memory, opened on first use.
 #[derive(Default)]
 pub(super) struct Memories(HashMap<Tid, Memory>);
 
@@ -26,18 +26,18 @@ impl Memories {
         self.0.values()
     }
 
-    /// Forgets a process that has exited, or has loaded another program.
+    /// Forgets a process that exited or loaded another program.
     pub(super) fn forget(&mut self, process: Tid) {
         self.0.remove(&process);
     }
 }
 
-/// Returns the process of a thread.
+/// Returns the process that a thread belongs to.
 pub(super) fn thread_owner(thread: Tid) -> io::Result<Tid> {
     status_field(thread, "Tgid")?.parse().map_err(io::Error::other)
 }
 
-/// Returns the program of a process; `None` if it is exiting.
+/// Returns a process's program; `None` if it is exiting.
 pub(super) fn program(process: Tid) -> Option<PathBuf> {
     std::fs::read_link(format!("/proc/{process}/exe")).ok()
 }
@@ -54,7 +54,8 @@ pub(super) fn is_traced() -> io::Result<bool> {
     Ok(status_field(std::process::id(), "TracerPid")? != "0")
 }
 
-/// Reads one line of `/proc/PID/status`. `procfs` would parse all of them, while the thread waits.
+/// Reads one line from `/proc/PID/status`. We avoid `procfs`, which would parse every line while
+/// the thread waits.
 fn status_field(thread: Tid, name: &str) -> io::Result<String> {
     let status = std::fs::read(format!("/proc/{thread}/status"))?;
     let status = String::from_utf8_lossy(&status);

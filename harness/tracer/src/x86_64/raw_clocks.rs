@@ -1,4 +1,4 @@
-//! Answers the system calls that read a clock, for programs that do not use the vDSO.
+//! Emulates the system calls that read a clock, for programs that don't use the vDSO.
 
 use nix::libc;
 
@@ -17,7 +17,8 @@ pub(super) fn clock_of(call: &Registers) -> Option<ClockKind> {
     }
 }
 
-/// Answers in place of the kernel, and returns the registers with which the thread continues.
+/// Executes the call in place of the kernel, and returns the registers that the thread continues
+/// with.
 pub(super) fn answer(
     call: &Registers,
     clock: ClockKind,
@@ -27,7 +28,8 @@ pub(super) fn answer(
     let [first, second, ..] = call.arguments();
     let [seconds, nanos] = TimeFormat::Timespec.to_words(clocks.now(clock));
 
-    // A null pointer asks for nothing, but clock_gettime(2) refuses it.
+    // A null pointer means that the caller doesn't want this value. Only clock_gettime(2) rejects
+    // it.
     let write = |address, words: &[i64]| address == 0 || memory.write_words(address, words).is_ok();
     let (is_written, result) = match call.call() {
         libc::SYS_clock_gettime => (second != 0 && write(second, &[seconds, nanos]), 0),

@@ -1,6 +1,7 @@
-//! The evidence of clock faults: which programs have read a clock since its latest change.
+//! The evidence for clock faults: which programs have read a clock since it last changed.
 //!
-//! It is kept by program, because a server may do all its work in processes that live for a moment.
+//! We track this per program rather than per process, because a server may do all its work in
+//! short-lived processes.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -12,15 +13,16 @@ use crate::ClockKind;
 
 #[derive(Default)]
 pub(super) struct Readings {
-    /// What is noted already. Asking for the program of a process takes microseconds.
+    /// The readings that we already recorded, to avoid looking up a process's program again, which
+    /// takes microseconds.
     by_process: HashSet<(Tid, ClockKind)>,
     by_program: HashSet<(PathBuf, ClockKind)>,
-    /// The sources of the real time that any process has used.
+    /// The unshifted time sources, such as `/proc/uptime`, that any process has used.
     pub unshifted: HashSet<Unshifted>,
 }
 
 impl Readings {
-    /// Notes that a process has read a clock, or has waited by it.
+    /// Records that a process read a clock, or used it for a timeout.
     pub(super) fn note(&mut self, process: Tid, clock: ClockKind) {
         let is_new = self.by_process.insert((process, clock));
         if is_new && let Some(program) = program(process) {
@@ -28,14 +30,14 @@ impl Readings {
         }
     }
 
-    /// Forgets a process that has exited, or has loaded another program.
+    /// Forgets a process that exited or loaded another program.
     pub(super) fn forget(&mut self, process: Tid) {
         for clock in ClockKind::ALL {
             self.by_process.remove(&(process, clock));
         }
     }
 
-    /// Returns the clocks that any process with the same program as this one has read.
+    /// Returns the clocks that were read by any process running the same program as `process`.
     pub(super) fn read_by_program(&self, process: Tid) -> Vec<ClockKind> {
         let Some(program) = program(process) else { return Vec::new() };
         ClockKind::ALL

@@ -1,22 +1,23 @@
-//! The registers of a stopped thread, in the terms of the calling convention of syscall(2).
+//! A stopped thread's registers, viewed through the syscall(2) calling convention.
 
 use nix::libc::{self, c_long, user_regs_struct};
 
-/// The results with which the kernel marks a call that it may restart: `ERESTARTSYS` to
-/// `ERESTART_RESTARTBLOCK` of linux/errno.h.
+/// The results that the kernel uses to mark a call that it may restart: `ERESTARTSYS` to
+/// `ERESTART_RESTARTBLOCK` from linux/errno.h.
 const RESTART_RESULTS: std::ops::RangeInclusive<i64> = -516..=-512;
 
-/// `ERESTARTNOHAND`: the call is made again, unless a signal handler runs and it fails with `EINTR`.
+/// `ERESTARTNOHAND`: the kernel restarts the call, unless a signal handler runs, in which case it
+/// fails with `EINTR`.
 const RESTART_WITHOUT_HANDLER: i64 = -514;
 
-/// The code segment of 64-bit programs.
+/// The code segment selector for 64-bit programs.
 const CODE_SEGMENT_64: u64 = 0x33;
 
 #[derive(Clone, Copy)]
 pub(super) struct Registers(pub user_regs_struct);
 
 impl Registers {
-    /// Returns the number of the system call that the thread is in; -1 if it is in none.
+    /// Returns the number of the thread's current system call, or -1 if it isn't in one.
     pub(super) fn call(&self) -> c_long {
         self.0.orig_rax as c_long
     }
@@ -31,7 +32,7 @@ impl Registers {
         [own.rdi, own.rsi, own.rdx, own.r10, own.r8, own.r9] = arguments;
     }
 
-    /// Returns the result of the system call. It is `-ENOSYS` until the kernel has executed it.
+    /// Returns the system call's result. This is `-ENOSYS` until the kernel has executed the call.
     pub(super) fn result(&self) -> i64 {
         self.0.rax as i64
     }
@@ -40,31 +41,31 @@ impl Registers {
         self.0.rax = result as u64;
     }
 
-    /// Returns whether the system call has ended early, because of a signal or the tracer.
+    /// Returns whether a signal or the tracer interrupted the system call.
     pub(super) fn is_interrupted(&self) -> bool {
         let result = self.result();
         self.call() >= 0 && (result == -i64::from(libc::EINTR) || RESTART_RESULTS.contains(&result))
     }
 
-    /// Makes the kernel skip the system call that is about to begin.
+    /// Makes the kernel skip the upcoming system call, and return `result` instead.
     pub(super) fn skip_call(&mut self, result: i64) {
         self.0.orig_rax = u64::MAX;
         self.0.rax = result as u64;
     }
 
-    /// Makes the thread repeat an interrupted system call from its beginning.
+    /// Makes the thread restart an interrupted system call from the beginning.
     pub(super) fn restart_call(&mut self, call: c_long) {
         self.0.orig_rax = call as u64;
         self.0.rax = RESTART_WITHOUT_HANDLER as u64;
     }
 
-    /// Makes the thread repeat a call that has failed with `EINTR`, unless it is about to run a signal handler.
-    /// Returns whether there is such a call.
+    /// If a call failed with `EINTR`, makes the thread restart it, unless it is about to run a
+    /// signal handler. Returns whether the call had failed that way.
     ///
-    /// Without a tracer, a call such as epoll_wait(2) would go on: the kernel would not wake it for an ignored
-    /// signal, and nothing would interrupt it (ptrace(2), "BUGS").
+    /// This hides a side effect of tracing. Without a tracer, an ignored signal wouldn't wake a
+    /// call such as epoll_wait(2), and nothing else would interrupt it (ptrace(2), "BUGS").
     pub(super) fn hide_interruption(&mut self) -> bool {
-        // The descriptor is closed even if that call fails.
+        // Never restart close(2), because it closes the descriptor even when it fails.
         let may_repeat = self.call() >= 0 && self.call() != libc::SYS_close;
         let is_hidden = may_repeat && self.result() == -i64::from(libc::EINTR);
         if is_hidden {
@@ -73,7 +74,8 @@ impl Registers {
         is_hidden
     }
 
-    /// Returns whether both are at the same instruction, with the same stack and the same arguments.
+    /// Returns whether both register sets have the same instruction pointer, stack pointer and
+    /// arguments.
     pub(super) fn is_at(&self, other: &Registers) -> bool {
         self.0.rip == other.0.rip
             && self.0.rsp == other.0.rsp

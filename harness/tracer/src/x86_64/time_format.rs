@@ -1,14 +1,14 @@
-//! The two structures in which system calls take and return times.
+//! The two structures that system calls use for times: `timespec` and `timeval`.
 
 use super::clocks::{Nanos, SECOND};
 use super::memory::Memory;
 
-/// A pair of words: seconds, and a fraction of a second.
+/// A time as two words: whole seconds, and a fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeFormat {
-    /// With nanoseconds.
+    /// The fraction is in nanoseconds.
     Timespec,
-    /// With microseconds.
+    /// The fraction is in microseconds.
     Timeval,
 }
 
@@ -20,19 +20,21 @@ impl TimeFormat {
         }
     }
 
-    /// Returns `None` for an invalid address or time, which the kernel will refuse.
+    /// Reads a time from memory. Returns `None` for an invalid address or time, which the kernel
+    /// will reject.
     pub(super) fn read(self, memory: &Memory, address: u64) -> Option<Nanos> {
         self.to_nanos(memory.read_words(address).ok()?)
     }
 
-    /// Returns `None` for an invalid time.
+    /// Converts two words to nanoseconds. Returns `None` for an invalid time.
     pub(super) fn to_nanos(self, words: [i64; 2]) -> Option<Nanos> {
         let [seconds, fraction] = words.map(Nanos::from);
         let fraction = fraction * self.unit();
         (seconds >= 0 && (0..SECOND).contains(&fraction)).then_some(seconds * SECOND + fraction)
     }
 
-    /// Rounds up, because a timeout must not end early. A time in the past becomes 0.
+    /// Converts nanoseconds to two words. We round up, because a timeout must not end early. A
+    /// negative time becomes 0.
     pub(super) fn to_words(self, time: Nanos) -> [i64; 2] {
         let time = time.max(0) + self.unit() - 1;
         let seconds = i64::try_from(time / SECOND).unwrap_or(i64::MAX);

@@ -1,7 +1,11 @@
-//! Translates timers.
+//! Translates timers from false time to real time.
 //!
-//! A timerfd (timerfd_create(2)) follows the false clocks: the tracer sets it again whenever they change. It
-//! cannot do that for timers that send signals, so those keep the right speed. A slow one would outlast its fault.
+//! A timerfd (timerfd_create(2)) follows the false clocks, because we re-arm it whenever they
+//! change. For example, if a timerfd has 4 s left when its clock slows to 50%, we re-arm it for 8
+//! s.
+//!
+//! We can't re-arm timers that send signals, so those keep running at normal speed. If we slowed
+//! one down, it would outlast its fault.
 
 use std::collections::HashSet;
 use std::io;
@@ -18,21 +22,22 @@ use super::time_format::TimeFormat::Timespec;
 use super::vdso;
 use crate::ClockKind;
 
-/// The call does not name the clock of a timer. But no machine has been up for this long, and the wall clock
-/// has been past it since 2001.
+/// We treat absolute times from here on as wall-clock times, since the call doesn't say which clock
+/// its timer uses. No machine has been up this long, and the wall clock passed this value in 2001.
 const WALL_TIME_MIN: Nanos = 1_000_000_000 * SECOND;
 
 /// The offset of `it_value` in `itimerspec`, after `it_interval`.
 const VALUE_OFFSET: u64 = 16;
 
-/// The timerfds that were set, each with the process that has set it.
+/// The timerfds that were armed, each with the process that armed it.
 #[derive(Default)]
 pub(super) struct Timers(HashSet<(Tid, RawFd)>);
 
 impl Timers {
-    /// Translates a call of timerfd_settime(2) or timer_settime(2). The node gives times by its *false*
-    /// clocks, which a fault may shift or run at another speed, but the kernel counts real time. Returns
-    /// the registers of the changed call; `None` for any other call, or if it can stay as it is.
+    /// Translates a timerfd_settime(2) or timer_settime(2) call. The node specifies times on its
+    /// *false* clocks, which a fault may shift or run at another speed, but the kernel counts real
+    /// time. Returns the changed call's registers, or `None` if this is another call or needs no
+    /// change.
     pub(super) fn translate(
         &mut self,
         process: Tid,
@@ -43,7 +48,7 @@ impl Timers {
         let [timer, flags, setting, ..] = call.arguments();
         let is_timerfd = call.call() == libc::SYS_timerfd_settime;
         if is_timerfd {
-            // The timerfd must be set again whenever the false clocks change.
+            // Remember the timerfd, so that we can re-arm it whenever the false clocks change.
             self.0.insert((process, timer as RawFd));
         } else if call.call() != libc::SYS_timer_settime {
             return Ok(None);
@@ -54,8 +59,8 @@ impl Timers {
         let Some(interval) = Timespec.read(memory, setting) else { return Ok(None) };
         let Some(expiry @ 1..) = Timespec.read(memory, expiry_address) else { return Ok(None) };
 
-        // Only a timerfd follows the speed of the false clock. Other timers cannot be set again at the
-        // heal, so a slow one would outlast its fault.
+        // Only a timerfd follows the false clock's speed. We can't re-arm other timers at the heal,
+        // so a slowed timer would outlast its fault.
         let steady = clocks.get(ClockKind::Steady);
         let real_span = |span: Nanos| if is_timerfd { steady.real_span(span) } else { span };
         let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
@@ -63,20 +68,20 @@ impl Timers {
             return Ok(None);
         }
 
-        // The call does not name the clock of the timer. But only the wall clock has reached such a time.
+        // The call doesn't say which clock the timer uses, but only the wall clock gets this large.
         let clock = if expiry >= WALL_TIME_MIN { ClockKind::Wall } else { ClockKind::Steady };
         let time_left = if is_absolute { expiry - clocks.now(clock) } else { expiry };
         let real_setting = armed_setting(real_span(interval), real_span(time_left));
 
-        // The new setting is relative, so `flags` (1) becomes 0. `setting` (2) points to the place on the
-        // thread's stack at which `change_call` writes it.
+        // The new setting is relative, so we clear `flags` (argument 1). We point `setting`
+        // (argument 2) at the spot on the thread's stack where `change_call` writes it.
         let mut arguments = call.arguments();
         arguments[1] = 0;
         arguments[2] = vdso::timeout_address(call);
         vdso::change_call(call, arguments, real_setting.as_flattened(), memory).map(Some)
     }
 
-    /// Sets all timerfds again, after the steady clock has changed from `old` to `new`.
+    /// Re-arms all timerfds after the steady clock changes from `old` to `new`.
     pub(super) fn follow(&mut self, old: &FalseClock, new: &FalseClock) {
         let now = real_now(ClockKind::Steady);
         let difference = old.at(now + SECOND).abs_diff(new.at(now + SECOND));
@@ -86,19 +91,20 @@ impl Timers {
     }
 }
 
-/// Returns the setting of a timer that expires after `left`, even if that time has passed: 0 would disarm it.
+/// Returns the setting for a timer that expires after `left`. We use at least 1 ns, because 0 would
+/// disarm the timer.
 fn armed_setting(interval: Nanos, left: Nanos) -> TimerSetting {
     [Timespec.to_words(interval), Timespec.to_words(left.max(1))]
 }
 
-/// Makes a timerfd expire at the same false times by the `new` clock as it would have by the `old` one.
-/// Returns `None` if the process or the timer is gone.
+/// Re-arms a timerfd so that it still expires at the same false times after the clock changes from
+/// `old` to `new`. Returns `None` if the process or the timer is gone.
 fn set_again(process: Tid, timer: RawFd, old: &FalseClock, new: &FalseClock) -> Option<()> {
     let timer = duplicate(process, timer)?;
     let [interval, left] = kernel::timer(timer.as_fd()).ok()?.map(|time| Timespec.to_nanos(time));
     let now = real_now(ClockKind::Steady);
 
-    // A timer that is disarmed stays so.
+    // Leave a disarmed timer alone.
     let Some(interval) = interval else { return Some(()) };
     let Some(left @ 1..) = left else { return Some(()) };
 
@@ -109,7 +115,8 @@ fn set_again(process: Tid, timer: RawFd, old: &FalseClock, new: &FalseClock) -> 
     kernel::set_timer(timer.as_fd(), setting).ok()
 }
 
-/// Returns a descriptor of this process for the timerfd of another, unless that number means something else by now.
+/// Duplicates another process's timerfd into our process. Returns `None` if that descriptor is no
+/// longer a timerfd.
 fn duplicate(process: Tid, timer: RawFd) -> Option<OwnedFd> {
     let target = std::fs::read_link(format!("/proc/{process}/fd/{timer}")).ok()?;
     if target.as_os_str() != "anon_inode:[timerfd]" {

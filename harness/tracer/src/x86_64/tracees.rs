@@ -1,4 +1,8 @@
-//! The traced threads of one node, and what happens when one of them stops.
+//! One node's traced threads, and what we do when one of them stops.
+//!
+//! Usually we handle the stop and resume the thread at once. A stall is the exception: when a
+//! thread hits the stall's breakpoint, we hold it there and interrupt its process's other threads.
+//! We then hold each of them as it stops, until the harness ends the stall.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -29,13 +33,13 @@ struct Thread {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ThreadState {
     Running,
-    /// A signal has stopped its process.
+    /// A signal stopped the thread's process.
     InGroupStop,
-    /// A stall keeps it in a stop, which will end in this way.
+    /// A stall is holding the thread. We will resume it this way afterwards.
     Held(Resume),
 }
 
-/// A thread that has hit a breakpoint, and is kept there.
+/// A thread that hit a breakpoint, and is held there.
 #[derive(Clone, Copy)]
 struct Stall {
     process: Tid,
@@ -73,7 +77,7 @@ impl Tracees {
         self.threads.is_empty()
     }
 
-    /// Handles a report of the kernel.
+    /// Handles the kernel's report about a thread.
     ///
     /// # Errors
     ///
@@ -84,7 +88,7 @@ impl Tracees {
             return Ok(());
         }
 
-        // A thread can be killed at any moment, and then everything that concerns it fails.
+        // A thread can be killed at any moment, which makes every operation on it fail.
         let is_killed = || kernel::registers(thread).err() == Some(Errno::ESRCH);
         match self.handle_stop(thread, status) {
             Err(error) if !is_killed() => {
@@ -94,16 +98,16 @@ impl Tracees {
         }
     }
 
-    /// Handles one ptrace stop of the thread `id`, and resumes it unless a stall holds it.
+    /// Handles one ptrace stop for the thread `id`, and resumes it unless a stall holds it.
     fn handle_stop(&mut self, id: Tid, status: Status) -> anyhow::Result<()> {
-        // After an exec, the other threads are gone, and this one has taken the ID of the process.
+        // After an exec, the other threads are gone, and this one has taken over the process ID.
         if status == Status::Exec {
             self.threads.retain(|_, thread| thread.process != id);
             self.forget(id);
         }
         let process = self.register(id)?;
 
-        // The thread gets every signal except the SIGTRAP of one of our breakpoints.
+        // Pass on every signal, except a SIGTRAP from one of our breakpoints.
         let signal = match status {
             Status::SignalDelivery(libc::SIGTRAP) => {
                 let was_ours = self.handle_breakpoint(id, process)?;
@@ -113,8 +117,8 @@ impl Tracees {
             _ => None,
         };
 
-        // A fault can give the node false clocks. Do what they need at this stop, such as translating the
-        // timeout of a system call.
+        // Do whatever the false clocks need at this stop, such as translating a system call's
+        // timeout.
         let thread = self.threads.get_mut(&id).expect("it is registered");
         let mut stopped = Stopped {
             thread: id,
@@ -128,9 +132,10 @@ impl Tracees {
         };
         thread.false_time = std::mem::take(&mut thread.false_time).step(&mut stopped)?;
 
-        // Note how the thread will go on. It stays `Held` only if a fault stalls it or its whole process.
+        // Record how to resume the thread. It only stays `Held` if a stall holds it or its whole
+        // process.
         let resume = match status {
-            // A signal has stopped the process, which must stay so until SIGCONT.
+            // A signal stopped the process, so it must stay stopped until SIGCONT.
             Status::GroupStop => Resume::Listen,
             _ if thread.false_time.needs_syscall_stop() => Resume::UntilSyscall(signal),
             _ => Resume::Continue(signal),
@@ -139,7 +144,7 @@ impl Tracees {
         Ok(resume_unless_stalled(id, thread, self.stall)?)
     }
 
-    /// Notes a thread that stops for the first time, and returns its process.
+    /// Registers a thread if this is its first stop, and returns its process.
     fn register(&mut self, id: Tid) -> io::Result<Tid> {
         let entry = match self.threads.entry(id) {
             Entry::Occupied(known) => return Ok(known.get().process),
@@ -153,7 +158,8 @@ impl Tracees {
             false_time: FalseTime::Nothing,
         });
 
-        // The clocks may have changed since a fork copied them. A new program gets them later.
+        // The clocks may have changed since the fork copied them. If this is a new program, the
+        // write fails, and it gets the clocks later.
         if process == id {
             vdso::publish(self.memories.get_or_open(process)?, &self.clocks).ok();
         }
@@ -167,7 +173,7 @@ impl Tracees {
         self.stall.take_if(|stall| stall.thread == thread);
     }
 
-    /// Handles SIGTRAP if one of our breakpoints has caused it, and returns whether one has.
+    /// Handles a SIGTRAP if one of our breakpoints caused it. Returns whether it was ours.
     fn handle_breakpoint(&mut self, thread: Tid, process: Tid) -> anyhow::Result<bool> {
         let mut registers = kernel::registers(thread)?;
         // The thread has already executed `int3`, which is one byte long.
@@ -203,8 +209,9 @@ impl Tracees {
     }
 
     pub(super) fn set_skew(&mut self, skew: Skew) {
-        // No process may read the old clocks after the moment of the change, or a slower clock would go back.
-        // Writing fails for a process that is exiting, or that has no false clocks yet.
+        // Lock the clocks first. If a process read the old clocks after the change, a slowed clock
+        // would appear to go backwards. Writing fails for a process that is exiting, or has no
+        // false clocks yet.
         for memory in self.memories.opened() {
             vdso::lock(memory, &self.clocks).ok();
         }
@@ -218,13 +225,15 @@ impl Tracees {
         self.timers.follow(old.get(ClockKind::Steady), self.clocks.get(ClockKind::Steady));
         self.interrupt(|_, thread| thread.false_time.is_outdated(&self.clocks));
 
-        // Reads do not stop a thread, so a file that is open already counts as read.
+        // We don't intercept reads, so assume that a process reads any time source that it has
+        // open.
         for (id, _) in self.threads.iter().filter(|(id, thread)| **id == thread.process) {
             self.readings.unshifted.extend(other_clocks::held_open(*id));
         }
     }
 
-    /// Returns the current skew, and the clocks that the program of a process has read since it was set.
+    /// Returns the current skew, and the clocks that this process's program has read since the skew
+    /// was set.
     pub(super) fn clocks_read(&self, process: Tid) -> ClocksRead {
         let skew = self.clocks.skew;
         let unshifted = self.readings.unshifted.iter().filter(|(_, clock)| skew.affects(*clock));
@@ -232,7 +241,8 @@ impl Tracees {
         ClocksRead { skew, clocks: self.readings.read_by_program(process), unshifted }
     }
 
-    /// Sets breakpoints, unless the process is not traced. There they would crash it.
+    /// Sets breakpoints in a process. We skip untraced processes, because a breakpoint would crash
+    /// them.
     pub(super) fn set_breakpoints(
         &mut self,
         process: Tid,
@@ -247,7 +257,7 @@ impl Tracees {
             addresses.iter().try_for_each(|address| self.breakpoints.set(memory, *address, on_hit))
         });
 
-        // A process that is exiting has no program any more, and its failure does not matter.
+        // An exiting process no longer has a program, and we can ignore errors for it.
         let has_program = || processes::program(process).is_some();
         match set {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied || has_program() => {

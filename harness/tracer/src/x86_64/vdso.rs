@@ -1,8 +1,12 @@
-//! Replaces the kernel's vDSO in a new program, so that it reads the false time without a system call.
+//! Replaces the kernel's vDSO in a new program, so that it reads the false time without a system
+//! call.
 //!
-//! Before the program's first instruction, the tracer makes it map two pages and points `AT_SYSINFO_EHDR`
-//! (getauxval(3)) at them. The first has the code of `vdso.s`, which gets the real time from the kernel's vDSO.
-//! The second has the false clocks, under a sequence lock.
+//! Before the program's first instruction, we make it map two pages, and point `AT_SYSINFO_EHDR`
+//! (getauxval(3)) at them. The first page holds the code from `vdso.s`. The second holds the false
+//! clocks, protected by a sequence lock.
+//!
+//! For example, when the program calls `clock_gettime`, libc jumps into our code. That code gets
+//! the real time from the kernel's vDSO, and applies the offset and rate from the second page.
 #![expect(unsafe_code, reason = "the code for the traced process is written in assembly")]
 
 use std::fs::File;
@@ -22,37 +26,38 @@ use crate::ClockKind;
 
 const PAGE: u64 = 4096;
 
-/// The address of the two pages in every process. It is below the programs that the kernel places at random, and
-/// in a range that the sanitizers of Clang and GCC leave to the program.
+/// Where we map the two pages in every process. This is below where the kernel randomly places
+/// programs, and in a range that the Clang and GCC sanitizers leave to the program.
 const BASE: u64 = 0x5510_0000_0000;
 const DATA: u64 = BASE + PAGE;
 
-/// The offset of the address of the kernel's `clock_gettime`, in the page of data.
+/// The offset in the data page where we store a pointer to the kernel's `clock_gettime`.
 const KERNEL_CLOCK_GETTIME: u64 = 0;
 
-/// The offset of [`Clocks::sequence`], which is odd while the clocks are being changed.
+/// The offset of [`Clocks::sequence`], which is odd while we are changing the clocks.
 const SEQUENCE: u64 = 8;
 
-/// The offset of the wall clock and the steady clock, and the size of each.
+/// The offset of the two false clocks, wall and then steady. Each takes `CLOCK_SIZE` bytes.
 const CLOCKS: u64 = 16;
 const CLOCK_SIZE: u64 = 40;
 
-/// The offset of two words: for each clock, the sequence number at which it was last read.
+/// The offset of two words, one per clock, that hold the sequence number at which it was last read.
 const READ_AT: u64 = 128;
 
-/// The offset of the code that restores the arguments of a system call, in the first page.
+/// The offset in the code page of the routine that restores a system call's arguments.
 const RESTORE: u64 = 2048;
 
 /// The bytes below the stack pointer that a function may use (System V ABI, "The Stack Frame").
 const RED_ZONE: u64 = 128;
 
-/// The frame of a changed system call: six arguments, the return address, and room for a new timeout.
-/// It is small, because a goroutine may have only some hundred bytes of its stack left.
+/// The stack frame for a system call that we changed: six arguments, the return address, and room
+/// for a new timeout. We keep it small, because a goroutine may have only a few hundred bytes of
+/// stack left.
 const SAVED_SIZE: u64 = 56;
 const TIMEOUT_SIZE: u64 = 32;
 const FRAME_SIZE: u64 = SAVED_SIZE + TIMEOUT_SIZE + RED_ZONE;
 
-/// The instruction `syscall`.
+/// The `syscall` instruction.
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
 
 // SAFETY: this only defines read-only data. This process never executes it.
@@ -85,13 +90,13 @@ const fn bit_set(ids: &[clockid_t]) -> u32 {
     }
 }
 
-/// The layout of the kernel's vDSO, which is the same in all 64-bit processes.
+/// The kernel vDSO's layout, which is the same in all 64-bit processes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KernelVdso {
     size: u64,
     /// The offset of `clock_gettime`.
     clock_gettime: u64,
-    /// The offset of some instruction `syscall`.
+    /// The offset of any one `syscall` instruction.
     syscall: u64,
 }
 
@@ -112,8 +117,8 @@ impl KernelVdso {
         Ok(KernelVdso { size: end - start, clock_gettime, syscall: syscall as u64 })
     }
 
-    /// Returns whether a thread makes a system call from there. Such a call reads the real time for `vdso.s`,
-    /// on a machine whose clock only the kernel can read.
+    /// Returns whether a thread's system call comes from the kernel's vDSO. This happens when
+    /// `vdso.s` reads the real time on a machine whose clock only the kernel can read.
     pub(super) fn has_caller(&self, registers: &Registers, memory: &Memory) -> io::Result<bool> {
         let [clock_gettime] = memory.read_words(DATA + KERNEL_CLOCK_GETTIME)?;
         let start = clock_gettime as u64 - self.clock_gettime;
@@ -121,18 +126,18 @@ impl KernelVdso {
     }
 }
 
-/// The replacement of the vDSO in one process, while that process maps the pages.
+/// An in-progress vDSO replacement, while the process maps our pages.
 pub(super) struct Replacement {
-    /// The registers with which the program begins.
+    /// The program's initial registers.
     first: Registers,
-    /// The address of the value of `AT_SYSINFO_EHDR`.
+    /// Where the `AT_SYSINFO_EHDR` value is stored.
     entry: u64,
-    /// The address of the kernel's `clock_gettime`.
+    /// The kernel's `clock_gettime` address.
     clock_gettime: u64,
 }
 
 impl Replacement {
-    /// Changes the registers of a thread that returns from execve(2), so that it calls mmap(2).
+    /// Changes a thread's registers as it returns from execve(2), so that it calls mmap(2) first.
     pub(super) fn begin(
         registers: &mut Registers,
         memory: &Memory,
@@ -150,7 +155,7 @@ impl Replacement {
         Ok(replacement)
     }
 
-    /// Fills the pages after mmap(2) has returned `result`. Returns the registers with which the program begins.
+    /// Fills the pages after mmap(2) returns `result`. Returns the program's initial registers.
     pub(super) fn finish(
         &self,
         result: i64,
@@ -168,15 +173,16 @@ impl Replacement {
     }
 }
 
-/// Finds `AT_SYSINFO_EHDR` on the stack of a new program. Returns the address of its value, and that value.
+/// Finds `AT_SYSINFO_EHDR` on a new program's stack. Returns where its value is stored, and the
+/// value.
 fn find_vdso(stack: u64, memory: &Memory) -> anyhow::Result<(u64, u64)> {
-    // The number of arguments, the arguments and the environment come first. Both lists end with 0.
+    // The argument count, the arguments and the environment come first. Both lists end with 0.
     let mut words = memory.words_from(stack)?.skip(1);
     for _ in ["arguments", "environment"] {
         words.find(|(_, word)| *word == 0);
     }
 
-    // The auxiliary vector follows: pairs of a key and a value, up to the key 0.
+    // The auxiliary vector follows: key/value pairs, terminated by the key 0.
     while let (Some((_, key @ 1..)), Some(value)) = (words.next(), words.next()) {
         if key == libc::AT_SYSINFO_EHDR {
             return Ok(value);
@@ -185,24 +191,25 @@ fn find_vdso(stack: u64, memory: &Memory) -> anyhow::Result<(u64, u64)> {
     anyhow::bail!("it has no vDSO")
 }
 
-/// Makes the threads of a process wait with their readings until the next [`publish`].
+/// Makes a process's clock reads wait until the next [`publish`].
 pub(super) fn lock(memory: &Memory, clocks: &Clocks) -> io::Result<()> {
     memory.write_words(DATA + SEQUENCE, &[clocks.sequence + 1])
 }
 
-/// Gives a process the clocks.
+/// Writes the clocks into a process, and unlocks them.
 pub(super) fn publish(memory: &Memory, clocks: &Clocks) -> io::Result<()> {
     let words = ClockKind::ALL.map(|clock| clocks.get(clock).to_words());
     memory.write_words(DATA + CLOCKS, words.as_flattened())?;
     memory.write_words(DATA + SEQUENCE, &[clocks.sequence])
 }
 
-/// Returns whether a thread makes the call with which `vdso.s` reports its first reading after a change.
+/// Returns whether this is the call that `vdso.s` makes to tell us about its first clock read after
+/// a change.
 pub(super) fn is_report(call: &Registers) -> bool {
     call.call() == libc::SYS_clock_gettime && (BASE..BASE + RESTORE).contains(&call.0.rip)
 }
 
-/// Returns the clock of such a report, unless the clocks have changed again since the reading.
+/// Returns the clock that `vdso.s` reports having read, unless the clocks have changed again since.
 pub(super) fn reported_clock(call: &Registers, clocks: &Clocks) -> Option<ClockKind> {
     let [id, _, sequence, ..] = call.arguments();
     if sequence as i64 != clocks.sequence {
@@ -211,13 +218,14 @@ pub(super) fn reported_clock(call: &Registers, clocks: &Clocks) -> Option<ClockK
     clocks::kind_of(id)
 }
 
-/// Returns the address at which [`change_call`] puts the new timeout of a call.
+/// Returns the address at which [`change_call`] puts a call's new timeout.
 pub(super) fn timeout_address(original: &Registers) -> u64 {
     original.0.rsp - FRAME_SIZE + SAVED_SIZE
 }
 
-/// Returns the registers with which a thread makes its system call with other arguments, and afterwards
-/// restores the original ones without another stop. `timeout` has at most four words.
+/// Returns registers that make a thread run its system call with different arguments. The thread
+/// then restores the original arguments itself, which saves us a second stop. `timeout` has at most
+/// four words.
 pub(super) fn change_call(
     original: &Registers,
     arguments: [u64; 6],
@@ -235,12 +243,13 @@ pub(super) fn change_call(
     Ok(changed)
 }
 
-/// Returns whether a thread is in a call that [`change_call`] has changed.
+/// Returns whether a thread is in a call that [`change_call`] changed.
 pub(super) fn is_in_changed_call(registers: &Registers) -> bool {
     registers.0.rip == BASE + RESTORE
 }
 
-/// Restores the `original` registers of a changed call that has ended, so that a signal handler sees those.
+/// Restores the `original` registers after a changed call ends, so that a signal handler sees the
+/// program's own values.
 pub(super) fn restore_call(registers: &mut Registers, original: &Registers) {
     if is_in_changed_call(registers) && registers.0.rsp + FRAME_SIZE == original.0.rsp {
         registers.set_arguments(original.arguments());

@@ -1,7 +1,11 @@
-//! Makes the timeout of a blocking system call end when the false clock says so.
+//! Makes a blocking system call time out when the false clock says so.
 //!
-//! The tracer notes the deadline in false time, and gives the kernel the real timeout. If the clocks change
-//! meanwhile, it interrupts the call. The thread then repeats the call, and that gets the rest of the time.
+//! We record the deadline in false time, and give the kernel the equivalent real timeout. If the
+//! clocks change during the wait, we interrupt the call, and the thread restarts it with the
+//! remaining time.
+//!
+//! For example, a 10 s sleep at half speed becomes a 20 s sleep. If we heal the clock after 4 real
+//! seconds, 2 s have passed for the node, so we restart the sleep with 8 s.
 
 use std::io;
 
@@ -17,19 +21,19 @@ use crate::ClockKind;
 
 const MILLISECOND: Nanos = SECOND / 1000;
 
-/// The timeout in the arguments of a call.
+/// Describes a system call's timeout argument.
 #[derive(Clone, Copy, Debug)]
 struct Timeout {
-    /// The position of the argument.
+    /// The argument's position.
     argument: usize,
-    /// The structure that it points to; `None` for a number of milliseconds.
+    /// The structure that the argument points to; `None` if it is a number of milliseconds.
     format: Option<TimeFormat>,
-    /// The clock of an absolute time; `None` for a duration.
+    /// The clock that an absolute timeout refers to; `None` for a duration.
     absolute: Option<ClockKind>,
     remainder: Remainder,
 }
 
-/// Whether and where a call returns the time that was left.
+/// Whether and where a call returns the remaining time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Remainder {
     Never,
@@ -40,8 +44,9 @@ enum Remainder {
 }
 
 impl Timeout {
-    /// Returns where and in which form a system call has its timeout; the numbers are positions of arguments.
-    /// Returns `None` for a call that is no wait, or that waits on a clock that faults do not change.
+    /// Returns where a system call has its timeout, and in which form. The numbers below are
+    /// argument positions. Returns `None` if the call isn't a wait, or waits on a clock that faults
+    /// don't change.
     fn from_call(call: &Registers) -> Option<Timeout> {
         let arguments = call.arguments();
         Some(match call.call() {
@@ -54,11 +59,11 @@ impl Timeout {
             libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => Timeout::timespec(3),
             libc::SYS_rt_sigtimedwait => Timeout::timespec(2),
             libc::SYS_io_getevents => Timeout::timespec(4),
-            // These three overwrite their timeout with the time that was left.
+            // These three overwrite their timeout with the remaining time.
             libc::SYS_ppoll => Timeout::updated(2, TimeFormat::Timespec),
             libc::SYS_pselect6 => Timeout::updated(4, TimeFormat::Timespec),
             libc::SYS_select => Timeout::updated(4, TimeFormat::Timeval),
-            // An interrupted sleep writes the time that was left to the address in its next argument.
+            // An interrupted sleep writes the remaining time to the address in its next argument.
             libc::SYS_nanosleep => Timeout::for_sleep(0, call),
             libc::SYS_clock_nanosleep => {
                 let clock = clocks::kind_of(arguments[0])?;
@@ -73,7 +78,7 @@ impl Timeout {
         })
     }
 
-    /// A duration in a `timespec`, to which the argument at this position points.
+    /// A duration in a `timespec`, which the argument at this position points to.
     fn timespec(argument: usize) -> Timeout {
         let format = Some(TimeFormat::Timespec);
         Timeout { argument, format, absolute: None, remainder: Remainder::Never }
@@ -84,12 +89,12 @@ impl Timeout {
         Timeout { format: None, ..Timeout::timespec(argument) }
     }
 
-    /// A duration that the call overwrites with the time that was left.
+    /// A duration that the call overwrites with the remaining time.
     fn updated(argument: usize, format: TimeFormat) -> Timeout {
         Timeout { argument, format: Some(format), absolute: None, remainder: Remainder::Always }
     }
 
-    /// The duration of a sleep. The next argument is null, or the address for the time that was left.
+    /// A sleep duration. The next argument is either null, or the address for the remaining time.
     fn for_sleep(argument: usize, call: &Registers) -> Timeout {
         let remainder = match call.arguments()[argument + 1] {
             0 => Remainder::Never,
@@ -111,7 +116,7 @@ impl Timeout {
     }
 }
 
-/// Returns the clock of a futex operation whose timeout is an absolute time.
+/// Returns a futex operation's clock, if its timeout is an absolute time.
 fn clock_of_futex(operation: u32) -> Option<ClockKind> {
     let is_absolute = operation & FUTEX_COMMAND == libc::FUTEX_WAIT_BITSET as u32;
     if !is_absolute {
@@ -122,15 +127,16 @@ fn clock_of_futex(operation: u32) -> Option<ClockKind> {
     Some(if is_of_wall { ClockKind::Wall } else { ClockKind::Steady })
 }
 
-/// The latest call with a timeout that a thread has begun. The tracer does not see it end.
+/// A thread's latest call with a timeout. We usually don't see the call return, so it may be over
+/// already.
 #[derive(Clone, Copy)]
 pub(super) struct Wait {
-    /// The registers as the program has set them.
+    /// The registers as the program set them.
     call: Registers,
     timeout: Timeout,
-    /// The end of the wait by the false clock.
+    /// When the wait ends, in false time.
     deadline: Nanos,
-    /// The end that the kernel was given.
+    /// When the wait ends in real time, as we told the kernel.
     real_deadline: Nanos,
     stage: Stage,
 }
@@ -139,18 +145,19 @@ pub(super) struct Wait {
 enum Stage {
     /// The kernel has the program's own timeout.
     Unchanged,
-    /// The kernel has another timeout.
+    /// We gave the kernel a different timeout.
     Changed,
-    /// The call was interrupted, and the thread is about to repeat it.
+    /// The call was interrupted, and the thread is about to restart it.
     Restarting,
 }
 
 impl Wait {
-    /// Returns the wait for a system call that is about to begin; `None` if it has no timeout to wait for.
-    /// `previous` is the thread's latest wait.
+    /// Creates the wait for a system call that is about to start; `None` if the call has no
+    /// timeout. `previous` is the thread's latest wait.
     ///
-    /// The program means its timeout by the node's *false* clock, which a fault may shift or run at another
-    /// speed. `deadline` is the end by that clock, and `real_deadline` the same moment by the real one.
+    /// The program specifies its timeout on the node's *false* clock, which a fault may shift or
+    /// run at another speed. `deadline` is the end on that clock, and `real_deadline` is the same
+    /// moment in real time.
     pub(super) fn begin(
         call: &Registers,
         previous: Option<Wait>,
@@ -161,7 +168,7 @@ impl Wait {
         let false_clock = clocks.get(timeout.clock());
         let now = real_now(timeout.clock());
 
-        // An interrupted call that is now repeated keeps its deadline, and gets only the rest of the time.
+        // A restarted call keeps its original deadline, so it only gets the remaining time.
         let restarted =
             previous.filter(|wait| wait.stage == Stage::Restarting && wait.call.is_at(call));
         let deadline = match (restarted, timeout.absolute) {
@@ -173,12 +180,13 @@ impl Wait {
             }
         };
 
-        // The kernel can be given the program's own timeout only if that ends at `real_deadline`.
+        // We can only keep the program's own timeout if it would end at `real_deadline`.
         let can_keep_timeout = match timeout.absolute {
-            // The false clock must show the real time, and the call must name the real clock behind it: not
-            // `CLOCK_BOOTTIME`, for example, which is ahead after a suspend.
+            // The false clock must show the real time, and the call must use the real clock behind
+            // it. `CLOCK_BOOTTIME`, for example, won't do, because it is ahead after a suspend.
             Some(kind) => false_clock.is_right() && on_real_clock(call, kind) == call.arguments(),
-            // A duration must pass at the real speed, and none of it must have passed yet.
+            // For a duration, the clock must run at normal speed, and the call must not be a
+            // restart.
             None => false_clock.has_right_rate() && restarted.is_none(),
         };
         let stage = if can_keep_timeout { Stage::Unchanged } else { Stage::Changed };
@@ -186,7 +194,8 @@ impl Wait {
         Some(Wait { call: *call, timeout, deadline, real_deadline, stage })
     }
 
-    /// Returns the registers that give the kernel the real timeout, unless the program's own do.
+    /// Returns registers that give the kernel the real timeout, or `None` if the program's own
+    /// timeout is already right.
     pub(super) fn translated(&self, memory: &Memory) -> io::Result<Option<Registers>> {
         if self.stage != Stage::Changed {
             return Ok(None);
@@ -211,17 +220,19 @@ impl Wait {
         Ok(Some(changed))
     }
 
-    /// Returns its clock, if that has changed the timeout.
+    /// Returns the wait's clock, if we had to change the timeout.
     pub(super) fn false_clock(&self) -> Option<ClockKind> {
         (self.stage == Stage::Changed).then_some(self.timeout.clock())
     }
 
-    /// Returns whether the tracer must see the end of the call, to give the program the remaining time.
+    /// Returns whether we must stop the thread when the call returns, to give the program the
+    /// remaining time.
     pub(super) fn needs_stop_at_end(&self) -> bool {
         self.stage == Stage::Changed && self.timeout.remainder == Remainder::Always
     }
 
-    /// Returns whether the call may still wait, and has a wrong timeout now that the clocks are `new`.
+    /// Returns whether the call may still be waiting, with a timeout that is wrong under the `new`
+    /// clocks.
     pub(super) fn is_outdated(&self, new: &Clocks) -> bool {
         let now = real_now(self.timeout.clock());
         let real_deadline = new.get(self.timeout.clock()).reaches(self.deadline, now);
@@ -229,8 +240,8 @@ impl Wait {
             && self.real_deadline.abs_diff(real_deadline) >= MILLISECOND as u128
     }
 
-    /// Handles any later stop of the thread, and returns the wait if it will go on. `runs_handler` says whether
-    /// the thread is about to run a signal handler, which ends an interrupted wait.
+    /// Handles the thread's next stop, and returns the wait if it continues. `runs_handler` says
+    /// whether the thread is about to run a signal handler, which ends an interrupted wait.
     pub(super) fn on_stop(
         mut self,
         registers: &mut Registers,
@@ -241,7 +252,8 @@ impl Wait {
         vdso::restore_call(registers, &self.call);
         let is_in_call = registers.is_at(&self.call) && registers.call() >= 0;
         if !is_in_call {
-            // The kernel may have set the thread back to the instruction that begins the call.
+            // The kernel may have rewound the thread to the `syscall` instruction, to restart the
+            // call.
             return if self.stage == Stage::Restarting { Some(self) } else { None };
         }
 
@@ -255,7 +267,7 @@ impl Wait {
         Some(self)
     }
 
-    /// Writes the time that is left by the false clock, if the program expects it.
+    /// Writes the remaining time on the false clock, if the program expects it.
     fn return_remainder(&self, is_interrupted: bool, memory: &Memory, clocks: &Clocks) {
         let address = match self.timeout.remainder {
             Remainder::IfInterrupted(address) if is_interrupted => address,
@@ -265,14 +277,15 @@ impl Wait {
 
         let left = self.deadline - clocks.now(ClockKind::Steady);
         if let Some(format) = self.timeout.format {
-            // An invalid address is the program's own mistake.
+            // Ignore errors: an invalid address is the program's own mistake.
             memory.write_words(address, &format.to_words(left)).ok();
         }
     }
 }
 
-/// Returns the arguments of a call, with the real clock on which its false clock is based. The real
-/// `CLOCK_BOOTTIME`, for example, is ahead of that on a machine that was suspended.
+/// Returns a call's arguments, with the clock ID replaced by the real clock that our false clock is
+/// based on. The two can differ: the real `CLOCK_BOOTTIME`, for example, is ahead on a machine that
+/// was suspended.
 fn on_real_clock(call: &Registers, clock: ClockKind) -> [u64; 6] {
     let mut arguments = call.arguments();
     if call.call() == libc::SYS_clock_nanosleep {

@@ -1,4 +1,5 @@
-//! The last step before a node's program: it waits for the tracer, and installs the filter of the clocks.
+//! The wrapper that starts a node's program. It signals the tracer, waits until the tracer
+//! attaches, installs our seccomp filter, and then executes the program.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -13,24 +14,25 @@ use super::kernel::{self, Tid};
 use super::vdso::KernelVdso;
 use super::{filter, processes};
 
-/// The signal with which the wrapper asks the tracer to attach.
+/// The signal that the wrapper sends to ask the tracer to attach.
 pub(super) const READY: Signal = Signal::SIGUSR1;
 
-/// Runs the wrapper, whose arguments are the ID of the tracer and a command line. Returns only if it fails.
+/// Runs the wrapper, whose arguments are the tracer's PID and a command line. Only returns on
+/// failure.
 pub(crate) fn exec_traced(arguments: &[OsString]) -> anyhow::Result<()> {
     let [tracer, program, arguments @ ..] = arguments else {
         bail!("expected a tracer and a program")
     };
     let tracer: Tid = tracer.to_string_lossy().parse()?;
 
-    // If the tracer fails, the harness learns that from the tracer, and kills this process.
+    // We don't need a timeout: if the tracer fails, it tells the harness, which kills this process.
     kernel::allow_tracer(tracer);
     kill(Pid::from_raw(tracer as i32), READY).ok();
     while !processes::is_traced()? {
         std::thread::sleep(Duration::from_millis(1));
     }
 
-    // LeakSanitizer needs ptrace itself, and would make an orderly exit fail.
+    // Disable LeakSanitizer. It uses ptrace itself, so it would make a clean exit fail.
     let mut sanitizer = std::env::var_os("LSAN_OPTIONS").unwrap_or_default();
     sanitizer.push(":detect_leaks=0");
 
@@ -39,7 +41,8 @@ pub(crate) fn exec_traced(arguments: &[OsString]) -> anyhow::Result<()> {
     Err(error).with_context(|| format!("cannot run {}", program.display()))
 }
 
-/// Checks that this machine lets a process trace its own child, and has what false clocks need.
+/// Checks that this machine lets a process trace its own child, and supports everything that false
+/// clocks need.
 pub(crate) fn check_machine() -> anyhow::Result<()> {
     KernelVdso::read()?;
     let install = std::thread::spawn(|| kernel::install_filter(&mut filter::program()));

@@ -1,5 +1,6 @@
-//! The calls that change one file. Each holds the lock from reading the old state to making the change, so
-//! that a sync covers all of it or none.
+//! The calls that change a file's contents. Each call holds the lock from when it reads the old
+//! state until it has made the change, so a concurrent sync covers either the whole change or none
+//! of it.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -18,7 +19,7 @@ use crate::journal::{Journal, SIZE_MAX};
 use crate::orders::Fail;
 use crate::pending::Event;
 
-/// The largest value of an extended attribute (xattr(7)).
+/// The maximum size of an extended attribute's value; see xattr(7).
 const ATTRIBUTE_MAX: usize = 64 << 10;
 
 impl FaultyDisk {
@@ -95,7 +96,8 @@ impl FaultyDisk {
         Ok(())
     }
 
-    /// Lets `change` set or remove an extended attribute of the file to which `path` leads.
+    /// Calls `change` to set or remove an extended attribute on the file at `path`, and journals
+    /// the old value.
     pub fn change_attribute(
         &self,
         path: &Path,
@@ -117,7 +119,7 @@ impl FaultyDisk {
     }
 }
 
-/// Returns the identity and the length of a file.
+/// Returns a file's identity and length.
 fn identify(real: &File) -> io::Result<(FileId, u64)> {
     let metadata = real.metadata()?;
     Ok((FileId::from(&metadata), metadata.len()))
@@ -127,8 +129,8 @@ fn growth(file: FileId, length: u64, to: u64) -> Event {
     Event::Writes { file, at: to, bytes: 0, length, before: Vec::new() }
 }
 
-/// Returns the data that a change is about to destroy. If the journal has no room for it, returns `None`: the
-/// change is then durable at once, as are all before it.
+/// Returns the data that a change is about to destroy. If the journal has no room for that data,
+/// returns `None`, and this change and all earlier ones become durable immediately.
 fn read_for_undo(
     journal: &mut Journal,
     real: &File,

@@ -1,5 +1,9 @@
-//! A disk with faults. Every call reads the fault orders, fails if one applies, and records in the
-//! undo journal the changes that a power failure would undo.
+//! A disk with injected faults. Every call reads the fault orders and fails if one applies. It also
+//! records its changes in the undo journal, so that a power failure can roll them back.
+//!
+//! For example, under the order `"full":"growth"`, appending to a file fails with `ENOSPC` and
+//! increments `refused` in the report. Overwriting existing bytes still succeeds, and the old bytes
+//! go into the journal.
 
 mod contents;
 mod names;
@@ -23,7 +27,7 @@ use super::pending::Event;
 use super::report::Report;
 use super::undo::undo;
 
-/// How often a stalled sync reads the orders again.
+/// How often a stalled sync rereads the orders.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The disk under one data directory.
@@ -38,12 +42,14 @@ struct DiskState {
     journal: Journal,
     report: Report,
     report_directory: PathBuf,
-    /// The offset up to which a file has space beyond its end (`FALLOC_FL_KEEP_SIZE`).
+    /// For each file, the offset up to which space is preallocated past its end
+    /// (`FALLOC_FL_KEEP_SIZE`).
     preallocated: BTreeMap<FileId, u64>,
 }
 
 impl FaultyDisk {
-    /// Opens the journal of a data directory. If a power failure is ordered, simulates it first.
+    /// Opens a data directory's journal. If the orders call for a power failure, simulates it
+    /// first.
     pub fn open(orders: &Path, data: &Path) -> Result<FaultyDisk> {
         ensure!(orders.is_dir(), "expected a directory");
         fs::create_dir_all(data).with_context(|| format!("cannot create {}", data.display()))?;
@@ -118,10 +124,11 @@ impl FaultyDisk {
         self.state.lock().journal.write(Event::NamesSynced { dir, upto })
     }
 
-    /// Simulates the sync of a file or a directory on a journaling file system, which also
-    /// makes all earlier directory changes and truncations durable. Nothing is really synced.
+    /// Simulates syncing a file or directory on a journaling file system, where a sync also makes
+    /// all earlier directory changes and truncations durable. No real sync takes place.
     ///
-    /// Fails as ordered, or with `EINTR` if the sync is stalled and `is_over` returns true.
+    /// Fails if the orders say so, or with `EINTR` if the sync is stalled and `is_over` returns
+    /// true.
     pub fn sync_journal(&self, real: &fs::File, is_over: impl Fn() -> bool) -> io::Result<()> {
         let file = FileId::from(&real.metadata()?);
         let upto = self.before_sync(Some(Event::SyncFailed { file }), is_over)?;
@@ -134,8 +141,8 @@ impl FaultyDisk {
         state.journal.write(Event::JournalSynced { upto })
     }
 
-    /// Simulates a sync with no more effect than POSIX requires: a file's contents become durable, or the names
-    /// in the directory `path`. Nothing is really synced.
+    /// Simulates a sync that does only what POSIX requires. For a file, the contents become
+    /// durable; for the directory `path`, the entries do. No real sync takes place.
     pub fn sync_only(&self, real: &fs::File, path: &Path) -> io::Result<()> {
         let metadata = real.metadata()?;
         let mut state = self.state.lock();
@@ -150,8 +157,8 @@ impl FaultyDisk {
         Ok(())
     }
 
-    /// Cuts the power to the directory `data`, which loses what is not durable. With a seed in `torn`, a random
-    /// part of that survives.
+    /// Simulates a power failure: the directory `data` loses all unsynced changes. If `torn` holds
+    /// a seed, a random subset of the changes survives.
     pub fn cut_power(self, data: &Path, torn: Option<u64>) -> Result<()> {
         let cut = PowerCut { number: 1, torn, only_contents: false };
         undo(&mut self.state.into_inner().journal, data, cut).map(drop)
@@ -163,8 +170,8 @@ impl FaultyDisk {
         self.state.lock().journal.write(Event::WrittenBack { upto })
     }
 
-    /// Simulates the kernel's periodic writeback of all directory changes and of the bytes written
-    /// before event `old`. Returns the number of the next event.
+    /// Simulates the kernel's periodic writeback, which flushes all directory changes and the bytes
+    /// written before event `old`. Returns the next event's number.
     pub fn write_back(&self, old: u64) -> io::Result<u64> {
         let is_busy = self.read_orders()?.stall_syncs;
         let mut state = self.state.lock();
@@ -176,8 +183,8 @@ impl FaultyDisk {
         Ok(upto)
     }
 
-    /// Stalls, delays or fails a sync as ordered. Returns the first event that the sync need not
-    /// cover.
+    /// Stalls, delays or fails a sync as the orders say. Returns the number of the first event that
+    /// the sync doesn't have to cover.
     fn before_sync(&self, failed: Option<Event>, is_over: impl Fn() -> bool) -> io::Result<u64> {
         let orders = self.wait_while_stalled(is_over)?;
 
@@ -201,8 +208,8 @@ impl FaultyDisk {
         Ok(self.state.lock().journal.next())
     }
 
-    /// Blocks while the orders stall syncs, and returns the first orders that do not. Fails with
-    /// `EINTR` if `is_over` returns true before that.
+    /// Blocks while the orders stall syncs, then returns the new orders. Fails with `EINTR` if
+    /// `is_over` returns true while we are waiting.
     fn wait_while_stalled(&self, is_over: impl Fn() -> bool) -> io::Result<DiskControl> {
         let mut orders = self.read_orders()?;
         if orders.stall_syncs {

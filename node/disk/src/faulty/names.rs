@@ -19,14 +19,14 @@ impl FaultyDisk {
         self.add(path, |path| open_options().create_new(true).open(path))
     }
 
-    /// Lets `make` create a new file of any type at `path`.
+    /// Calls `make` to create a new file of any type at `path`, and journals the creation.
     pub fn add<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let created = self.link(path, make)?;
         self.state.lock().note_new_file(&fs::symlink_metadata(path)?)?;
         Ok(created)
     }
 
-    /// Lets `make` create a file without a name (`O_TMPFILE`).
+    /// Calls `make` to create an unnamed file (`O_TMPFILE`).
     pub fn add_unnamed(&self, make: impl FnOnce() -> io::Result<File>) -> io::Result<File> {
         let (mut state, orders) = self.begin_change()?;
         state.check_space(&orders, true)?;
@@ -36,7 +36,7 @@ impl FaultyDisk {
         Ok(file)
     }
 
-    /// Lets `make` give a file the name `path`.
+    /// Calls `make` to link a file at `path`, and journals the new name.
     pub fn link<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let (mut state, orders) = self.begin_change()?;
         state.check_space(&orders, true)?;
@@ -55,7 +55,7 @@ impl FaultyDisk {
         state.change_names(change, || fs::rename(path, hidden))
     }
 
-    /// Renames a file or a directory, replacing any with the new name.
+    /// Renames a file or directory, replacing whatever is at `to`.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (mut state, _) = self.begin_change()?;
         let replaced = if_found(state.plan_kept_link(to))?;
@@ -68,7 +68,7 @@ impl FaultyDisk {
         };
         state.change_names(change, || {
             match hidden {
-                // A directory cannot have a second link.
+                // Directories can't be hard-linked, so we move this one aside.
                 Some(hidden) if fs::symlink_metadata(to)?.is_dir() => fs::rename(to, hidden)?,
                 Some(hidden) => fs::hard_link(to, hidden)?,
                 None => {}
@@ -104,7 +104,8 @@ impl FaultyDisk {
 }
 
 impl DiskState {
-    /// Journals a change and makes it. Undoing a change that has failed would destroy an older file.
+    /// Journals a directory change, then makes it. If the change fails, we mark it as reverted,
+    /// because undoing a change that never happened could destroy an existing file.
     fn change_names<T>(
         &mut self,
         change: DirectoryChange,
@@ -118,7 +119,8 @@ impl DiskState {
         result
     }
 
-    /// Chooses the link that will keep the file at `path` when the next event removes that name.
+    /// Chooses the hidden link that will preserve the file at `path` when the next event removes
+    /// that name.
     fn plan_kept_link(&self, path: &Path) -> io::Result<KeptLink> {
         let metadata = fs::symlink_metadata(path)?;
         if metadata.is_dir() && fs::read_dir(path)?.next().is_some() {
@@ -127,7 +129,8 @@ impl DiskState {
         Ok(KeptLink { number: self.journal.next(), file: FileId::from(&metadata) })
     }
 
-    /// Forgets any deleted file with the same identity. Creation times are only as fine as the kernel's tick.
+    /// Forgets any deleted file that had the same identity as this new one. That can happen because
+    /// inode numbers are reused, and creation times are only accurate to a kernel tick.
     fn note_new_file(&mut self, metadata: &Metadata) -> io::Result<()> {
         let file = FileId::from(metadata);
         self.preallocated.remove(&file);

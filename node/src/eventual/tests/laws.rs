@@ -1,4 +1,4 @@
-//! The laws of merging, on the records that real writers produce in random histories.
+//! Checks the merge laws on records that real writers produce in random histories.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const KEY: &str = "k";
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// With the context of a read at this other node, or with none.
+    /// A put, using the context from a read at node `read_at`, or no context.
     Put {
         read_at: Option<usize>,
     },
@@ -30,7 +30,7 @@ enum Step {
     },
 }
 
-/// A node, its wall clock, and what it does.
+/// Generates steps, each with the node that takes it and that node's wall-clock time.
 fn steps(
     write: impl Strategy<Value = Step> + 'static,
 ) -> impl Strategy<Value = Vec<(usize, u64, Step)>> {

@@ -1,5 +1,5 @@
-//! Tests of the engine: the laws of merging, and a deterministic simulation whose histories the
-//! checkers of `splitbrain-workloads` judge.
+//! Engine tests: the merge laws, and a deterministic simulation whose histories go to the
+//! `splitbrain-workloads` checkers.
 
 mod laws;
 mod predictions;

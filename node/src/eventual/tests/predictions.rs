@@ -1,5 +1,5 @@
-//! The simulation against `predict`: no other anomaly occurs, the predicted ones do, and every
-//! seeded bug causes one that is not predicted.
+//! Compares the simulation with `predict`: the predicted anomalies occur, no others do, and every
+//! seeded bug causes an unpredicted one.
 
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -13,7 +13,7 @@ const FAULTS: [Cause; 4] = [Cause::Concurrency, Cause::Outage, Cause::Clock, Cau
 
 const ABD: &str = "raft leaders=none read-repair=blocking read-before-write=on";
 
-/// The first value of each switch is the most likely, so that many runs allow few anomalies.
+/// Each switch's first value is the most likely, so that many runs allow only a few anomalies.
 fn random_scenario(seed: u64) -> Scenario {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(!seed);
     let nodes = random.random_range(2..=5_u16);
@@ -49,7 +49,7 @@ fn random_scenario(seed: u64) -> Scenario {
     if scenario.is_offered() { scenario } else { Scenario { load: Load::Register, ..scenario } }
 }
 
-/// Fails on any anomaly that is not predicted, and if many runs prove nothing.
+/// Fails on any unpredicted anomaly, or if too many runs are undecided.
 fn only_predicted(scenarios: impl Iterator<Item = Scenario>) {
     let (mut runs, mut undecided, mut failures) = (0, Vec::new(), Vec::new());
     for scenario in scenarios {
@@ -114,7 +114,7 @@ fn shows(scenario: &Scenario, anomaly: Anomaly) -> bool {
     scenario.run().anomalies.iter().any(|(found, _)| *found == anomaly)
 }
 
-/// Leaves out the loads that rarely show an anomaly.
+/// Skips loads that rarely produce the anomaly.
 fn suits(load: Load, anomaly: Anomaly) -> bool {
     match anomaly {
         Anomaly::NonLinearizable => load == Load::OneKey,
@@ -123,9 +123,9 @@ fn suits(load: Load, anomaly: Anomaly) -> bool {
     }
 }
 
-/// The two predictions about writes of siblings without a context, and the loss of a quorum write
-/// despite a hybrid clock. They follow from the algorithm, but need such a rare schedule that 100
-/// runs have not shown them.
+/// Whether this is a prediction that we can't reproduce. Two concern sibling writes without a
+/// context, and one a quorum write that is lost despite a hybrid clock. They follow from the
+/// algorithm, but need such a rare schedule that 100 runs didn't produce them.
 fn is_unconfirmed(settings: &EventualSettings, prediction: &Prediction) -> bool {
     let has_hybrid_quorums =
         matches!(settings.leaders, Leaders::None(_)) && settings.timestamps == Timestamps::Hybrid;

@@ -38,7 +38,8 @@ impl Load {
     ];
 
     pub(super) fn spec(self) -> WorkloadSpec {
-        // With many keys, some keep the value that they had during a fault until the end.
+        // With many keys, some are never overwritten after a fault, so its effects last until the
+        // end.
         let spec = match self {
             Load::Register => {
                 json!({ "register": { "keys": 24, "hot": 60, "compare-and-sets": 0 } })
@@ -58,7 +59,7 @@ pub(super) struct Scenario {
     pub(super) settings: EventualSettings,
     pub(super) nodes: u16,
     pub(super) load: Load,
-    /// `Clock` and `LostDisk` come in addition to outages.
+    /// Which faults to inject. `Clock` and `LostDisk` also include outages.
     pub(super) faults: Cause,
     pub(super) damages_frames: bool,
     pub(super) seed: u64,
@@ -67,13 +68,14 @@ pub(super) struct Scenario {
 /// What the checkers say about a run.
 #[derive(Default)]
 pub(super) struct Findings {
-    /// Each with a counterexample.
+    /// The anomalies found, each with a counterexample.
     pub(super) anomalies: Vec<(Anomaly, String)>,
     /// The reason, if a checker could not decide.
     pub(super) undecided: Option<String>,
 }
 
-/// A profile with switches, such as `sloppy-counters w=1`, and with timers that fit the short runs.
+/// Parses a profile with switches, such as `sloppy-counters w=1`, and shortens the timers to suit
+/// short runs.
 pub(super) fn settings(line: &str, bugs: &[Bug]) -> EventualSettings {
     let (profile, switches) = line.split_once(' ').unwrap_or((line, ""));
     let switches =
@@ -100,7 +102,7 @@ impl Scenario {
         self.load != Load::UniqueIds || matches!(self.settings.leaders, Leaders::Many(_))
     }
 
-    /// Whether a prediction is about the operations of this load.
+    /// Whether a prediction applies to this load's operations.
     pub(super) fn concerns(&self, prediction: &Prediction) -> bool {
         let is_about = |switch| prediction.switches.contains(&switch);
         let has_values = match self.load {
@@ -142,7 +144,7 @@ impl Scenario {
     /// Judges the history from the weakest level to the strongest.
     pub(super) fn run(&self) -> Findings {
         let Finished { mut history, statuses, .. } = self.simulate();
-        // No hint and no unconfirmed change is left.
+        // Replication has settled once no hints or unconfirmed changes are left.
         let is_at_rest = statuses.iter().all(|status| {
             let feeds = status["feeds"].as_array().expect("a list");
             status["hints"] == 0 && feeds.iter().all(|feed| feed["lag_changes"] == 0)
@@ -162,7 +164,8 @@ impl Scenario {
             _ => vec![Some(format!("regular={rule}")), None],
         };
         for level in levels {
-            // What is not regular is not linearizable either, and that search is expensive.
+            // A history that isn't regular isn't linearizable either, so we can skip that expensive
+            // search.
             if findings.anomalies.is_empty() || level.is_some() {
                 self.judge(&mut history, level.as_deref(), &mut findings);
             }
@@ -227,7 +230,7 @@ impl Simulated for EventualSettings {
         self.fsync
     }
 
-    /// A replica would execute a repeated `Write` again.
+    /// We can't duplicate a `Write`, because the replica would execute it twice.
     fn may_repeat(&self, payload: &[u8], _has_receipt: bool) -> bool {
         let is_write = |message: &Message| matches!(message, Message::Write { .. });
         Frame::decode(payload, self).is_some_and(|frame| !frame.messages.iter().any(is_write))

@@ -1,4 +1,4 @@
-//! The JSON body of a successful response.
+//! The JSON body for successful responses.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::request::{Acknowledgement, RoleName, Source};
 use crate::state::{Answer, Event, LockAction, LockView, Placement, Range};
 use crate::types::{Gtid, NodeId};
 
-/// The answer, and the fields of its [`Source`].
+/// A response body: the result, plus the fields from its [`Source`].
 #[derive(Debug, Serialize)]
 pub(super) struct Body {
     #[serde(flatten)]
@@ -24,12 +24,13 @@ pub(super) struct Body {
     lag_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledgement: Option<Acknowledgement>,
-    /// If the idempotency key was known, the index of the first execution.
+    /// If we had seen the idempotency key before, the log index where the command first ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeated: Option<u64>,
 }
 
-/// The answer of a model without roles and positions, and the node that gave it.
+/// A response body for models without roles or log positions: the result, and the node that
+/// returned it.
 #[derive(Debug, Serialize)]
 pub(super) struct PlainBody {
     #[serde(flatten)]
@@ -38,7 +39,7 @@ pub(super) struct PlainBody {
 }
 
 impl PlainBody {
-    /// A refused command becomes an error.
+    /// Builds the body, or returns an error if the command was refused.
     pub(super) fn new(answer: Answer, node: NodeId) -> Result<Self, ApiError> {
         Ok(PlainBody { content: content(answer)?, node: node.to_string() })
     }
@@ -84,7 +85,7 @@ struct HeldContent {
 
 impl LockContent {
     fn new(done: Option<(LockAction, bool)>, held: Option<LockView>) -> Self {
-        // Only the field of the action that was asked for is set.
+        // Only the requested action's field is set.
         let outcome_of = |wanted: LockAction| match done {
             Some((action, succeeded)) if action == wanted => Some(succeeded),
             _ => None,
@@ -105,7 +106,7 @@ impl LockContent {
 }
 
 impl Body {
-    /// A refused command becomes an error.
+    /// Builds the body, or returns an error if the command was refused.
     pub(super) fn new(answer: Answer, source: Source) -> Result<Self, ApiError> {
         let (answer, repeated) = match answer {
             Answer::Repeated { first, answer } => (*answer, Some(first)),
@@ -128,7 +129,7 @@ impl Body {
     }
 }
 
-/// The fields of an answer in JSON. A refused command becomes an error.
+/// Converts a result to its JSON fields, or returns an error if the command was refused.
 fn content(answer: Answer) -> Result<Content, ApiError> {
     Ok(match answer {
         Answer::Written => Content::Written {},

@@ -1,4 +1,4 @@
-//! The query parameters of a read: `consistency` and its options.
+//! A read's query parameters: `consistency` and its options.
 
 use serde::Deserialize;
 
@@ -28,7 +28,8 @@ enum Consistency {
 }
 
 impl ReadParameters {
-    /// The read with the chosen consistency. Fails if an option is missing or does not fit it.
+    /// Builds a read with the chosen consistency. Fails if an option is missing, or doesn't apply
+    /// to that consistency.
     pub(super) fn into_request(self, query: Query) -> Result<Request, ApiError> {
         let Self { consistency, max_staleness_ms, after, .. } = self;
         if max_staleness_ms.is_some() && consistency != Consistency::Bounded {

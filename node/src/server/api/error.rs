@@ -18,14 +18,14 @@ pub(super) struct ApiError {
     status: StatusCode,
     error: serde_json::Value,
     message: String,
-    /// Whether the request certainly had no effect and never will.
+    /// Whether the request definitely had no effect and never will.
     definite: bool,
     /// The node that the client should ask instead, with its address if known.
     leader: Option<(NodeId, Option<SocketAddr>)>,
 }
 
 impl ApiError {
-    /// An error of a request that certainly had no effect.
+    /// An error for a request that definitely had no effect.
     fn definite(status: StatusCode, code: &str, message: impl Into<String>) -> Self {
         ApiError {
             status,
@@ -37,7 +37,7 @@ impl ApiError {
     }
 
     pub(super) fn bad_request(message: impl Into<String>) -> Self {
-        // The message may quote a large body, and errors are not charged to the memory budget.
+        // The message may quote a large body, and errors don't count against the memory budget.
         let shortened: String = message.into().chars().take(1024).collect();
         ApiError::definite(StatusCode::BAD_REQUEST, "bad-request", shortened)
     }
@@ -46,14 +46,15 @@ impl ApiError {
         ApiError::definite(StatusCode::SERVICE_UNAVAILABLE, "overloaded", message)
     }
 
-    /// A write may still take effect.
+    /// A timeout. It is indefinite for a write, which may still take effect.
     pub(super) fn timeout(is_write: bool) -> Self {
         let message = "the request timed out before its outcome was known".to_string();
         let status = StatusCode::GATEWAY_TIMEOUT;
         ApiError { status, error: "timeout".into(), message, definite: !is_write, leader: None }
     }
 
-    /// The same error for a request that has taken effect, if it is a write.
+    /// Marks the error as raised after the request ran. For a write, that makes the error
+    /// indefinite.
     pub(super) fn after_execution(self, is_write: bool) -> Self {
         ApiError { definite: !is_write, ..self }
     }
@@ -64,7 +65,8 @@ impl ApiError {
         ApiError { status, error: "stopping".into(), message, definite: !is_write, leader: None }
     }
 
-    /// A failure that the replica has reported. If it names a leader, its address is looked up.
+    /// Converts a failure that the replica reported. If the failure names a leader, we look up the
+    /// leader's address.
     pub(super) fn failed(failure: Failure, advertised: &AdvertisedAddresses) -> Self {
         let leader_address = failure.leader.and_then(|leader| {
             let known = advertised.lock();

@@ -1,4 +1,4 @@
-//! The handlers for keys, and the path of every request to the event loop.
+//! The key-value handlers, and the code that passes every request to the event loop.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,7 +39,8 @@ struct PutBody {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CompareAndSetBody {
-    // An absent key must be given as an explicit `null`, so that a forgotten field is an error.
+    // To expect an absent key, the client must send an explicit `null`, so that a forgotten field
+    // is an error.
     #[serde(deserialize_with = "Option::deserialize")]
     expect: Option<String>,
     value: String,
@@ -139,7 +140,7 @@ pub(super) async fn ask(shared: &Shared, headers: &HeaderMap, request: Request) 
     respond(shared, answer, source, is_write)
 }
 
-/// Encodes the answer to a request that was executed.
+/// Encodes the response to an executed request.
 pub(super) fn respond(
     shared: &Shared,
     answer: Answer,
@@ -177,13 +178,13 @@ pub(super) async fn submit(
         Ok(Ok(Outcome::Done { answer, source })) => Ok((answer, Some(source))),
         Ok(Ok(Outcome::Answered(answer))) => Ok((answer, None)),
         Ok(Ok(Outcome::Failed(failure))) => Err(ApiError::failed(failure, &shared.advertised)),
-        // The event loop has dropped `reply`, possibly after it has started the request.
+        // The event loop dropped `reply`, possibly after starting the request.
         Ok(Err(_)) => Err(ApiError::stopping(is_write)),
         Err(_) => Err(ApiError::timeout(is_write)),
     }
 }
 
-/// Counts a request as in flight until it is dropped.
+/// A guard that counts a request as in flight until dropped.
 pub(super) struct InFlight<'a>(&'a Shared);
 
 impl<'a> InFlight<'a> {

@@ -23,7 +23,7 @@ struct AcquireBody {
     ttl_ms: u64,
 }
 
-/// The body of a renewal, and the parameters of a release.
+/// Identifies a lock's holder, in a renewal's body or a release's query parameters.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Holder {

@@ -1,7 +1,12 @@
 //! The HTTP API, described in `docs/reference/http-api.md`.
 //!
-//! It parses and validates a request, passes it to the replica, and waits for the outcome or the
-//! timeout. Every error says whether it is definite.
+//! Each handler parses and validates a request, passes it to the replica, and waits for the outcome
+//! or a timeout. Every error says whether it is definite, that is, whether the request is sure to
+//! have had no effect.
+//!
+//! For example, a `PUT /kv/color` with a malformed body gets status 400, which is definite. If a
+//! valid put is still waiting for followers when its timeout expires, it gets status 504, which is
+//! not definite: the write may yet commit.
 
 mod answer;
 mod consistency;
@@ -34,12 +39,12 @@ use crate::settings::{Model, Routing};
 use crate::transport::{AdvertisedAddresses, LinkStates};
 use crate::types::NodeId;
 
-/// The maximum number of requests in flight. Further ones are refused at once instead of waiting in
-/// memory.
+/// The maximum number of requests in flight. We refuse further requests immediately, rather than
+/// queueing them in memory.
 const IN_FLIGHT_MAX: usize = 4096;
 
-/// The maximum request body. It fits a value and an expected value of the largest size, even with
-/// every byte escaped.
+/// The maximum request body size. It fits a maximum-size value and expected value, even with every
+/// byte escaped.
 const BODY_BYTES_MAX: usize = crate::state::TRANSACTION_BYTES_MAX;
 
 /// A call from an HTTP handler to the event loop.
@@ -66,7 +71,7 @@ pub(crate) struct Shared {
     pub(crate) budget: server::Budget,
 }
 
-/// Serves clients until the process ends.
+/// Serves clients until the process exits.
 pub(crate) async fn serve(
     listener: tokio::net::TcpListener,
     shared: Arc<Shared>,

@@ -1,8 +1,8 @@
-//! The HTTP server, and the limits on the memory that clients can make it use.
+//! The HTTP server, with limits on how much memory clients can make it use.
 //!
-//! Connections are limited in number, and each has a small buffer. Large request bodies and large
-//! responses additionally share one budget of bytes. When that is used up, they are refused with
-//! `overloaded`; small requests are still served.
+//! We limit the number of connections, and give each one a small buffer. Large request and response
+//! bodies also share a byte budget. For example, while 128 MiB of large bodies are in transit,
+//! another 1 MiB put is refused with `overloaded`, but a 100-byte put is still served.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,11 +26,11 @@ use super::error::ApiError;
 use super::{BODY_BYTES_MAX, IN_FLIGHT_MAX};
 use crate::request::TIMEOUT_MAX;
 
-/// The connection limit; further ones wait in the kernel's queue. It exceeds the limit of requests
-/// in flight, so that an overloaded node can still respond with an error.
+/// The connection limit; further connections wait in the kernel's queue. It is higher than the
+/// in-flight request limit, so that an overloaded node can still respond with an error.
 const CONNECTIONS_MAX: usize = 2 * IN_FLIGHT_MAX;
 
-/// The buffer of a connection. It holds a request head with the longest key, percent-encoded.
+/// The per-connection buffer size. It fits a request head with the longest key, percent-encoded.
 const BUFFER_BYTES: usize = 32 << 10;
 
 /// Bodies up to this size do not count against the budget.
@@ -38,7 +38,7 @@ const SMALL_BYTES: usize = 16 << 10;
 
 const BUDGET_BYTES: usize = 128 << 20;
 
-/// The bytes that large bodies of requests and responses may take together.
+/// The memory budget that large request and response bodies share.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget(Arc<Semaphore>);
 
@@ -62,7 +62,7 @@ impl Budget {
         })
     }
 
-    /// Charges a response until its last byte is sent or its connection is closed.
+    /// Charges a response to the budget until its last byte is sent or its connection closes.
     pub(super) fn charge(&self, body: Vec<u8>) -> Result<Bytes, ApiError> {
         Ok(match self.reserve(body.len())? {
             Some(permit) => Bytes::from_owner(ChargedBody { bytes: body, _permit: permit }),
@@ -71,7 +71,7 @@ impl Budget {
     }
 }
 
-/// A response body that returns its share of the budget when it is dropped.
+/// A response body that returns its bytes to the budget when dropped.
 struct ChargedBody {
     bytes: Vec<u8>,
     _permit: OwnedSemaphorePermit,
@@ -83,7 +83,7 @@ impl AsRef<[u8]> for ChargedBody {
     }
 }
 
-/// Serves clients until the process ends.
+/// Serves clients until the process exits.
 pub(super) async fn serve(listener: TcpListener, router: Router, budget: Budget) -> Infallible {
     let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -106,26 +106,26 @@ pub(super) async fn serve(listener: TcpListener, router: Router, budget: Budget)
             let service = service_fn(|request| respond(&router, &budget, request));
             let mut builder = http1::Builder::new();
             builder.max_buf_size(BUFFER_BYTES);
-            // An error concerns only this client, which sees its connection close.
+            // An error affects only this client, which sees its connection close.
             let _ = builder.serve_connection(TokioIo::new(stream), service).await;
             drop(permit);
         });
     }
 }
 
-/// Reserves the size of a request's body, and passes the request to its handler.
+/// Reserves budget for a request's body, and passes the request to its handler.
 async fn respond(
     router: &TowerToHyperService<Router>,
     budget: &Budget,
     request: Request<Incoming>,
 ) -> Result<Response, Infallible> {
     let declared = request.body().size_hint().upper().and_then(|bytes| bytes.try_into().ok());
-    // A body of unknown length counts as the largest one that is accepted.
+    // If the length is unknown, we assume the largest body that we accept.
     let body_bytes = declared.unwrap_or(usize::MAX).min(BODY_BYTES_MAX);
 
     match budget.reserve(body_bytes) {
         Ok(None) => router.call(request).await,
-        // A client that never finishes its body must not keep its reservation for ever.
+        // A client that never finishes its body must not keep its reservation forever.
         Ok(Some(_reserved)) => timeout(2 * TIMEOUT_MAX, router.call(request))
             .await
             .unwrap_or_else(|_| Ok(ApiError::timeout(true).into_response())),

@@ -42,7 +42,7 @@ pub(super) async fn move_range(
     require_shards(&shared)?;
     let MoveBody { start, end, to } = parse(body, r#"{"start":"4000","end":"8000","to":"g1"}"#)?;
     let to = to.parse().map_err(|why| ApiError::bad_request(format!("to: {why}")))?;
-    // The router sets `freezes` by its settings.
+    // The router overrides `freezes` according to its settings.
     let command = ShardCommand::Move { range: Range { start, end }, to, freezes: true };
     ask(&shared, &headers, Request::Write(Command::Shard(Box::new(command)).into())).await
 }

@@ -1,7 +1,7 @@
-//! `GET /watch`: a long poll for the changes of keys.
+//! `GET /watch`: a long poll for key changes.
 //!
-//! The handler repeats a read until it has something to report, so that writes do not have to notify
-//! anything.
+//! The handler simply repeats a read until there is something to report, so writes don't have to
+//! notify watchers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::request::{Request, TIMEOUT_MAX};
 use crate::settings::Bug;
 use crate::state::{Answer, Query};
 
-/// The pause between two reads, and so the longest delay of a change.
+/// The pause between two reads, which bounds how late we notice a change.
 const PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Deserialize)]
@@ -40,8 +40,8 @@ enum Consistency {
     Linearizable,
 }
 
-/// `GET /watch?prefix=&from=&wait-ms=`: returns the changes from a revision on. If there are none
-/// yet, polls for them until `wait-ms` has passed.
+/// `GET /watch?prefix=&from=&wait-ms=`: returns the changes starting at revision `from`. If there
+/// are none yet, polls for up to `wait-ms`.
 pub(super) async fn watch(
     State(shared): State<Arc<Shared>>,
     parameters: ParsedQuery<WatchParameters>,
@@ -61,16 +61,16 @@ pub(super) async fn watch(
         let (answer, source) = submit(&shared, &headers, request).await?;
 
         let answer = match answer {
-            // The node no longer has all changes from this revision on. A bug seeded for tests, off
-            // otherwise, hides that from the client.
+            // Some changes since this revision were already compacted. The seeded bug hides that
+            // from the client.
             Answer::Changes { oldest, .. }
                 if from < oldest && !shared.model.bugs().has(Bug::WatchIgnoresCompaction) =>
             {
                 Answer::Compacted { oldest }
             }
-            // Nothing has changed yet, and the client still waits.
+            // Nothing has changed yet, and the client is still waiting.
             Answer::Changes { events, .. } if events.is_empty() && Instant::now() < deadline => {
-                // A sleeping watch counts toward the limit of requests in flight.
+                // A sleeping watch counts toward the in-flight request limit.
                 let _waiting = InFlight::take(&shared)?;
                 sleep(PAUSE).await;
                 continue;

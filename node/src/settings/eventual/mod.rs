@@ -1,4 +1,7 @@
-//! The settings of multi-leader (`leaders=many`) and leaderless (`leaders=none`) replication.
+//! Settings for multi-leader (`leaders=many`) and leaderless (`leaders=none`) replication.
+//!
+//! For example, `--set leaders=none --set n=3 --set r=1 --set w=1` keeps each key on three nodes,
+//! but waits for only one of them. Since `r + w <= n`, `predict.rs` then predicts stale reads.
 
 mod predict;
 mod profile;
@@ -28,20 +31,20 @@ pub struct EventualSettings {
     pub heartbeat: Duration,
     pub fsync: Fsync,
     pub snapshot_entries: u64,
-    /// No profile has any.
+    /// The enabled seeded bugs. No profile enables any.
     pub bugs: Bugs,
 }
 
-/// The model, and the switches that only it has.
+/// The replication model, with its model-specific switches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leaders {
-    /// Every node holds all keys, and acknowledges writes alone.
+    /// Every node holds all keys, and acknowledges writes on its own.
     Many(MultiLeader),
-    /// Each key has `n` replicas, and requests wait for quorums of them.
+    /// Each key has `n` replicas, and requests wait for a quorum.
     None(Leaderless),
 }
 
-/// The switches of `leaders=many`.
+/// The switches for `leaders=many`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the tables of switches describe each field")]
 pub struct MultiLeader {
@@ -49,7 +52,7 @@ pub struct MultiLeader {
     pub auto_increment_offset: bool,
 }
 
-/// The switches of `leaders=none`.
+/// The switches for `leaders=none`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the tables of switches describe each field")]
 pub struct Leaderless {
@@ -63,32 +66,33 @@ pub struct Leaderless {
     pub anti_entropy: bool,
 }
 
-/// Which leaders send their changes to which.
+/// The replication topology between leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feeds {
-    /// Each to every other.
+    /// Every node sends to every other node.
     All,
-    /// The first node to all others, and they to it.
+    /// The first node sends to all others, and they send only to the first.
     Star,
-    /// Each to the next, and the last to the first (MySQL circular replication).
+    /// Each node sends to the next, and the last to the first (MySQL circular replication).
     Ring,
 }
 
-/// What remains of concurrent writes to one key.
+/// Which concurrent writes to one key survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conflicts {
     /// On each node, the write that arrived there last (MySQL row-based replication).
     Arrival,
     /// The write with the greatest timestamp (Cassandra).
     LastWriterWins,
-    /// All of them, until a write that has seen them replaces them (Dynamo, Riak, CouchDB).
+    /// All concurrent writes, until a later write that has seen them replaces them (Dynamo, Riak,
+    /// CouchDB).
     Siblings,
 }
 
-/// The source of a write's timestamp.
+/// Where a write's timestamp comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timestamps {
-    /// The wall clock of the node.
+    /// The node's wall clock.
     Wall,
     /// A hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014).
     Hybrid,
@@ -103,14 +107,14 @@ pub enum Counters {
     Register,
 }
 
-/// What a read does about replicas that answered with old data.
+/// What a read does about replicas that returned stale data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadRepair {
     /// Nothing.
     Off,
-    /// It updates them after it has answered (Dynamo, Riak).
+    /// The read updates the stale replicas after responding (Dynamo, Riak).
     Background,
-    /// It answers only when `w` replicas hold its result (Cassandra 4; the write-back of ABD).
+    /// The read responds only once `w` replicas hold its result (Cassandra 4; ABD's write-back).
     Blocking,
 }
 

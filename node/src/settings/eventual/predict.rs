@@ -1,7 +1,9 @@
-//! Predicts which anomalies the settings of `leaders=many` and `leaders=none` allow, and which
-//! kind of fault each needs. The simulation in `eventual/tests/` checks both.
+//! Predicts which anomalies the `leaders=many` and `leaders=none` settings allow, and what kind of
+//! fault each one needs. The simulation in `eventual/tests/` checks both.
 //!
-//! Consequences are not listed. A lost write, for example, also makes reads stale.
+//! For example, with `n=3 r=1 w=1`, a read can miss a write without any fault, and losing one disk
+//! can lose an acknowledged write. We don't list anomalies that merely follow from others, such as
+//! the stale reads that a lost write causes.
 
 use super::{
     Conflicts, Counters, EventualSettings, Leaderless, Leaders, MultiLeader, ReadRepair, Timestamps,
@@ -34,8 +36,8 @@ impl Predictions {
 }
 
 impl EventualSettings {
-    /// The anomalies that a cluster of this size may show, compared with a linearizable store. Each comes
-    /// with the kind of fault that it needs; `Cause::Concurrency` means none.
+    /// The anomalies that a cluster of this size may show, compared with a linearizable store. Each
+    /// comes with the kind of fault that it needs, or `Cause::Concurrency` if it needs no fault.
     pub fn predict(&self, nodes: u16) -> Vec<(Cause, Prediction)> {
         let mut found = Predictions::default();
         self.predict_conflicts(&mut found);
@@ -75,7 +77,7 @@ impl EventualSettings {
         found.0
     }
 
-    /// Anomalies of concurrent writes to one key.
+    /// Anomalies from concurrent writes to one key.
     fn predict_conflicts(&self, found: &mut Predictions) {
         if self.conflicts != Conflicts::Siblings {
             found.add(
@@ -105,7 +107,7 @@ impl EventualSettings {
         }
     }
 
-    /// Writes that are lost because a timestamp decides between them.
+    /// Writes that are lost because conflicts are resolved by timestamp.
     fn predict_clocks(&self, nodes: u16, found: &mut Predictions) {
         // A write that first reads from a strict quorum takes a timestamp above all earlier ones.
         let reads_first = match self.leaders {
@@ -130,7 +132,7 @@ impl EventualSettings {
         }
     }
 
-    /// Reads of `leaders=none` that follow no single order of the writes.
+    /// Leaderless reads that don't fit any single write order.
     fn predict_read_order(&self, own: Leaderless, nodes: u16, found: &mut Predictions) {
         if self.conflicts == Conflicts::Siblings {
             self.predict_plain_writes(own, nodes, found);
@@ -152,11 +154,12 @@ impl EventualSettings {
         }
     }
 
-    /// Anomalies of writes without a context. Such a write replaces only the siblings that its own
-    /// read finds, so it can miss a value that an earlier read has returned.
+    /// Anomalies from writes without a context. These writes replace only the siblings that their
+    /// own read phase finds, so they can miss a value that an earlier read returned.
     fn predict_plain_writes(&self, own: Leaderless, nodes: u16, found: &mut Predictions) {
-        // With blocking repair, such a value is on `w` nodes, and `r + w > n` makes every read find
-        // it. That fails if fallbacks stand in, or if the only common replica loses its disk.
+        // With blocking repair, a value that a read returned is on `w` nodes, and `r + w > n` makes
+        // every later read find it. That breaks down if fallbacks stand in, or if the only common
+        // replica loses its disk.
         let cause = if own.read_repair != ReadRepair::Blocking || own.r + own.w <= own.n {
             Cause::Concurrency
         } else if own.has_fallbacks(nodes) {
@@ -216,7 +219,7 @@ impl EventualSettings {
 }
 
 impl Leaderless {
-    /// Reads whose quorum does not overlap that of an acknowledged write.
+    /// Reads whose quorum doesn't overlap an acknowledged write's quorum.
     fn predict_stale_reads(self, nodes: u16, found: &mut Predictions) {
         let Leaderless { n, r, w, .. } = self;
         if r + w <= n {

@@ -1,5 +1,5 @@
-//! The profiles of `leaders=many` and `leaders=none`. `docs/internals/eventual-store.md` says where each
-//! differs from the store that it imitates.
+//! The profiles for `leaders=many` and `leaders=none`. `docs/internals/eventual-store.md` says how
+//! each one differs from the store that it imitates.
 
 use std::time::Duration;
 
@@ -70,7 +70,7 @@ const QUORUMS: Leaderless = Leaderless {
     anti_entropy: true,
 };
 
-/// The defaults of `leaders=many`.
+/// The defaults for `leaders=many`.
 pub(in crate::settings) fn multi_leader() -> EventualSettings {
     EventualSettings {
         leaders: Leaders::Many(MultiLeader { feeds: Feeds::All, auto_increment_offset: true }),
@@ -87,7 +87,7 @@ pub(in crate::settings) fn multi_leader() -> EventualSettings {
     }
 }
 
-/// The defaults of `leaders=none`.
+/// The defaults for `leaders=none`.
 pub(in crate::settings) fn leaderless() -> EventualSettings {
     EventualSettings {
         leaders: Leaders::None(QUORUMS),

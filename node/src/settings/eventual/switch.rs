@@ -1,4 +1,4 @@
-//! The tables of switches for `leaders=many` and `leaders=none`.
+//! The switch tables for `leaders=many` and `leaders=none`.
 
 use super::{
     Conflicts, Counters, EventualSettings, Feeds, Leaderless, Leaders, MultiLeader, ReadRepair,
@@ -10,7 +10,7 @@ use crate::settings::switch::{
 };
 use crate::settings::{ConfigError, Fsync, Switch};
 
-/// The switches of both models.
+/// The switches that both models share.
 pub(in crate::settings) static COMMON: &[Switch<EventualSettings>] = &[
     words!(
         "conflicts", conflicts,
@@ -113,7 +113,7 @@ pub(in crate::settings) static LEADERLESS: &[Switch<Leaderless>] = &[
 ];
 
 impl EventualSettings {
-    /// Sets a switch; `None` if this model has none of that name.
+    /// Sets a switch. Returns `None` if this model has no switch with that name.
     pub(in crate::settings) fn set(
         &mut self,
         name: &str,

@@ -1,5 +1,9 @@
-//! The settings of `shards=N`: those of the single leader, which every group uses, and those of the
-//! layer above the groups.
+//! Settings for `shards=N`: the single-leader settings that every group uses, plus the settings for
+//! the layer above the groups.
+//!
+//! For example, with five nodes, `shards=2` and `replicas-per-shard=3`, group g1 runs on n1, n2 and
+//! n3, and g2 on n4, n5 and n1. With hash partitioning, g1 initially owns the slots below `8000`
+//! (hex), and g2 the rest.
 
 mod predict;
 mod profile;
@@ -15,14 +19,14 @@ use crate::state::{GroupId, KEY_BYTES_MAX, Shard, ShardMap};
 pub(super) use profile::PROFILES;
 pub(super) use switch::{SHARDED, SHARDS};
 
-/// Each group sends its own heartbeats.
+/// The maximum number of groups. We limit it because each group sends its own heartbeats.
 const SHARDS_MAX: u8 = 64;
 
 /// The values of all switches. The table in `switch.rs` describes each field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table of switches describes each field")]
 pub struct ShardedSettings {
-    /// The settings of every group.
+    /// The settings that every group uses.
     pub groups: Settings,
     pub shards: u8,
     /// `None` is `replicas-per-shard=all`.
@@ -45,7 +49,7 @@ pub struct ShardedSettings {
 }
 
 impl ShardedSettings {
-    /// Four groups with these settings, and every protection of the shards on.
+    /// Four groups with these settings, and all sharding safeguards on.
     pub(super) fn new(groups: Settings) -> Self {
         ShardedSettings {
             groups,
@@ -63,13 +67,13 @@ impl ShardedSettings {
         }
     }
 
-    /// The number of replicas of each group in a cluster of this size.
+    /// The number of replicas per group in a cluster of this size.
     pub(in crate::settings) fn group_size(&self, nodes: u16) -> u16 {
         self.replicas_per_shard.map_or(nodes, |replicas| replicas.min(nodes))
     }
 
-    /// The nodes that have a replica of a group, in ascending order. Each group takes the nodes after
-    /// those of the previous one, and the first node comes again after the last.
+    /// The nodes that host a group, in ascending order. Each group starts at the node after the
+    /// previous group's last one, wrapping around at the end.
     pub(crate) fn members<N: Copy + Ord>(&self, group: GroupId, nodes: &[N]) -> Vec<N> {
         let size = usize::from(self.group_size(nodes.len() as u16));
         let mut nodes = nodes.to_vec();
@@ -85,7 +89,7 @@ impl ShardedSettings {
         (0..self.shards).map(GroupId)
     }
 
-    /// Checks the values against the numbers of all nodes.
+    /// Checks that the settings suit a cluster with these node numbers.
     pub(super) fn check_cluster(&self, nodes: &[u16]) -> Result<(), ConfigError> {
         if let Some(replicas) = self.replicas_per_shard
             && usize::from(replicas) > nodes.len()
@@ -101,7 +105,7 @@ impl ShardedSettings {
         self.group_ids().try_for_each(check)
     }
 
-    /// The shard map of a new cluster.
+    /// A new cluster's shard map.
     pub(crate) fn initial_map(&self) -> ShardMap {
         if !self.splits.is_empty() {
             return ShardMap::new(&self.splits, self.shards);
@@ -111,7 +115,7 @@ impl ShardedSettings {
         ShardMap::new(&splits, self.shards)
     }
 
-    /// Where the range with this number, counted from 0, starts with `splits=even`.
+    /// Where range number `part` (counted from 0) starts with `splits=even`.
     fn even_split(&self, part: u8) -> String {
         let part = u32::from(part);
         let shards = u32::from(self.shards);
@@ -125,7 +129,7 @@ impl ShardedSettings {
         }
     }
 
-    /// The state of a group before its first entry.
+    /// A group's state before its first log entry.
     pub(crate) fn initial_shard(&self, group: GroupId) -> Shard {
         Shard::new(group, self.partitioning, self.initial_map(), self.checks_ownership)
     }
@@ -181,7 +185,7 @@ impl ShardedSettings {
         ]
     }
 
-    /// Whether the split points are bounds of ranges, and ascend strictly.
+    /// Whether the split points are valid range bounds, in strictly ascending order.
     fn has_valid_splits(&self) -> bool {
         let is_split = |split: &String| {
             (1..=KEY_BYTES_MAX).contains(&split.len()) && self.partitioning.is_bound(split)

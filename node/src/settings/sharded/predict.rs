@@ -1,5 +1,5 @@
-//! Predicts which anomalies the settings allow with shards: those of each group, and those between
-//! groups. A move counts as a fault. The simulation in `sharded/tests/` checks the predictions.
+//! Predicts which anomalies sharded settings allow, both within a group and between groups. Moving
+//! a range counts as a fault. The simulation in `sharded/tests/` checks the predictions.
 
 use super::ShardedSettings;
 use crate::settings::{Anomaly, Prediction, predict};
@@ -8,7 +8,7 @@ impl ShardedSettings {
     /// The anomalies that a cluster of this size may show; empty if the settings are safe.
     pub fn predict(&self, nodes: u16) -> Vec<Prediction> {
         let mut found = predict(&self.groups, self.group_size(nodes));
-        // Idempotency keys are refused.
+        // Duplicates don't apply here, because a sharded store rejects idempotency keys.
         found.retain(|prediction| prediction.anomaly != Anomaly::Duplicate);
         if self.shards == 1 {
             return found;
@@ -52,7 +52,7 @@ impl ShardedSettings {
         }
     }
 
-    /// Anomalies of transactions across shards. `loses_entries` are the switches that let a single
+    /// Anomalies in cross-shard transactions. `loses_entries` lists the switches that let a single
     /// group lose writes.
     fn predict_transactions(
         &self,

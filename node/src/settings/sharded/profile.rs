@@ -42,7 +42,8 @@ fn redis_cluster() -> ShardedSettings {
     }
 }
 
-/// The split points divide the accounts, lists and registers of the workloads.
+/// The split points fall within the workloads' accounts, lists and registers, so that each spans
+/// groups.
 fn leased_ranges() -> ShardedSettings {
     ShardedSettings {
         partitioning: Partitioning::Range,

@@ -1,4 +1,4 @@
-//! The table of the switches that exist only with shards.
+//! The table of sharding switches.
 
 use super::{Partitioning, SHARDS_MAX, ShardedSettings};
 use crate::settings::switch::{duration, duration_text, on_off, set, span, values, words};
@@ -112,7 +112,7 @@ pub(in crate::settings) static SHARDED: &[Switch<ShardedSettings>] = &[
 ];
 
 impl ShardedSettings {
-    /// Sets a switch; `None` if this model has none of that name.
+    /// Sets a switch. Returns `None` if this model has no switch with that name.
     pub(in crate::settings) fn set(
         &mut self,
         name: &str,

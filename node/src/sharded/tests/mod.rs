@@ -1,6 +1,6 @@
-//! A deterministic simulation of sharded clusters, in which an operator moves random ranges while
-//! nodes crash and the network fails. It checks the owners of all ranges after every batch, and the
-//! real checkers judge the history.
+//! A deterministic simulation of sharded clusters, where an operator moves random ranges while
+//! nodes crash and the network fails. We check every range's owner after each batch, and the real
+//! checkers judge the history.
 
 mod scenario;
 
@@ -103,7 +103,7 @@ fn idle_groups_do_not_keep_the_log_from_being_purged() {
     let scenario = Scenario::new(line, Load::Registers, Cause::Concurrency, 0);
     let findings = Scenario { moves_ranges: false, ..scenario }.run();
     assert_eq!(findings.problem(), None);
-    // The log may hold a few records for each key, but far fewer than the load has written.
+    // The log may hold a few records per key, but far fewer than the load wrote.
     assert!(findings.successes > 2000 && findings.longest_log < 500, "{findings:?}");
 }
 

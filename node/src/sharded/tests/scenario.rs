@@ -27,7 +27,7 @@ pub(super) enum Load {
     Transactions,
     Registers,
     Deletes,
-    /// Its reads list all shards.
+    /// A set, whose reads list keys across all shards.
     Set,
 }
 
@@ -46,7 +46,8 @@ impl Load {
     }
 }
 
-/// A profile with switches, such as `sharded shards=2`, and with timers that fit the short runs.
+/// Parses a profile with switches, such as `sharded shards=2`, and shortens the timers to suit
+/// short runs.
 pub(super) fn settings(line: &str) -> ShardedSettings {
     let (profile, switches) = line.split_once(' ').unwrap_or((line, ""));
     let switches = format!(
@@ -76,9 +77,10 @@ pub(super) struct Scenario {
 pub(super) struct Findings {
     /// The first position that two groups served at the same time.
     pub(super) two_owners: Option<String>,
-    /// A move or a transaction that had not ended long after the heal, or a range without owner.
+    /// A move or transaction that was still unfinished long after the heal, or a range with no
+    /// owner.
     pub(super) unfinished: Option<String>,
-    /// The checkers' reason, unless they passed.
+    /// Why the checkers didn't pass the history; `None` if they did.
     pub(super) verdict: Option<String>,
     pub(super) kinds: BTreeSet<AnomalyKind>,
     pub(super) moves: u64,
@@ -108,11 +110,11 @@ impl Scenario {
 
     pub(super) fn simulate(&mut self) -> Finished {
         let setup = Setup {
-            // Of five nodes, each lacks a replica of some group.
+            // With five nodes, every node lacks a replica for some group.
             nodes: if self.settings.replicas_per_shard.is_some() { 5 } else { 3 },
             workload: serde_json::from_value(self.load.spec()).expect("a workload"),
             faults: self.faults,
-            // The margin of a lease covers a sixth between two clocks.
+            // The lease margin tolerates two clocks that differ in rate by one sixth.
             drift: if self.faults == Cause::Concurrency { 0 } else { 7 },
             damages_frames: self.damages_frames,
             seed: self.seed,

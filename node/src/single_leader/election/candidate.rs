@@ -1,7 +1,9 @@
-//! The phases of a candidate, and how each of them counts responses.
+//! A candidate's phases, and how each phase counts responses.
 //!
-//! Every phase ends when the election timer fires. A method ignores a response that belongs to
-//! another phase, and returns a result when the phase is complete.
+//! Each method ignores responses that belong to another phase, and returns a result once its phase
+//! is complete. For example, a candidate in `Vote` for epoch 5 ignores late pre-votes and votes for
+//! epoch 4, and wins when a quorum has voted in epoch 5. If the election timer fires first, the
+//! phase ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,13 +15,14 @@ use crate::types::{EntryId, LeaderId, NodeId};
 /// What an acceptor reports in phase 1 of Paxos.
 #[derive(Debug)]
 pub(crate) struct Promise {
-    /// Its last entry.
+    /// The acceptor's last log entry.
     pub(crate) last: EntryId,
-    /// The highest ballot that it has accepted, and the leader of that proposal.
+    /// The highest ballot that the acceptor has accepted, and the leader proposed in that ballot.
     pub(crate) accepted: Option<(Ballot, NodeId)>,
 }
 
-/// A candidate counts its own vote, promise or acceptance only when that is on disk.
+/// A candidate's current phase. It counts its own vote, promise or acceptance only once that is on
+/// disk.
 #[derive(Debug)]
 pub(crate) enum Candidate {
     PreVote {
@@ -30,9 +33,9 @@ pub(crate) enum Candidate {
         epoch: u64,
         granted: BTreeSet<NodeId>,
     },
-    /// Collecting the log positions of other nodes, directly or around the ring.
+    /// Collecting other nodes' log positions, directly or around the ring.
     Polling(Poll),
-    /// Paxos, phase 1. With `forced` it tries the next epoch if this one is already decided.
+    /// Paxos, phase 1. With `forced`, we try the next epoch if this one is already decided.
     Preparing {
         ballot: Ballot,
         promises: BTreeMap<NodeId, Promise>,
@@ -51,7 +54,7 @@ pub(crate) enum Candidate {
 }
 
 impl Candidate {
-    /// Returns whether the pre-vote is won.
+    /// Counts a pre-vote. Returns whether we won the pre-vote.
     pub(crate) fn on_pre_vote(&mut self, cx: &Context, from: NodeId, asked: u64) -> bool {
         match self {
             Candidate::PreVote { epoch, granted } if *epoch == asked => count(cx, granted, from),
@@ -59,7 +62,7 @@ impl Candidate {
         }
     }
 
-    /// Returns whether the election is won.
+    /// Counts a vote. Returns whether we won the election.
     pub(crate) fn on_vote(&mut self, cx: &Context, from: NodeId, voted_in: u64) -> bool {
         match self {
             Candidate::Vote { epoch, granted } if *epoch == voted_in => count(cx, granted, from),
@@ -84,8 +87,8 @@ impl Candidate {
             return None;
         }
 
-        // The leader that was accepted with the highest ballot may have been chosen already, so it must be
-        // proposed again.
+        // The leader accepted with the highest ballot may already have been chosen, so we must
+        // propose it again.
         let accepted = promises.values().filter_map(|promise| promise.accepted).max();
         if let Some((_, leader)) = accepted {
             return Some(leader);
@@ -116,7 +119,7 @@ impl Candidate {
     }
 }
 
-/// Adds a node, and returns whether the voters in the set are a quorum.
+/// Adds a node to the set, and returns whether the set's voters form a quorum.
 fn count(cx: &Context, nodes: &mut BTreeSet<NodeId>, from: NodeId) -> bool {
     nodes.insert(from);
     nodes.iter().filter(|node| cx.membership.is_voter(**node)).count() >= cx.votes_needed()

@@ -1,13 +1,15 @@
-//! `election=lease`: the node that holds a lock in an external lock service leads (Burrows, "The
-//! Chubby lock service", 2006; Kubernetes' leader election).
+//! `election=lease`: the leader is whichever node holds a lock in an external lock service
+//! (Burrows, "The Chubby lock service", 2006; Kubernetes' leader election).
 //!
-//! The fencing token of the grant is the epoch. With `majority` the holder still needs votes in
-//! that epoch. A token that is not above all known epochs is released, because the next one will be
-//! higher; so epochs grow even if the lock service was replaced.
+//! The lock's fencing token becomes the epoch. With `majority`, the holder still needs votes in
+//! that epoch. If a token isn't above all known epochs, we release it, because the next token will
+//! be higher. That way epochs keep growing even if the lock service is replaced.
 //!
-//! The lock's time counts from the request, not from the response. The leader renews after a third
-//! of `lock-ttl`, and stops serving `lock-margin` before the end. With `lock-margin=off` it never
-//! checks its clock, so after a pause it can serve beside its successor.
+//! We count the lock's lifetime from the request, not the response. The leader renews after a third
+//! of `lock-ttl`, and stops serving `lock-margin` before expiry. For example, with a 3 s TTL and a
+//! 1 s margin, a leader whose last successful renewal was sent at 10 s steps down at 12 s. With
+//! `lock-margin=off`, it never checks its clock, so after a pause it can serve alongside its
+//! successor.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +25,7 @@ use crate::types::{Now, millis};
 #[derive(Debug, Default)]
 pub(crate) struct LeaderLock {
     next_request: u64,
-    /// The requests without a response, by their number.
+    /// The requests awaiting a response, by number.
     pending: BTreeMap<u64, PendingLockRequest>,
     held: Option<HeldLock>,
     renew_at: Now,
@@ -38,7 +40,7 @@ struct PendingLockRequest {
 
 #[derive(Clone, Copy, Debug)]
 struct HeldLock {
-    /// The fencing token of the grant.
+    /// The lock's fencing token.
     token: u64,
     expiry: Now,
 }
@@ -48,7 +50,7 @@ impl LeaderLock {
         self.held.is_some_and(|held| held.token == token)
     }
 
-    /// Responses can be reordered, so a renewal never shortens the time of the lock.
+    /// Responses can be reordered, so a renewal never moves the expiry earlier.
     fn extend_until(&mut self, expiry: Now) {
         if let Some(held) = &mut self.held {
             held.expiry = held.expiry.max(expiry);
@@ -165,7 +167,7 @@ impl Core {
         [self.stop_serving_at(), renew_at].into_iter().flatten().min()
     }
 
-    /// The field `lease` of `/status`.
+    /// The `lease` field in `/status`.
     pub(crate) fn lock_status(&self) -> Option<Value> {
         if self.cx.settings.election != Election::Lease {
             return None;

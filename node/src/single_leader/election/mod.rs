@@ -1,8 +1,13 @@
-//! Starts an election when the leader is silent. Switches: `election`, `majority`,
-//! `unclean-election`.
+//! Starts an election when the leader stops responding. Implements the switches `election`,
+//! `majority` and `unclean-election`.
 //!
-//! The method only selects the candidate. With `majority` that candidate then needs votes as in
-//! Raft, which gives an epoch one leader; without it, the candidate just starts the next epoch.
+//! The election method only selects the candidate. With `majority`, that candidate then needs votes
+//! as in Raft, so each epoch has at most one leader. Without `majority`, the candidate simply
+//! starts the next epoch.
+//!
+//! For example, with `election=most-recent`, n2 times out, polls the others, and nominates n3,
+//! whose log is the most recent. With `majority=on`, n3 must then win a vote. With `majority=off`,
+//! n3 leads immediately, even if another leader is active across a partition.
 
 mod candidate;
 mod lock;
@@ -32,7 +37,8 @@ impl Core {
     pub(crate) fn on_election_timeout(&mut self) {
         let Context { now, ref settings, .. } = self.cx;
         if now - self.timer.deadline > 2 * settings.heartbeat {
-            // This process was paused, so the leader's messages may wait in its sockets.
+            // This process was paused, so the leader's messages may still be waiting in our
+            // sockets.
             self.timer.deadline = now + settings.heartbeat;
         } else if std::mem::take(&mut self.timer.forces_election) {
             self.cx.counters.elections_started += 1;
@@ -62,8 +68,8 @@ impl Core {
         }
     }
 
-    /// With `election=manual` only two nodes lead unasked: the last leader after a restart, and the
-    /// lowest node of a new cluster.
+    /// With `election=manual`, a node leads without being promoted in only two cases: it was the
+    /// last leader and has restarted, or it is the lowest-numbered node in a new cluster.
     fn wait_for_operator(&mut self) {
         let cx = &self.cx;
         let starts_cluster = cx.hard.leader_id() == LeaderId::NONE
@@ -76,7 +82,8 @@ impl Core {
         }
     }
 
-    /// A method has selected a node. `epoch` is the highest that any node has mentioned.
+    /// Nominates the node that the election method selected. `epoch` is the highest epoch that any
+    /// node mentioned.
     fn nominate(&mut self, best: NodeId, epoch: u64) {
         if best == self.cx.me {
             return self.run_for_leader(epoch);
@@ -87,7 +94,8 @@ impl Core {
 
     pub(crate) fn on_nominate(&mut self, epoch: u64) {
         let is_needed = match &self.role {
-            // The sender has followed a later leader, so it can follow this one only in a new epoch.
+            // The sender has already followed a later leader, so it can only follow us in a new
+            // epoch.
             Role::Leader(leader) => epoch >= leader.id.epoch && !leader.is_outranked(),
             _ => self.recently_heard_leader().is_none(),
         };
@@ -101,7 +109,8 @@ impl Core {
         if self.cx.settings.majority {
             return self.start_pre_vote();
         }
-        // With `resume` the previous leader can return in the next epoch, and must not outrank this.
+        // With `resume`, the previous leader can come back in the next epoch. We skip that epoch,
+        // so that it can't outrank us.
         let step = 1 + u64::from(self.cx.settings.resume);
         self.lead_without_votes(self.cx.hard.epoch().max(known_epoch) + step);
     }
@@ -110,7 +119,7 @@ impl Core {
         if self.needs_lock() { self.request_lock() } else { self.start_own_epoch(epoch) }
     }
 
-    /// With `resume`, a restarted leader leads again before it can hear of another.
+    /// With `resume`, a restarted leader takes over again before it can learn of a successor.
     pub(crate) fn resume_leadership(&mut self) {
         let cx = &self.cx;
         if cx.settings.resume && cx.hard.leader_id().node == cx.me && cx.may_campaign() {
@@ -118,7 +127,8 @@ impl Core {
         }
     }
 
-    /// The epoch is written first. Using it twice would give two entries the same id.
+    /// Persists the new epoch, then leads in it. Reusing an epoch after a crash would give two
+    /// entries the same ID.
     fn start_own_epoch(&mut self, epoch: u64) {
         let leader_id = LeaderId { epoch, node: self.cx.me };
         self.cx.write_hard(self.cx.hard.recognize(leader_id));
@@ -151,7 +161,8 @@ impl Core {
         }
     }
 
-    /// An operator's request. Success means that the election has started.
+    /// Handles an operator's request to promote this node. Success only means that the election has
+    /// started.
     pub(crate) fn promote(&mut self, caller: Caller) {
         if !self.cx.may_campaign() {
             let message = "it is no voter: it is new, has lost its disk, or has been removed";
@@ -188,9 +199,9 @@ impl Core {
 }
 
 impl Context {
-    /// The votes that make a leader, including its own. A clean election with an in-sync set needs
-    /// enough to intersect every set that could acknowledge: `votes + min-in-sync > voters`
-    /// (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016).
+    /// The number of votes needed to win, including the candidate's own. A clean election with an
+    /// in-sync set needs enough votes to intersect every set that could acknowledge a write
+    /// (Howard, Malkhi and Spiegelman, "Flexible Paxos", 2016): `votes + min-in-sync > voters`.
     fn votes_needed(&self) -> usize {
         let voters = self.membership.voters();
         let majority = self.membership.majority();

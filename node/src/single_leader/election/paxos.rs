@@ -1,9 +1,12 @@
-//! `election=paxos`: each epoch is one instance of single-decree Paxos, and its value is the leader
-//! (Lamport, "Paxos made simple", 2001).
+//! `election=paxos`: each epoch is one instance of single-decree Paxos, and the chosen value is the
+//! leader (Lamport, "Paxos made simple", 2001).
 //!
-//! Every node is an acceptor. A node that wins a pre-vote becomes a proposer, and tells the chosen
-//! node that it leads. A promise in an epoch fences all earlier leaders, so the logs that the
-//! proposer compares cannot get further committed entries.
+//! Every node is an acceptor, and a node that wins a pre-vote becomes a proposer. For example, n1
+//! prepares a ballot in epoch 5, and n2 promises, reporting a more recent log than n1's. So n1
+//! proposes n2. Once a majority accepts, n1 tells n2 that it leads epoch 5.
+//!
+//! A promise fences off all leaders from earlier epochs, so the logs that the proposer compares
+//! can't gain any more committed entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,13 +23,14 @@ impl Core {
         self.cx.hard.epoch().max(self.cx.hard.leader_id().epoch + 1)
     }
 
-    /// Phase 1a. The ballot is on disk before it is sent, so it is never used twice.
+    /// Phase 1a. We persist the ballot before sending it, so that it is never used twice.
     pub(super) fn prepare(&mut self, forced: bool) {
         let undecided = self.undecided_epoch();
         let promised = self.cx.hard.acceptor(undecided).promised;
         let (epoch, number) = match promised.number.checked_add(1) {
             Some(number) => (undecided, number),
-            // Only a forged ballot uses up the numbers of an epoch. The next epoch has new ones.
+            // Only a forged ballot could exhaust an epoch's ballot numbers. The next epoch starts
+            // afresh.
             None => (undecided + 1, 1),
         };
         let ballot = Ballot { number, proposer: self.cx.me };
@@ -39,8 +43,9 @@ impl Core {
         self.after_vote_is_durable(AfterSync::OwnPromise(epoch, ballot));
     }
 
-    /// Phase 1b. A majority of an outdated configuration may not be a majority of the current one.
-    /// A read lease needs no check in phase 2, because the promises have already ended it.
+    /// Phase 1b. We ignore a proposer with an outdated configuration, because its majority may not
+    /// be a majority in the current one. We check for a read lease only here: by phase 2, the
+    /// promises have already ended it.
     pub(crate) fn on_prepare(
         &mut self,
         from: NodeId,
@@ -88,7 +93,7 @@ impl Core {
         true
     }
 
-    /// Adopts the higher ballot, so that the next attempt exceeds it.
+    /// Adopts the higher ballot, so that our next attempt exceeds it.
     pub(crate) fn on_nack(&mut self, epoch: u64, ballot: Ballot) {
         self.observe_epoch(epoch);
         if epoch == self.cx.hard.epoch() && ballot > self.cx.hard.acceptor(epoch).promised {
@@ -144,8 +149,8 @@ impl Core {
     }
 
     pub(crate) fn on_chosen(&mut self, leader_id: LeaderId) {
-        // A restarted leader must not lead its epoch again: it may have lost entries whose ids it
-        // would reuse.
+        // A restarted leader must not lead the same epoch again: it may have lost entries, and
+        // would reuse their IDs.
         if leader_id.epoch < self.cx.hard.epoch() || leader_id <= self.cx.hard.leader_id() {
             return;
         }

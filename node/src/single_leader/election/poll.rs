@@ -1,8 +1,13 @@
 //! `election=most-recent|seniority|bully`: a node polls the others for a limited time, and
-//! nominates the best of those that respond. A response promises nothing.
+//! nominates the best node that responds. Unlike a vote, a response doesn't commit its sender to
+//! anything.
 //!
-//! A bully polls only higher nodes, each of which takes the election over, so the number of
-//! messages is quadratic (Garcia-Molina, "Elections in a distributed computing system", 1982).
+//! For example, with `most-recent`, n2's log ends at index 7, n3 reports index 9 in the same epoch,
+//! and n1 doesn't respond. When the poll times out, n2 nominates n3, even though n1 may have had
+//! more.
+//!
+//! A bully polls only higher nodes, and each of them takes over the election, so the message count
+//! is quadratic (Garcia-Molina, "Elections in a distributed computing system", 1982).
 
 use std::collections::BTreeMap;
 
@@ -15,8 +20,8 @@ use crate::single_leader::message::{Message, Position};
 use crate::single_leader::{Core, Role};
 use crate::types::{EntryId, NodeId, millis};
 
-/// A node's claim to lead. The fields are compared in this order, and the highest rank wins. A
-/// field that the method does not use is the same for all nodes.
+/// A node's claim to lead. We compare the fields in this order, and the highest rank wins. Fields
+/// that the election method doesn't use are the same for all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     last: EntryId,
@@ -39,7 +44,7 @@ impl Poll {
         Poll { id, asked, own_rank: cx.own_rank(), positions: BTreeMap::new() }
     }
 
-    /// Returns whether all nodes have responded.
+    /// Records a response, and returns whether all nodes have responded.
     fn on_position(&mut self, from: NodeId, position: Position) -> bool {
         self.positions.insert(from, position);
         self.positions.len() == self.asked
@@ -52,8 +57,9 @@ impl Poll {
             best = best.max(cx.rank(*node, position.last, position.uptime_ms));
         }
 
-        // A node that hears a leader ignores a nomination. That leader is outdated for this node,
-        // or the poll would have ended, so it must start a new epoch itself.
+        // If the best node still hears from a leader, it would ignore our nomination. That leader's
+        // epoch is too old for us, or the poll would have ended already. So we nominate that leader
+        // instead, to make it start a new epoch.
         let its_leader = self.positions.get(&best.node).and_then(|position| position.alive);
         match its_leader {
             Some(leader) if leader.node != cx.me => leader.node,
@@ -86,7 +92,7 @@ impl Context {
         millis(self.now.saturating_sub(self.started_at))
     }
 
-    /// Whether the node with the highest number takes over, whatever its log lacks.
+    /// Whether the highest-numbered node takes over, even if its log is missing entries.
     pub(super) fn highest_number_wins(&self) -> bool {
         self.settings.election == Election::Bully && !self.settings.completeness
     }
@@ -132,7 +138,7 @@ impl Core {
         };
         cx.send_for_election(from, Message::Position(position));
 
-        // A bully takes the election over from a lower node.
+        // A bully takes over the election from a lower node.
         if cx.settings.election == Election::Bully
             && cx.own_rank() > cx.rank(from, their_last, 0)
             && alive.is_none()
@@ -153,7 +159,8 @@ impl Core {
             && cx.rank(from, position.last, position.uptime_ms) > poll.own_rank;
         match position.alive {
             Some(leader) if leader >= cx.hard.leader_id() => self.become_idle("a leader is alive"),
-            // That leader does not know that its epoch is too old for this node.
+            // That leader doesn't know that its epoch is too old for us, so we tell it by
+            // nominating it.
             Some(outdated) if is_outranked => self.nominate(outdated.node, cx.hard.epoch()),
             None if is_outranked => self.become_idle("a higher node answered"),
             _ => {

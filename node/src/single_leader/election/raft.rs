@@ -1,4 +1,9 @@
 //! Pre-votes and votes (Raft paper, sections 5.2 and 5.4.1; Raft thesis, section 9.6).
+//!
+//! For example, when n2 times out in epoch 4, it first asks whether the others would vote for it in
+//! epoch 5. They agree only if they no longer hear from a leader, and n2's log is at least as up to
+//! date as theirs. Only with a majority does n2 enter epoch 5 and request real votes, so a node
+//! that was merely cut off can't depose a healthy leader.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +33,7 @@ impl Core {
         let granted = asked >= self.next_election_epoch()
             && !self.hears_leader()
             && self.read_lease_end().is_none()
-            // A Paxos proposer with an incomplete log proposes another node.
+            // Under Paxos, a proposer with an incomplete log is fine: it will propose another node.
             && (self.cx.settings.election == Election::Paxos || self.is_up_to_date(last));
         let epoch = self.cx.hard.epoch();
         self.cx.send_for_election(from, Message::PreVoteReply { asked, epoch, granted });
@@ -54,7 +59,7 @@ impl Core {
 
     pub(super) fn campaign(&mut self, forced: bool) {
         if let Some(end) = self.read_lease_end() {
-            // During a lease the node may not vote for itself either.
+            // While it backs a read lease, a node may not vote even for itself.
             self.become_idle("has promised its vote to a leader");
             self.timer.deadline = end;
             return;
@@ -100,7 +105,7 @@ impl Core {
         self.cx.send(candidate, Message::VoteReply { epoch, granted: false });
     }
 
-    /// The election restriction. With `completeness=off` every log passes.
+    /// Raft's election restriction. With `completeness=off`, every log passes.
     fn is_up_to_date(&self, last: EntryId) -> bool {
         if self.cx.has_bug(Bug::LongerLogWins) {
             return last.index >= self.cx.log.last_index();

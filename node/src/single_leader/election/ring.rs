@@ -1,8 +1,11 @@
-//! `election=ring`: a token collects the live nodes in the order of their numbers, and its origin
-//! nominates the best (Le Lann, 1977; Chang and Roberts, 1979).
+//! `election=ring`: a token visits the live nodes in numerical order, and its origin nominates the
+//! best one (Le Lann, 1977; Chang and Roberts, 1979).
 //!
-//! A successor that does not acknowledge the token is skipped. A node whose own token is under way
-//! drops those of lower nodes, so the number of messages is linear.
+//! We skip a successor that doesn't acknowledge the token. For example, if n3 is down, n1's token
+//! goes to n2, which times out on n3 and passes it back to n1. Then n1 nominates itself or n2.
+//!
+//! A node whose own token is circulating drops tokens from lower nodes, so the message count is
+//! linear.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +23,7 @@ pub(crate) struct Ring(BTreeMap<NodeId, SentToken>);
 struct SentToken {
     token: RingToken,
     to: NodeId,
-    /// The time at which the receiver is skipped.
+    /// When we give up on the receiver and skip it.
     deadline: Now,
 }
 
@@ -66,7 +69,7 @@ impl Core {
         self.ring.0.insert(token.origin, SentToken { token, to, deadline });
     }
 
-    /// The next higher node after `node`, or else the lowest.
+    /// The next higher node after `node`, wrapping around to the lowest.
     fn ring_successor(&self, node: NodeId) -> NodeId {
         let ring = self.cx.other_voters().into_iter().chain([self.cx.me]);
         ring.min_by_key(|other| (*other <= node, *other)).unwrap_or(self.cx.me)
@@ -76,7 +79,8 @@ impl Core {
         let me = self.cx.me;
         let origin = token.origin;
         if origin != me && self.ring_successor(me) == me {
-            // This node does not know the members yet. Without an acknowledgement it is skipped.
+            // We don't know the members yet. We send no acknowledgement, so the sender will skip
+            // us.
             return;
         }
 
@@ -93,7 +97,7 @@ impl Core {
         }
     }
 
-    /// Skips the successors that have timed out. A token whose origin is silent is dropped.
+    /// Skips successors that timed out. Drops a token if its origin isn't responding.
     pub(crate) fn tick_ring(&mut self) {
         let me = self.cx.me;
         let now = self.cx.now;
@@ -108,7 +112,7 @@ impl Core {
         }
     }
 
-    /// This node's own token is back. Nominates the best node in it, unless a leader is alive.
+    /// Handles our own token's return: nominates the best node in it, unless a leader is alive.
     fn finish_ring(&mut self, token: &RingToken) {
         if !matches!(&self.role, Role::Candidate(Candidate::Polling(poll)) if poll.id == token.poll)
         {

@@ -1,9 +1,12 @@
-//! The election timer: `election-timeout`, `suspicion`.
+//! The election timer. Implements the switches `election-timeout` and `suspicion`.
 //!
-//! A follower suspects its leader after a random time between the tolerated silence and twice that.
-//! With `suspicion=adaptive` the tolerated silence follows the observed ones: their mean plus four
-//! mean deviations, as in TCP's retransmission timer (RFC 6298). It is never below
-//! `election-timeout`, on which read leases rely, and never above `suspicion-max`.
+//! A follower suspects its leader after a random time between one and two times the *tolerated
+//! silence*, which is normally `election-timeout`. For example, with a 300 ms timeout, a follower
+//! that last heard from its leader at 1 s starts an election between 1.3 s and 1.6 s.
+//!
+//! With `suspicion=adaptive`, we estimate the tolerated silence from the gaps between the leader's
+//! messages: their mean plus four mean deviations, as in TCP's retransmission timer (RFC 6298). It
+//! is never below `election-timeout`, which read leases rely on, and never above `suspicion-max`.
 
 use std::time::Duration;
 
@@ -20,13 +23,13 @@ const FAST_FAILOVER: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct ElectionTimer {
     pub(crate) deadline: Now,
-    /// Whether this node has followed or been a leader since it started.
+    /// Whether this node has followed a leader, or been one, since it started.
     pub(crate) has_met_leader: bool,
     /// Whether the next election skips the pre-vote.
     pub(super) forces_election: bool,
-    /// The last message of a leader.
+    /// When we last heard from a leader.
     heard: Now,
-    /// False if the leader was suspected, or its connection closed, since then.
+    /// False if we have suspected the leader since `heard`, or its connection has closed.
     trusts_leader: bool,
     suspected: Option<LeaderId>,
     silences: HeartbeatGaps,
@@ -102,13 +105,13 @@ impl Core {
         }
     }
 
-    /// Whether this node leads, or has heard its leader within the tolerated silence.
+    /// Whether this node is the leader, or heard from its leader within the tolerated silence.
     pub(crate) fn hears_leader(&self) -> bool {
         self.leader_heard_within(self.tolerated_silence()).is_some()
     }
 
-    /// The leader that this node reports as alive. After half the tolerated silence it would soon
-    /// suspect the leader itself.
+    /// The leader that we report as alive, if any. We stop reporting it after half the tolerated
+    /// silence, since we would soon suspect it ourselves.
     pub(super) fn recently_heard_leader(&self) -> Option<LeaderId> {
         self.leader_heard_within(self.tolerated_silence() / 2)
     }
@@ -118,20 +121,22 @@ impl Core {
         if is_heard || self.is_leader() { self.leader_id() } else { None }
     }
 
-    /// With `reads=lease`, the future time until which this node must not vote (`leader/reads.rs`).
+    /// With `reads=lease`, when this node may vote again; `None` if it already may (see
+    /// `leader/reads.rs`).
     pub(super) fn read_lease_end(&self) -> Option<Now> {
         let end = self.timer.heard.max(self.cx.started_at) + self.cx.settings.election_timeout;
         (self.cx.settings.reads == Reads::Lease && self.cx.now < end).then_some(end)
     }
 
-    /// A leader may vote for another node, because that ends its own lease.
+    /// Whether a read lease keeps this node from voting. A leader may always vote for another node,
+    /// because that ends its own lease.
     pub(super) fn backs_read_lease(&self) -> bool {
         self.read_lease_end().is_some() && !matches!(self.role, Role::Leader(_))
     }
 }
 
-/// The silences of the current leader. A sample is the longest one in a heartbeat interval, because
-/// under load most silences are much shorter than that.
+/// Tracks the gaps between the current leader's messages. We sample only the longest gap per
+/// heartbeat interval, because under load most gaps are much shorter than that.
 #[derive(Debug, Default)]
 struct HeartbeatGaps {
     last: Option<Now>,
@@ -140,7 +145,7 @@ struct HeartbeatGaps {
     estimate: Option<GapEstimate>,
 }
 
-/// Moving averages of the samples and of their deviation, with the weights of RFC 6298.
+/// Moving averages for the samples and their deviation, weighted as in RFC 6298.
 #[derive(Clone, Copy, Debug)]
 struct GapEstimate {
     mean: Duration,

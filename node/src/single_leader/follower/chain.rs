@@ -1,8 +1,9 @@
 //! The follower's side of `topology=chain`; see `leader/chain.rs`.
 //!
-//! Relayed entries are only accepted for the leader that the node already follows, so they cannot
-//! bypass fencing or a vote. Both ends check the order of the chain, so entries never travel in a
-//! circle, even while some nodes have an outdated position.
+//! We only accept relayed entries from the leader that we already follow, so relaying can't bypass
+//! fencing or a vote. Sender and receiver both check the chain order, so entries never travel in a
+//! circle, even while some nodes have an outdated position. For example, with n1 as leader, n2 may
+//! relay to n3, but n3 never relays to n2.
 
 use super::{Follower, matches_log};
 use crate::settings::Topology;
@@ -11,7 +12,7 @@ use crate::single_leader::log::Entry;
 use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message};
 use crate::types::{EntryId, LeaderId, NodeId};
 
-/// A follower's position in the chain of one leader.
+/// A follower's position in one leader's chain.
 #[derive(Debug)]
 pub(crate) struct ChainPosition {
     leader_id: LeaderId,
@@ -21,11 +22,11 @@ pub(crate) struct ChainPosition {
     matched: u64,
 }
 
-/// The next node of the chain.
+/// The next node in the chain.
 #[derive(Clone, Copy, Debug)]
 struct Downstream {
     node: NodeId,
-    /// The last index that was relayed to it, or that it is known to have.
+    /// The last index that we relayed to the node, or that it is known to have.
     relayed: u64,
 }
 
@@ -34,7 +35,7 @@ impl ChainPosition {
         ChainPosition { leader_id, upstream: None, downstream: None, matched: 0 }
     }
 
-    /// The node from which the entries of a leader come.
+    /// The node that we get this leader's entries from.
     pub(crate) fn upstream(&self, leader_id: LeaderId) -> NodeId {
         match self.upstream {
             Some(upstream) if self.leader_id == leader_id => upstream,
@@ -49,8 +50,8 @@ impl ChainPosition {
         }
     }
 
-    /// Relays to `node`, which has the entries up to `held`. What it was already sent is not
-    /// repeated.
+    /// Starts relaying to `node`, which has the entries up to `held`. We don't resend what we
+    /// already relayed.
     fn set_downstream(&mut self, node: NodeId, held: u64) {
         let relayed = match self.downstream {
             Some(current) if current.node == node => current.relayed.max(held),
@@ -59,7 +60,8 @@ impl ChainPosition {
         self.downstream = Some(Downstream { node, relayed });
     }
 
-    /// The position in the chain of this leader. That in the chain of another is forgotten.
+    /// Returns our position in this leader's chain, discarding any position in another leader's
+    /// chain.
     fn for_leader(&mut self, leader_id: LeaderId) -> &mut Self {
         if self.leader_id != leader_id {
             *self = ChainPosition::unknown(leader_id);
@@ -68,14 +70,14 @@ impl ChainPosition {
     }
 }
 
-/// The order of the chain: by node number, starting at the leader and wrapping around.
+/// The chain order: by node number, starting at the leader and wrapping around.
 pub(crate) fn chain_order(leader: NodeId, node: NodeId) -> u16 {
     node.0.wrapping_sub(leader.0)
 }
 
 impl Follower {
-    /// In a chain the leader's heartbeats lag behind the relayed entries, so the highest match is
-    /// remembered.
+    /// In a chain, the leader's heartbeats lag behind the relayed entries, so we remember the
+    /// highest match.
     pub(super) fn extend_match(&self, cx: &mut Context, index: u64) -> u64 {
         if cx.settings.topology == Topology::Star {
             return index;
@@ -118,8 +120,8 @@ impl Follower {
         }
     }
 
-    /// Relays new entries without waiting for the disk. If they are already compacted, the leader
-    /// notices the stall.
+    /// Relays new entries without waiting for the disk. If we already compacted them, we send
+    /// nothing, and the leader notices the stall.
     pub(super) fn relay(&self, cx: &mut Context) {
         let leader_id = self.leader_id;
         if cx.chain.leader_id != leader_id {

@@ -1,32 +1,33 @@
-//! An upper bound on the age of a follower's state, for `consistency=bounded` and `lag_ms`.
+//! Computes an upper bound on how stale a follower's state is, for `consistency=bounded` and
+//! `lag_ms`.
 //!
 //! ```text
 //!   follower  receives round 7 at its own time t, and responds
-//!   leader    gets the response and starts round 8, which a majority answers
+//!   leader    gets the response and starts round 8, and a majority responds
 //!   leader    sends: round 7 is confirmed, the commit index is c
 //!   follower  has applied c, so it has every write that was acknowledged before t
 //! ```
 //!
 //! Round 8 started after t, and no other leader existed then, so c covers every write acknowledged
-//! before t. Only the follower's own clock is used, and a delayed message can only make the bound
-//! larger. A restarted process may receive a round that its predecessor answered long ago, so a
-//! confirmation names the boot id of the process that responded.
+//! before t. We use only the follower's own clock, and a delayed message can only make the bound
+//! larger. A restarted process may receive a round that its predecessor responded to long ago, so
+//! each confirmation names the responding process's boot ID.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::types::{LeaderId, Now};
 
-/// The maximum number of remembered rounds. Beyond it every second one is dropped, which only makes
-/// the bound coarser.
+/// The most rounds that we remember. Beyond that, we drop every second round, which only makes the
+/// bound coarser.
 const ROUNDS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Freshness {
     leader_id: Option<LeaderId>,
-    /// When each round of that leader first arrived, oldest first.
+    /// When each round from the current leader first arrived, oldest first.
     rounds: VecDeque<(u64, Now)>,
-    /// The pair (c, t) while c is not yet applied.
+    /// The pair (c, t) from the module comment, until we have applied c.
     pending: Option<(u64, Now)>,
     /// Every write acknowledged before this time is applied.
     complete: Option<Now>,
@@ -52,7 +53,8 @@ impl Freshness {
         self.rounds.push_back((round, now));
     }
 
-    /// The log must match the leader's up to `committed`.
+    /// Handles the leader's confirmation for `round`. Our log must match the leader's up to
+    /// `committed`.
     pub(crate) fn on_confirmed(&mut self, round: u64, committed: u64) {
         let known = self.rounds.partition_point(|(received, _)| *received <= round);
         let Some(last) = known.checked_sub(1) else { return };

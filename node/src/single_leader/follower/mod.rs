@@ -1,7 +1,12 @@
-//! The follower: it stores the leader's entries, confirms them, and applies the committed ones.
+//! The follower stores the leader's entries, confirms them, and applies them once they are
+//! committed.
 //!
-//! An entry that is already in the log is skipped, so a delayed or repeated message truncates
-//! nothing. A different entry at the same index shows that the log has diverged from there on.
+//! We skip entries that are already in the log, so a delayed or duplicate message never truncates
+//! anything. A different entry at the same index means that our log has diverged from there on.
+//!
+//! For example, suppose we hold entries 1-7 from epoch 1. Receiving entry 5 again changes nothing.
+//! But if a new leader sends its own entry 6 from epoch 2, we truncate entries 6 and 7, and append
+//! the leader's.
 
 mod chain;
 mod freshness;
@@ -20,7 +25,7 @@ use crate::types::{EntryId, LeaderId, NodeId};
 #[derive(Debug)]
 pub(crate) struct Follower {
     pub(crate) leader_id: LeaderId,
-    /// The highest round that was answered.
+    /// The highest heartbeat round that we have responded to.
     pub(crate) round: u64,
 }
 
@@ -33,7 +38,7 @@ impl Follower {
         Follower { leader_id, round: 0 }
     }
 
-    /// Handles a message in the name of the leader that this node follows.
+    /// Handles a message from our leader, sent directly or relayed.
     pub(crate) fn on_message(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         match message {
             Message::Append { round, prev, entries, committed, confirmed, .. } => {
@@ -50,10 +55,10 @@ impl Follower {
         }
     }
 
-    /// Raft's `AppendEntries`: stores the entries that follow `prev`, and responds. `round` numbers the
-    /// leader's heartbeats, and `committed` is its commit index.
+    /// Raft's `AppendEntries`: stores the entries that follow `prev`, and responds. `round` numbers
+    /// the leader's heartbeats, and `committed` is its commit index.
     ///
-    /// `confirmed` is an earlier round: after this node had answered it, a majority confirmed the leader.
+    /// `confirmed` is an earlier round: after we responded to it, a majority confirmed the leader.
     /// So `committed` covers every write that was acknowledged before that round arrived here.
     fn on_append(
         &mut self,
@@ -66,29 +71,30 @@ impl Follower {
     ) {
         cx.freshness.on_heartbeat(round, committed, cx.now);
         if !matches_log(cx, prev) {
-            // The last entry here that the leader may have too.
+            // Our last entry that the leader may also have.
             let hint = cx.log.last_not_after(prev.index.saturating_sub(1), prev.leader_id);
             return self.send_mismatch(cx, round, prev.index, hint);
         }
 
-        // There is no response if the log is full, or if the entries would replace committed ones that
-        // the settings promise to keep.
+        // We don't respond if the log is full, or if the entries would replace committed entries
+        // that the settings guarantee to keep.
         let Some(matched) = self.store(cx, prev, entries) else { return };
         if !cx.barrier.is_flushed(cx.barrier.newest()) {
             // The entries wait for the disk, but the heartbeat response need not.
             self.send_alive(cx, round);
         }
 
-        // The confirmation shows how fresh this node's data is, but only if the log has all committed
-        // entries, and if the round was answered by this process, not by one before a restart.
+        // The confirmation tells us how fresh our data is, but only if we have all committed
+        // entries, and only if this process responded to that round, rather than one from before a
+        // restart.
         if committed <= matched && confirmed.boot_id == cx.boot_id {
             cx.freshness.on_confirmed(confirmed.round, committed);
         }
         self.on_stored(cx, round, matched, committed);
     }
 
-    /// Stores the entries that follow `prev`. Returns up to which index the log is now known to
-    /// match the leader's, or `None` if the entries are refused.
+    /// Stores the entries that follow `prev`. Returns the index up to which our log is now known to
+    /// match the leader's, or `None` if we refuse the entries.
     fn store(&self, cx: &mut Context, prev: EntryId, entries: Vec<Entry>) -> Option<u64> {
         if !entries.is_empty() && cx.is_log_full() {
             return None;
@@ -99,7 +105,7 @@ impl Follower {
             let before = entry.id.index - 1;
             match cx.log.id_at(entry.id.index) {
                 Some(id) if id == entry.id && !cx.has_bug(Bug::TruncateWithoutConflict) => continue,
-                // Another entry is at this index, so the log has diverged from here on.
+                // We have a different entry at this index, so our log has diverged from here on.
                 Some(_) if cx.rejects_truncation(before, self.leader_id) => return None,
                 Some(_) => cx.truncate_after(before, self.leader_id),
                 None => {}
@@ -109,19 +115,20 @@ impl Follower {
         Some(self.extend_match(cx, last))
     }
 
-    /// Acts on a log that matches the leader's up to index `matched`: confirms these entries, relays them
-    /// to the next follower of a chain, and commits them up to `committed`, the leader's commit index.
+    /// Called once our log matches the leader's up to index `matched`. Confirms those entries,
+    /// relays them to the next follower in a chain, and commits them up to `committed`, the
+    /// leader's commit index.
     ///
-    /// The leader is told when the entries are on disk. Depending on the switch `level`, it is also told
-    /// when they are received, or applied.
+    /// We tell the leader when the entries are on disk. Depending on the `level` switch, we also
+    /// tell it when they are received or applied.
     fn on_stored(&self, cx: &mut Context, round: u64, matched: u64, committed: u64) {
         let leader_id = self.leader_id;
         if let Some(upto) = cx.log.id_at(matched) {
             if cx.settings.level == Level::Received {
                 self.respond(cx, Message::Received { leader_id, upto });
             }
-            // Both steps wait in the barrier for the next sync. If it is full, they are skipped, and a
-            // later heartbeat makes up for them.
+            // Both steps wait in the barrier for the next sync. If the barrier is full, we skip
+            // them, and catch up on a later heartbeat.
             if !cx.barrier.is_full() {
                 cx.mark_durable_after_sync(cx.log.last());
                 self.send_matched(cx, round, upto);
@@ -130,8 +137,7 @@ impl Follower {
 
         self.relay(cx);
 
-        // A bug seeded for tests, off otherwise: entries that may differ from the leader's are committed
-        // too.
+        // With the seeded bug, we also commit entries that may differ from the leader's.
         if cx.has_bug(Bug::CommitUnmatched) {
             cx.commit_as_follower(committed.min(cx.log.last_index()));
         }
@@ -151,7 +157,7 @@ impl Follower {
         cx.send_after_sync(leader_id.node, Message::Matched { leader_id, round, boot_id, upto });
     }
 
-    /// Answers each round only once.
+    /// Responds to a heartbeat, at most once per round.
     fn send_alive(&mut self, cx: &mut Context, round: u64) {
         if round > self.round {
             self.round = round;
@@ -167,7 +173,7 @@ impl Follower {
         self.respond(cx, Message::Mismatch { leader_id: self.leader_id, round, prev, hint });
     }
 
-    /// Sends a response that needs the leader's epoch on disk, but no entries.
+    /// Sends a response once the leader's epoch is on our disk, without waiting for any entries.
     fn respond(&self, cx: &mut Context, message: Message) {
         if cx.barrier.is_flushed(cx.hard_token) {
             cx.send(self.leader_id.node, message);

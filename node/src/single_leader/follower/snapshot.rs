@@ -1,6 +1,12 @@
-//! A snapshot from the leader is received in chunks, decoded, saved, and then replaces the log.
+//! Receives a snapshot from the leader in chunks, then decodes it, saves it, and replaces the log
+//! with it.
 //!
-//! The last three steps are asynchronous, so the node may have another role when they finish.
+//! For example, suppose our log ends at entry 100, but the leader has compacted up to 5,000. It
+//! sends us a snapshot, and we acknowledge each chunk. Once the snapshot is installed, we confirm
+//! its last entry, and normal replication resumes from there.
+//!
+//! Decoding and saving are asynchronous, so the node may have changed roles by the time it can
+//! install the snapshot.
 
 use std::sync::Arc;
 
@@ -24,8 +30,8 @@ impl Follower {
         }
 
         if !needs_snapshot(cx, last, replaces) {
-            // The leader then either resumes after this node's commit index, or reports that it
-            // never had that entry.
+            // The leader will then either resume after our commit index, or report that it never
+            // had that entry.
             cx.snapshots.incoming = None;
             let Some(hint) = cx.log.id_at(cx.committed) else { return };
             return self.send_mismatch(cx, round, last.index, hint);
@@ -36,7 +42,8 @@ impl Follower {
         }
     }
 
-    /// Adds a chunk to the incoming snapshot and acknowledges it. A complete snapshot is decoded.
+    /// Adds a chunk to the incoming snapshot and acknowledges it. Starts decoding once the snapshot
+    /// is complete.
     fn store_chunk(&mut self, cx: &mut Context, message: SnapshotChunk) {
         let SnapshotChunk { leader_id, round, last, replaces, size, offset, chunk } = message;
         let id = ImageId { leader_id, last, size };
@@ -60,21 +67,22 @@ impl Follower {
     }
 }
 
-/// `None` if the chunks are damaged, or if their snapshot does not end with `last`.
+/// Decodes a snapshot. Returns `None` if the chunks are damaged, or if the snapshot doesn't end at
+/// `last`.
 fn decode_chunks(chunks: &[SharedBytes], last: EntryId) -> Option<Arc<Snapshot>> {
     let image = chunks.iter().map(|chunk| &*chunk.0).collect::<Vec<_>>().concat();
     Snapshot::decode(&image).ok().filter(|snapshot| snapshot.last == last).map(Arc::new)
 }
 
 impl Context {
-    /// Saves a received snapshot that a job has decoded; `None` if it was damaged.
+    /// Saves a received snapshot once a job has decoded it. `snapshot` is `None` if it was damaged.
     pub(crate) fn on_decoded(&mut self, last: EntryId, snapshot: Option<Arc<Snapshot>>) {
         let decoding = match &mut self.snapshots.incoming {
             Some(incoming) if incoming.id.last == last => incoming.decoding.take(),
             _ => None,
         };
         let Some(replaces) = decoding else {
-            // Another snapshot is being received by now.
+            // We have since started receiving a different snapshot.
             return self.free(snapshot);
         };
 
@@ -90,22 +98,22 @@ impl Context {
 }
 
 impl Core {
-    /// Handles a received snapshot that has reached the disk. It replaces the log if it is still
-    /// needed.
+    /// Handles a received snapshot once it is on disk: replaces the log with it, if we still need
+    /// it.
     pub(crate) fn install_snapshot(&mut self, Received { snapshot, replaces }: Received) {
         let is_leader = self.is_leader();
         let cx = &mut self.cx;
         let last = snapshot.last;
         cx.snapshots.incoming = None;
 
-        // If the log has caught up meanwhile, the snapshot serves like one that this node took.
+        // If our log caught up in the meantime, we treat the snapshot like one of our own.
         if cx.log.contains(last) && last.index <= cx.committed {
             cx.snapshots.newest = snapshot;
             return;
         }
 
-        // A snapshot that is not installed must not stay on disk, where it would count after a
-        // crash.
+        // If we don't install the snapshot, we must overwrite it on disk, or recovery would use it
+        // after a crash.
         let shared = last_shared(last, replaces);
         if is_leader
             || cx.log.contains(last)

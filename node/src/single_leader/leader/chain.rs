@@ -3,9 +3,13 @@
 //! The leader sends entries to one follower, which relays them to the next. Heartbeats and
 //! responses still travel directly, so commits, leases and the in-sync set work as in a star.
 //!
-//! The chain follows the node numbers, starting after the leader. It leaves out followers that are
-//! silent, far behind, or not replicating; the leader serves those itself. A follower that gets no
-//! entries from its parent is also served by the leader for a while. Parents never retransmit.
+//! The chain follows the node numbers, starting after the leader. For example, if n2 leads four
+//! nodes, entries flow from n2 to n3, n4 and then n1. If n4 stops responding, n3 relays straight to
+//! n1.
+//!
+//! The leader serves a follower directly if that follower isn't responding, is far behind, or isn't
+//! in replicate mode. It also does so for a while if a follower gets no entries from its parent,
+//! since parents never retransmit.
 
 use std::time::Duration;
 
@@ -16,7 +20,7 @@ use crate::single_leader::follower::chain_order;
 use crate::single_leader::message::{APPEND_ENTRIES_MAX, Message};
 use crate::types::{EntryId, NodeId};
 
-/// After this many heartbeats, a bypassed follower is put into the chain again.
+/// After this many heartbeats, a bypassed follower may rejoin the chain.
 const RETRY_HEARTBEATS: u32 = 20;
 
 impl Leader {
@@ -39,8 +43,9 @@ impl Leader {
         }
     }
 
-    /// Links the followers that keep up into a chain, in `order`: each gets its entries from its parent,
-    /// the one before it. The leader itself serves the head of the chain and the followers outside it.
+    /// Links the followers that keep up into a chain, in `order`. Each one gets its entries from
+    /// its parent, the follower before it. The leader directly serves the first follower, and any
+    /// that are left out.
     fn assign_parents(&mut self, cx: &Context, order: &[NodeId], heartbeat: Duration) {
         let timeout = CHAIN_TIMEOUT_HEARTBEATS * heartbeat;
         let mut tail = None;
@@ -51,7 +56,8 @@ impl Leader {
             let progress = self.progress(node);
             let stalled = progress.track_stall(cx.log.last_index(), cx.now);
             if has_parent_left {
-                // An earlier parent has just left the chain, so this node may have had nothing relayed to it.
+                // An upstream node just left the chain, so it may not be this node's fault that it
+                // got nothing.
                 progress.reset_stall();
             } else if progress.parent().is_some() && stalled.is_some_and(|time| time >= timeout) {
                 progress.bypass_until(cx.now + RETRY_HEARTBEATS * heartbeat);
@@ -67,7 +73,7 @@ impl Leader {
         }
     }
 
-    /// The follower to which `node` relays, and the last entry that this follower is known to have.
+    /// The follower that `node` relays to, and the last entry that this follower is known to have.
     fn downstream_of(&self, cx: &Context, node: NodeId) -> Option<(NodeId, EntryId)> {
         let (child, progress) =
             self.followers().find(|(_, progress)| progress.parent() == Some(node))?;
@@ -76,8 +82,8 @@ impl Leader {
     }
 }
 
-/// Whether a follower replicates, lacks at most one message of entries, was heard within `timeout`,
-/// and is not bypassed.
+/// Whether a follower is in replicate mode, is at most one message behind, responded within
+/// `timeout`, and isn't bypassed.
 fn belongs_in_chain(cx: &Context, progress: &Progress, timeout: Duration) -> bool {
     progress.is_replicating()
         && progress.matched() > 0

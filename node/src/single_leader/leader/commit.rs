@@ -1,15 +1,20 @@
-//! When a write is committed and when it is acknowledged: `replication`, `level`, `wait-point`.
+//! Decides when a write is committed, and when it is acknowledged. Implements the switches
+//! `replication`, `level` and `wait-point`.
 //!
-//! Reads see committed entries, and clients get a response for acknowledged ones. The two indices
-//! differ with `wait-point=after-commit`, where a write is visible before followers confirm it, and
-//! with `level=applied`, because followers apply only what is already committed.
+//! For example, with `replication=quorum`, suppose the leader has synced entry 9, and its two
+//! followers have confirmed 7 and 4. A majority then has entry 7, so we commit and acknowledge up
+//! to there.
 //!
-//! **Semi-sync.** If no confirmation arrives within `fallback`, the leader acknowledges from its
-//! own disk. It waits again once enough followers hold all that it has acknowledged (MySQL manual,
-//! "Semisynchronous Replication").
+//! Reads see committed entries, while writers get their response once their entry is acknowledged.
+//! The two indices differ with `wait-point=after-commit`, where a write is visible before followers
+//! confirm it, and with `level=applied`, because followers only apply what is already committed.
 //!
-//! **In-sync replicas.** A follower is in sync while it has held, within `replica-lag`, all that
-//! the leader held at some time (Kafka's `replica.lag.time.max.ms`). Kafka stores the set in its
+//! **Semi-sync.** If no confirmation arrives within `fallback`, the leader acknowledges writes once
+//! they are on its own disk. It goes back to waiting when enough followers have caught up with
+//! everything that it acknowledged (MySQL manual, "Semisynchronous Replication").
+//!
+//! **In-sync replicas.** A follower is in sync if it has everything that the leader had at some
+//! point in the last `replica-lag` (Kafka's `replica.lag.time.max.ms`). Kafka stores the set in its
 //! controller. Here only the leader knows it, and elections use a larger quorum instead.
 
 use super::writes::AppliedWrite;
@@ -22,7 +27,7 @@ use crate::single_leader::log::AppliedEntry;
 use crate::types::{NodeId, Now};
 
 impl Leader {
-    /// Must be called whenever the leader's disk or a follower has confirmed something.
+    /// Must be called whenever the leader's disk or a follower confirms something.
     pub(crate) fn on_progress(&mut self, cx: &mut Context) {
         self.admit_disks(cx);
         self.promote_learner(cx);
@@ -57,9 +62,9 @@ impl Leader {
         self.answer_acknowledged_writes(cx);
     }
 
-    /// Whether confirmations suffice to commit the entry at an index. A later leader can still
-    /// replace an entry of an earlier epoch that a majority holds (Raft paper, section 5.4.2 and
-    /// figure 8).
+    /// Whether confirmations are enough to commit the entry at `index`. They aren't for an entry
+    /// from an earlier epoch, which a later leader can replace even if a majority holds it (Raft
+    /// paper, section 5.4.2 and figure 8).
     fn may_commit(&self, cx: &Context, index: u64) -> bool {
         !commits_own_epoch(cx) || self.has_created(cx, index)
     }
@@ -81,7 +86,7 @@ impl Leader {
         cx.log.id_at(index).is_some_and(|id| id.leader_id == self.id)
     }
 
-    /// Commits up to `index`. A leader applies at once, regardless of `apply-delay`.
+    /// Commits up to `index`. A leader applies entries immediately, regardless of `apply-delay`.
     fn commit(&mut self, cx: &mut Context, index: u64) {
         cx.raise_commit_index(index);
         while cx.state.applied() < cx.committed {
@@ -94,7 +99,7 @@ impl Leader {
         }
     }
 
-    /// The last index that all the nodes have confirmed for which `replication` waits.
+    /// The highest index confirmed by all the nodes that the `replication` setting requires.
     fn confirmed_index(&self, cx: &Context, level: Level) -> u64 {
         let own = cx.durable;
         let followers = self.followers();
@@ -143,8 +148,8 @@ impl Leader {
             self.degraded = true;
             cx.counters.fallbacks += 1;
             cx.report(Event::Degraded);
-            // Not `on_progress`: the waiting writes must be acknowledged before the followers are
-            // compared with the acknowledged index.
+            // Don't call `on_progress` here: we must acknowledge the waiting writes before
+            // comparing the followers with the acknowledged index.
             self.advance(cx);
         }
     }
@@ -159,8 +164,8 @@ impl Leader {
             return;
         }
 
-        // A follower applies only committed entries, and nothing is committed while the set is too
-        // small. So it must be able to rejoin with entries that it has not applied.
+        // A follower applies only committed entries, and nothing commits while the set is too
+        // small. So a follower must be able to rejoin before it has applied its entries.
         let level = match cx.settings.level {
             Level::Applied => Level::Durable,
             level => level,

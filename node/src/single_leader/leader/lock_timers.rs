@@ -1,7 +1,8 @@
-//! When the locks of clients (`state/lock.rs`) expire.
+//! Expiry timers for client locks (`state/lock.rs`).
 //!
-//! Only the leader measures time, from the moment at which it applied a grant or renewal. It
-//! proposes an expiry as an ordinary entry. A lock can therefore expire late, but never early.
+//! Only the leader measures time, starting when it applies a grant or renewal. It proposes the
+//! expiry as an ordinary log entry. A lock can therefore expire late, but never early. For example,
+//! if the leader crashes 4 s into a 5 s lock, the new leader starts over with the full 5 s.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,13 +13,13 @@ use crate::types::Now;
 #[derive(Debug, Default)]
 pub(crate) struct LockTimers {
     by_name: BTreeMap<Arc<str>, LockTimer>,
-    /// The locks whose expiry is not yet proposed.
+    /// The locks whose expiry we haven't proposed yet.
     by_expiry: BTreeSet<(Now, Arc<str>)>,
 }
 
 #[derive(Debug)]
 struct LockTimer {
-    /// The index of the lock's last renewal.
+    /// The log index where the lock was last renewed.
     renewed: u64,
     expiry: Now,
 }
@@ -31,7 +32,7 @@ impl LockTimers {
         timers
     }
 
-    /// Restarts the timer of a lock that was renewed, or removes that of a free lock.
+    /// Restarts a lock's timer if the lock was renewed, or removes the timer if the lock is free.
     pub(crate) fn update(&mut self, name: &Arc<str>, lock: Option<&Lock>, now: Now) {
         let known_renewal = self.by_name.get(name).map(|timer| timer.renewed);
         if known_renewal == lock.map(|lock| lock.renewed) {
@@ -52,7 +53,7 @@ impl LockTimers {
         self.by_expiry.first().map(|(expiry, _)| *expiry)
     }
 
-    /// Returns the command that ends an expired lock, once for each.
+    /// Returns the `Expire` command for the next expired lock. Each lock is returned only once.
     pub(crate) fn take_expired(&mut self, now: Now) -> Option<LockCommand> {
         if self.next_expiry()? > now {
             return None;

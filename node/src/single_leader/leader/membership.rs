@@ -1,4 +1,7 @@
-//! The leader's side of membership: changes of the configuration, and the admission of new disks.
+//! The leader's side of membership: configuration changes, and admitting new disks.
+//!
+//! For example, to add n4, we first append a configuration with n4 as a learner. Once n4 has caught
+//! up and its disk is admitted, we append a second configuration that makes it a voter.
 //!
 //! `membership/mod.rs` and `membership/disk.rs` explain the rules and why they are safe.
 
@@ -13,8 +16,8 @@ use crate::single_leader::routing::Caller;
 use crate::state::{Command, Configuration, MEMBERS_MAX, Member};
 use crate::types::{NodeId, Now};
 
-/// A learner becomes a voter when it lacks at most this many entries. That is tens of milliseconds
-/// of writes, for which the new majority may have to wait.
+/// A learner becomes a voter once it is at most this many entries behind. That is tens of
+/// milliseconds' worth of writes, which the new majority may have to wait for.
 const LEARNER_LAG_MAX: u64 = 1024;
 
 impl Leader {
@@ -33,7 +36,7 @@ impl Leader {
         }
     }
 
-    /// The configuration after a change, or the reason why the change is not possible now.
+    /// Returns the configuration after a change, or the reason why the change isn't possible now.
     fn next_configuration(
         &self,
         cx: &Context,
@@ -53,7 +56,7 @@ impl Leader {
             return Err(busy(format!("{learner} is being added and has not caught up")));
         }
 
-        // A bug seeded for tests, off otherwise: the remaining checks are skipped.
+        // With the seeded bug, we skip the remaining checks.
         if cx.has_bug(Bug::ChangeTwiceAtOnce) {
             return Ok(next);
         }
@@ -65,7 +68,7 @@ impl Leader {
             )));
         }
 
-        // If there is a learner, it is the node that is removed, and the majority does not change.
+        // If there is a learner, that is the node being removed, so the majority doesn't change.
         if let Some(voter) = removed
             && learner.is_none()
         {
@@ -74,7 +77,7 @@ impl Leader {
         Ok(next)
     }
 
-    /// Refuses to remove a voter unless a majority of the remaining ones responds.
+    /// Refuses to remove a voter unless a majority of the remaining voters is responding.
     fn check_remaining_majority(
         &self,
         cx: &Context,
@@ -92,21 +95,23 @@ impl Leader {
         Ok(())
     }
 
-    /// Whether a majority has the current configuration and an entry of this leader on disk.
+    /// Whether a majority has both the current configuration and one of this leader's entries on
+    /// disk.
     fn may_change_members(&self, cx: &Context) -> bool {
         let index = self.majority_value(cx, cx.durable, Progress::matched);
         let has_own_entry = self.has_created(cx, index) || cx.has_bug(Bug::ChangeBeforeOwnCommit);
         index >= cx.membership.id().index && has_own_entry
     }
 
-    /// A node that has never responded to this leader does not count. It may have lost its disk,
-    /// and then no majority would be left to undo the change.
+    /// Counts the responsive voters in `next`. A node that never responded to this leader doesn't
+    /// count: it may have lost its disk, and then no majority would be left to undo the change.
     fn responsive_voters(&self, cx: &Context, next: &Configuration) -> usize {
         let since = cx.now.saturating_sub(cx.settings.election_timeout_max());
         next.voters().filter(|node| self.is_responsive(*node, since)).count()
     }
 
-    /// Whether a node is this leader, or a follower that counts and has responded since that time.
+    /// Whether `node` is this leader, or a follower whose confirmations count and that has
+    /// responded since `since`.
     fn is_responsive(&self, node: NodeId, since: Now) -> bool {
         match self.followers.get(&node) {
             Some(progress) => {
@@ -168,7 +173,8 @@ impl Leader {
         }
     }
 
-    /// Admits each new disk whose marker is on that disk and on a majority of the others.
+    /// Admits each new disk once its marker entry is on that disk, and on a majority not counting
+    /// it.
     pub(super) fn admit_disks(&mut self, cx: &mut Context) {
         if self.followers.values().all(|progress| progress.marker().is_none()) {
             return;
@@ -201,7 +207,8 @@ impl Leader {
     }
 }
 
-/// Applies a change to the current configuration. Fails if the result is never allowed.
+/// Applies a change to the current configuration. Fails if the change is invalid, so that retrying
+/// won't help.
 fn changed_configuration(
     cx: &Context,
     change: ConfigurationChange,
@@ -223,7 +230,7 @@ fn changed_configuration(
         return Err(refused(format!("expected at most {MEMBERS_MAX} members")));
     }
 
-    // An added node counts as the voter that it will become.
+    // We count an added node as a voter, since it will become one.
     let voters: Vec<u16> = match change {
         ConfigurationChange::Add { .. } => next.members().map(|(node, _)| node.0).collect(),
         ConfigurationChange::Remove { .. } => next.voters().map(|node| node.0).collect(),
@@ -237,7 +244,7 @@ fn refused(why: String) -> Failure {
     Failure::definite(FailureKind::ConfigurationRefused, why)
 }
 
-/// The failure of a change that must wait for an earlier one.
+/// The error for a change that must wait for an earlier one.
 fn busy(why: String) -> Failure {
     Failure::definite(FailureKind::ChangeInProgress, format!("{why}; help: ask again later"))
 }

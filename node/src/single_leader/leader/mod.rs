@@ -1,7 +1,11 @@
-//! The leader: its state, its timers, and how requests enter the log.
+//! The leader's state and timers, and how requests enter the log.
 //!
-//! A [`Leader`] lives for one epoch. Its methods cannot change the role; those that want to step
-//! down tell their caller.
+//! For example, `propose` appends a client's put to the log. When the batch ends, we send the entry
+//! to the followers (`replicate.rs`) and to our own disk. Once enough nodes confirm it, `commit.rs`
+//! applies it and responds to the client.
+//!
+//! A [`Leader`] lives for one epoch. Its methods can't change the node's role, so to step down they
+//! tell their caller.
 
 mod chain;
 mod commit;
@@ -31,38 +35,40 @@ use lock_timers::LockTimers;
 use reads::WaitingReads;
 use writes::WaitingWrites;
 
-/// How often the requests of clients that have timed out are removed.
+/// How often we drop requests whose clients have timed out.
 const EXPIRE_EVERY: Duration = Duration::from_millis(100);
 
-/// `demote=never` is a timer like any other.
+/// We implement `demote=never` as an ordinary timer with this delay.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 #[derive(Debug)]
 pub(crate) struct Leader {
     pub(crate) id: LeaderId,
-    /// Reads wait until this index is committed: the leader's first entry or, without
-    /// `commit-own-epoch`, the last entry of earlier leaders.
+    /// Reads wait until this index is committed. It is our own first entry or, without
+    /// `commit-own-epoch`, the last entry from earlier leaders.
     epoch_start: u64,
-    /// All other members.
+    /// The replication progress for every other member.
     followers: BTreeMap<NodeId, Progress>,
     pub(crate) reads: WaitingReads,
     writes: WaitingWrites,
     locks: LockTimers,
 
-    /// The number of the last heartbeat round.
+    /// The latest heartbeat round's number.
     pub(crate) round: u64,
-    /// A round that awaits a majority, and its start. Responses to later rounds confirm it too.
+    /// A round that is waiting for a majority, and when it started. Responses to later rounds
+    /// confirm it too.
     unconfirmed_round: Option<(u64, Now)>,
-    /// The start of the last round that a majority has answered. No other leader existed then.
+    /// When the last majority-confirmed round started. No other leader existed at that time.
     confirmed_at: Option<Now>,
 
     /// Writes up to this index may be acknowledged.
     acknowledged: u64,
     /// The commit index in the last heartbeat.
     announced_commit: u64,
-    /// The last index for which the leader awaits its own disk.
+    /// The last index that we asked our own disk to sync.
     sync_requested: u64,
-    /// The start of the semi-sync timeout. Progress resets it; pauses of this process do not count.
+    /// When the semi-sync timeout started. Progress resets it, and time during which this process
+    /// was paused doesn't count.
     waiting_since: Option<Now>,
     /// Whether semi-synchronous replication has fallen back to asynchronous.
     degraded: bool,
@@ -70,14 +76,14 @@ pub(crate) struct Leader {
     heartbeat_at: Now,
     arrange_chain_at: Now,
     expire_at: Now,
-    /// Set when a later leader was heard and `demote` delays stepping down.
+    /// When to step down, if we heard from a later leader and `demote` delays stepping down.
     demote_at: Option<Now>,
 }
 
 impl Leader {
     /// Takes over as leader `id`, and records that in the hard state.
     pub(crate) fn new(cx: &mut Context, id: LeaderId) -> Self {
-        // Applies the committed entries or, with `promote-by=applied`, drops all that are not applied.
+        // Applies the committed entries or, with `promote-by=applied`, drops all unapplied entries.
         cx.prepare_log_for_leading(id);
         cx.write_hard(cx.hard.recognize(id));
         cx.counters.elections_won += 1;
@@ -85,7 +91,7 @@ impl Leader {
 
         let last = cx.log.last_index();
         let now = cx.now;
-        // Each follower is assumed to have the whole log, until it reports a mismatch.
+        // We assume that each follower has our whole log, until it reports a mismatch.
         let progress = |node| Progress::up_to_date(last + 1, now, cx.membership.is_voter(node));
 
         Leader {
@@ -134,7 +140,7 @@ impl Leader {
         }
     }
 
-    /// Whether this leader keeps leading although it has heard a later one.
+    /// Whether this leader stays in office despite hearing from a later one.
     pub(crate) fn defies(&mut self, cx: &mut Context, later: LeaderId) -> bool {
         let delay = match cx.settings.demote {
             Demote::OnContact => return false,
@@ -152,14 +158,16 @@ impl Leader {
         self.demote_at.is_some()
     }
 
-    /// Sends one message per follower and starts one round for all reads of the batch.
+    /// Ends a batch: sends new entries to each follower, and starts one heartbeat round for all the
+    /// batch's reads.
     pub(crate) fn finish_batch(&mut self, cx: &mut Context) {
         self.expire_requests(cx.now);
 
         if self.reads_need_a_round(cx) {
             self.heartbeat(cx);
         }
-        // Followers learn of a commit with the next message, and these writes wait for that.
+        // These writes wait for followers to apply them, and followers only learn about a commit
+        // from our next message.
         let awaits_apply = cx.settings.level == Level::Applied && self.writes.answer_bytes() > 0;
         if awaits_apply && self.announced_commit < cx.committed {
             self.heartbeat(cx);
@@ -178,7 +186,7 @@ impl Leader {
         self.serve_reads_without_round(cx);
     }
 
-    /// Forgets the requests of clients that have timed out, at most once per [`EXPIRE_EVERY`].
+    /// Drops requests whose clients have timed out, at most once per [`EXPIRE_EVERY`].
     fn expire_requests(&mut self, now: Now) {
         if now >= self.expire_at {
             self.expire_at = now + EXPIRE_EVERY;
@@ -203,16 +211,16 @@ impl Leader {
         others.into_iter().flatten().fold(self.heartbeat_at, Now::min)
     }
 
-    /// Runs the timers. An error is the reason why the leader must step down.
+    /// Runs the timers. If the leader must step down, returns the reason as an error.
     pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), &'static str> {
         let now = cx.now;
-        // It has heard a later leader, and the delay of the switch `demote` is over.
+        // We heard from a later leader, and the `demote` delay is over.
         if self.demote_at.is_some_and(|at| now >= at) {
             return Err("steps down for a later leader");
         }
 
-        // A heartbeat that is long overdue shows that this process was paused. The responses of its
-        // followers then wait in its sockets, so the pause must not count toward any timeout on them.
+        // A long-overdue heartbeat means that this process was paused. The followers' responses are
+        // then still waiting in our sockets, so we must not count the pause against them.
         let grace = 2 * cx.settings.heartbeat;
         let was_paused = now.saturating_sub(self.heartbeat_at) > grace;
         if was_paused {
@@ -221,7 +229,7 @@ impl Leader {
         // Semi-synchronous replication becomes asynchronous if a write has waited too long for followers.
         self.check_fallback(cx);
 
-        // The lock of a client expires through a log entry, so that all nodes agree on it.
+        // Client locks expire through a log entry, so that all nodes agree on the expiry.
         while let Some(expiry) = self.locks.take_expired(now) {
             self.append(cx, &Command::Lock(expiry).into());
         }
@@ -242,8 +250,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Takes a pause of this process, from the overdue heartbeat until `now`, out of the timeout after
-    /// which replication falls back to asynchronous.
+    /// Extends the semi-sync timeout by the time that this process was paused, from the overdue
+    /// heartbeat until `now`.
     fn postpone_fallback(&mut self, now: Now) {
         if let Some(since) = &mut self.waiting_since {
             let pause = now.saturating_sub(self.heartbeat_at.max(*since));
@@ -251,8 +259,8 @@ impl Leader {
         }
     }
 
-    /// Gives the followers `grace` from now before they count as silent or as lagging. For that, each is
-    /// treated as heard and caught up so recently that those timeouts cannot expire sooner.
+    /// Gives the followers `grace` from now before they count as unresponsive or lagging. We do
+    /// that by pretending that each one responded and caught up just recently enough.
     fn excuse_followers(&mut self, cx: &Context, grace: Duration) {
         let heard = (cx.now + grace).saturating_sub(cx.settings.election_timeout_max());
         let caught_up = cx.now.saturating_sub(cx.settings.replica_lag.saturating_sub(grace));
@@ -309,13 +317,13 @@ impl Leader {
         {
             write.token = None;
         }
-        // Depending on `log-format`, a statement such as `set k = now()` is evaluated here, once for all
-        // nodes.
+        // Depending on `log-format`, we evaluate a statement such as `set k = now()` here, once for
+        // all nodes.
         change.command = in_log_format(cx, change.command);
 
         let id = self.append(cx, &change);
-        // A bug seeded for tests, off otherwise: the answer to a compare-and-set is computed now, not
-        // when its entry is applied.
+        // With the seeded bug, we compute a compare-and-set's result now, rather than when its
+        // entry is applied.
         if cx.has_bug(Bug::CompareBeforeReplication) {
             cx.answer_early(id, &change);
         }
@@ -339,7 +347,7 @@ impl Leader {
         self.followers.get_mut(&node).expect("a leader tracks every other member")
     }
 
-    /// The highest value that a majority of the voters has reached.
+    /// The highest value that a majority of voters has reached.
     fn majority_value(&self, cx: &Context, own: u64, value: impl Fn(&Progress) -> u64) -> u64 {
         let own = if cx.membership.is_voter(cx.me) { own } else { 0 };
         let followers = self.followers.values().filter(|progress| progress.counts()).map(value);
@@ -352,14 +360,15 @@ impl Leader {
     }
 }
 
-/// Counted from 1; 0 if there are fewer values.
+/// Returns the `n`th highest value, counting from 1, or 0 if there are fewer values.
 fn nth_highest(n: usize, values: impl Iterator<Item = u64>) -> u64 {
     let mut values: Vec<u64> = values.collect();
     values.sort_unstable_by(|a, b| b.cmp(a));
     values.get(n.saturating_sub(1)).copied().unwrap_or(0)
 }
 
-/// Every node evaluates a statement for itself; a row is evaluated once, here.
+/// Converts a statement as `log-format` requires. Every node evaluates a statement for itself, but
+/// a row is evaluated only once, here.
 fn in_log_format(cx: &mut Context, command: Command) -> Command {
     let Command::Statement(statement) = command else { return command };
     let as_row = match cx.settings.log_format {

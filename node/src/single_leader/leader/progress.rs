@@ -1,8 +1,12 @@
-//! The leader's view of one follower, and the only transitions that change it.
+//! The leader's view of one follower. It changes only through the transitions in this file.
 //!
-//! As in etcd's `tracker.Progress`, a follower is in one of three modes. While it is *probed*, the
-//! leader looks for the last entry that both logs share and sends no entries. While it
-//! *replicates*, entries are sent ahead of its responses. During a *transfer* it gets a snapshot.
+//! As in etcd's `tracker.Progress`, a follower is in one of three modes. In *probe* mode, the
+//! leader sends no entries, and looks for the last entry that both logs share. In *replicate* mode,
+//! it sends entries without waiting for responses. In *transfer* mode, it sends a snapshot.
+//!
+//! For example, a follower rejects entry 21, and hints that its log ends at 15. We probe at 15, the
+//! follower confirms a match, and we replicate from 16 on. Had we already compacted entry 16, we
+//! would transfer a snapshot instead.
 
 use std::time::Duration;
 
@@ -17,7 +21,8 @@ pub(crate) struct Progress {
     mode: Mode,
     /// The next index to send.
     next: u64,
-    /// The last indices known to be on the follower's disk, in its memory, and applied.
+    /// The last index known to be on the follower's disk. `received` and `applied` are the last
+    /// ones in its memory and in its state.
     matched: u64,
     received: u64,
     applied: u64,
@@ -25,39 +30,41 @@ pub(crate) struct Progress {
     heard: Now,
     /// The highest round in any response.
     round: u64,
-    /// The last round that the follower answered without a mismatch.
+    /// The last round that the follower responded to without a mismatch.
     answered: RoundId,
-    /// `answered` at the start of the round that awaits a majority.
+    /// The value of `answered` when the currently unconfirmed round started.
     answered_before_round: RoundId,
-    /// `answered` at the start of the last round that a majority confirmed.
+    /// The value of `answered` when the last majority-confirmed round started.
     confirmed_round: RoundId,
 
     in_sync: bool,
     target: LagTarget,
-    /// The time at which the last target that the follower reached was set.
+    /// The follower has everything that the leader had at this time: the `set_at` of the last
+    /// target that it reached.
     caught_up: Now,
 
     /// Whether the configuration gives the node a vote.
     voter: bool,
-    /// The disk of its last response.
+    /// The disk that the follower's last response came from.
     disk: Option<Disk>,
-    /// Whether this leader has seen the disk change. If so, the follower's claim to be a voter may
-    /// be a delayed message from the old disk.
+    /// Whether this leader has seen the follower's disk change. If so, the follower's claim to be a
+    /// voter may be a delayed message from the old disk.
     disk_replaced: bool,
-    /// The index of the marker entry, while a new disk waits to be admitted.
+    /// The marker entry's index, while a new disk waits to be admitted.
     marker: Option<u64>,
 
     /// The follower that relays entries to this one; `None` if the leader sends them.
     parent: Option<NodeId>,
     /// `matched` when the chain was last arranged.
     matched_before: u64,
-    /// Since when the follower lacks entries and has received none.
+    /// Since when the follower has been missing entries without receiving any.
     stalled_since: Option<Now>,
-    /// Until then the follower stays out of the chain.
+    /// The follower stays out of the chain until this time.
     bypassed_until: Now,
 }
 
-/// The leader's last index at some time, which the follower must reach next.
+/// The index that the follower must reach next to stay in sync: the leader's last index at time
+/// `set_at`.
 #[derive(Clone, Debug)]
 struct LagTarget {
     index: u64,
@@ -76,7 +83,7 @@ enum Mode {
 pub(crate) struct Transfer {
     pub(crate) last: EntryId,
     pub(crate) replaces: Option<EntryId>,
-    /// Empty while it is being encoded.
+    /// The encoded snapshot; empty while it is still being encoded.
     pub(crate) image: SharedBytes,
     /// The number of bytes that the follower has.
     pub(crate) acked: u64,
@@ -97,7 +104,7 @@ pub(crate) enum DiskChange {
     None,
     /// The leader must append the marker.
     New,
-    /// The disk was admitted and does not know it yet.
+    /// The disk was admitted, but the follower doesn't know that yet.
     UnawareOfAdmission,
 }
 
@@ -106,28 +113,28 @@ pub(crate) enum MatchOutcome {
     Ignored,
     StillInTransfer,
     Advanced,
-    /// The follower replicates again, after a probe or after this transfer.
+    /// The follower is back in replicate mode, after a probe or after the given transfer.
     Resumed(Option<Transfer>),
 }
 
 /// The result of [`Progress::on_mismatch`].
 pub(crate) struct Rewind {
     pub(crate) lost: Option<LostEntries>,
-    /// A committed entry of the follower that this leader never had.
+    /// An entry that the follower has committed, but that this leader never had.
     pub(crate) diverged: Option<EntryId>,
     pub(crate) needs_snapshot: bool,
 }
 
-/// A follower has lost entries that it had confirmed.
+/// Reports that a follower lost entries that it had confirmed.
 pub(crate) struct LostEntries {
-    /// The last index that it had confirmed.
+    /// The last index that the follower had confirmed.
     pub(crate) confirmed: u64,
-    /// The last index that it can still have.
+    /// The last index that the follower may still have.
     pub(crate) left: u64,
 }
 
 impl Progress {
-    /// A follower that certainly lacks the entries from `next` on.
+    /// A follower that definitely lacks the entries from `next` on.
     pub(crate) fn probing(next: u64, now: Now, voter: bool) -> Self {
         Progress {
             mode: Mode::Probe,
@@ -173,7 +180,8 @@ impl Progress {
         matches!(self.mode, Mode::Replicate)
     }
 
-    /// The last index that the follower has confirmed at a level; 0 if it does not count.
+    /// The last index that the follower has confirmed at `level`; 0 if its confirmations don't
+    /// count.
     pub(crate) fn confirmed(&self, level: Level) -> u64 {
         match level {
             _ if !self.counts() => 0,
@@ -187,16 +195,17 @@ impl Progress {
         self.next += entries;
     }
 
-    /// The follower has the leader's log on disk up to an entry.
+    /// Handles a follower's confirmation that it has our log on disk up to entry `upto`.
     pub(crate) fn on_matched(&mut self, log: &Log, upto: EntryId) -> MatchOutcome {
         let snapshot = self.transfer().map(|transfer| transfer.last);
-        // An index alone would not show that the response is about this leader's entry.
+        // Compare the whole ID: an index alone wouldn't show that the response is about our entry.
         if !log.contains(upto) && snapshot != Some(upto) {
             return MatchOutcome::Ignored;
         }
         self.matched = self.matched.max(upto.index);
 
-        // The follower needs the snapshot until it has reached its end, or the start of the log.
+        // The follower needs the snapshot until its log reaches either the snapshot's end or our
+        // log's start.
         if snapshot.is_some_and(|last| upto.index < log.base().index.min(last.index)) {
             return MatchOutcome::StillInTransfer;
         }
@@ -221,12 +230,13 @@ impl Progress {
         self.applied = self.applied.max(index);
     }
 
-    /// Handles a follower that has refused entries, because it lacks the one before them, at index `prev`.
-    /// Chooses the index from which the leader tries again, and returns whether a snapshot is needed
-    /// instead. Returns `None` if the response is outdated.
+    /// Handles a follower that refused entries because it lacks the preceding one, at index `prev`.
+    /// Chooses where to retry from, and returns whether a snapshot is needed instead. Returns
+    /// `None` if the response is outdated.
     ///
-    /// `round` is the heartbeat that the follower answers. `hint` is its last entry that the leader may
-    /// have too; a hint at or after `prev` means that it has compacted all earlier entries.
+    /// `round` is the heartbeat that the follower is responding to. `hint` is the follower's last
+    /// entry that we may also have. A hint at or after `prev` means that the follower has compacted
+    /// all earlier entries.
     pub(crate) fn on_mismatch(
         &mut self,
         log: &Log,
@@ -253,8 +263,8 @@ impl Progress {
         } else {
             log.last_not_after(hint.index, hint.leader_id)
         };
-        // The follower may have lost entries that it had confirmed, because its log was not synced or its
-        // end was damaged. Then nothing is known to match any more.
+        // The follower may have lost entries that it had confirmed, because its log wasn't synced
+        // or its tail was damaged. In that case, we no longer know that anything matches.
         let mut lost = None;
         if is_later_round && guess.index < self.matched {
             lost = Some(LostEntries { confirmed: self.matched, left: guess.index });
@@ -264,8 +274,8 @@ impl Progress {
         self.received = self.matched;
         self.mode = Mode::Probe;
 
-        // A compacted entry cannot be replaced. If the follower has one that differs from the leader's, it
-        // needs a snapshot.
+        // A compacted entry can't be replaced individually. If the follower has one that differs
+        // from ours, it needs a snapshot.
         let leader_compacted_upto = log.base().index;
         let differs_from_leader = guess.index >= leader_compacted_upto && !log.contains(guess);
         if follower_has_compacted && differs_from_leader {
@@ -273,12 +283,12 @@ impl Progress {
         }
 
         self.next = guess.index.max(self.matched) + 1;
-        // It also needs one if it lacks an entry that the leader has compacted.
+        // The follower also needs a snapshot if it lacks an entry that we have compacted.
         let needs_snapshot = !follower_has_compacted && prev <= leader_compacted_upto;
         Some(Rewind { lost, diverged: None, needs_snapshot })
     }
 
-    /// Whether a mismatch at `prev` can be the response to what the leader sends in this mode.
+    /// Whether a mismatch at `prev` could be a response to what we send in the current mode.
     fn expects_mismatch(&self, prev: u64, follower_has_compacted: bool) -> bool {
         match &self.mode {
             Mode::Transfer(transfer) => follower_has_compacted && prev == transfer.last.index,
@@ -325,11 +335,12 @@ impl Progress {
         }
     }
 
-    /// The follower has `upto` bytes. Returns whether to send the chunk that starts there.
+    /// Records that the follower has `upto` bytes. Returns whether to send the chunk that starts
+    /// there.
     pub(crate) fn on_snapshot_ack(&mut self, round: u64, last: EntryId, upto: u64) -> bool {
         let Some(transfer) = self.transfer_of(last) else { return false };
         let size = transfer.image.0.len() as u64;
-        // No progress in a later round than that of the last chunk means that the chunk was lost.
+        // If a round after the last chunk's round shows no progress, that chunk was lost.
         let is_current = (upto > transfer.acked || round > transfer.sent_in) && upto <= size;
         if is_current {
             transfer.acked = upto;
@@ -351,7 +362,7 @@ impl Progress {
         self.confirmed_round
     }
 
-    /// Any response to a round. A mismatch has no `boot_id`.
+    /// Records any response to a heartbeat round. A mismatch response has no `boot_id`.
     pub(crate) fn on_round_answered(&mut self, now: Now, round: u64, boot_id: Option<u64>) {
         self.heard = now;
         self.round = self.round.max(round);
@@ -370,7 +381,8 @@ impl Progress {
         self.confirmed_round = self.answered_before_round;
     }
 
-    /// Treats the follower as heard and caught up at these times, because the leader was paused.
+    /// Pretends that the follower responded and caught up at these times, because the leader was
+    /// paused.
     pub(crate) fn excuse_silence(&mut self, heard: Now, caught_up: Now) {
         self.heard = self.heard.max(heard);
         self.caught_up = self.caught_up.max(caught_up);
@@ -382,7 +394,8 @@ impl Progress {
         self.in_sync
     }
 
-    /// Sets a new target if the last one is reached; `last` is the leader's last index.
+    /// Sets a new lag target if the follower has reached the current one. `last` is the leader's
+    /// last index.
     pub(crate) fn track_lag(&mut self, level: Level, last: u64, now: Now) {
         if self.confirmed(level) >= self.target.index {
             self.caught_up = self.target.set_at;
@@ -447,8 +460,8 @@ impl Progress {
         if !disk.votes && self.marker.is_none() {
             return DiskChange::UnawareOfAdmission;
         }
-        // A disk that votes needs no admission, unless its claim may be a delayed one of an old
-        // disk.
+        // A disk that already votes needs no admission, unless that claim could be a delayed
+        // message from an old disk.
         if disk.votes && !self.disk_replaced {
             self.marker = None;
         }
@@ -469,7 +482,8 @@ impl Progress {
         now < self.bypassed_until
     }
 
-    /// Updates and returns for how long the follower has lacked entries without receiving any.
+    /// Updates the stall tracking, and returns how long the follower has been missing entries
+    /// without receiving any.
     pub(crate) fn track_stall(&mut self, last: u64, now: Now) -> Option<Duration> {
         let has_moved = self.matched > self.matched_before;
         self.matched_before = self.matched;
@@ -494,7 +508,8 @@ impl Progress {
         if parent != self.parent {
             self.reset_stall();
             if parent.is_some() {
-                // Entries that the leader has sent ahead may be lost, and a parent cannot know.
+                // Entries that we sent but that aren't confirmed may be lost, and a parent wouldn't
+                // know.
                 self.next = self.matched + 1;
             }
         }

@@ -1,25 +1,28 @@
-//! The conditions that a read at the leader waits for. Switches: `reads`, `lease-margin`.
+//! Decides when the leader may serve a read. Implements the switches `reads` and `lease-margin`.
 //!
-//! A new leader first commits an entry of its own epoch; before that it does not know the commit
-//! index. With `reads=leader` it then answers at once.
+//! A new leader first commits an entry from its own epoch, because until then it doesn't know the
+//! commit index. With `reads=leader`, it then serves reads immediately.
 //!
 //! # Read index (Raft thesis, section 6.4)
 //!
-//! A read is answered when a majority has answered a heartbeat round that started after the read
-//! arrived. One round serves all reads that were waiting at its start.
+//! We serve a read once a majority has responded to a heartbeat round that started after the read
+//! arrived. For example, a read that arrives while round 7 is in flight waits for round 8. One
+//! round serves all the reads that were waiting when it started.
 //!
 //! # Lease (Raft thesis, section 6.4.1)
 //!
-//! A follower that has heard its leader, or has just started, votes for no node for
-//! `election-timeout` on its own clock. The leader reads without a round for `election-timeout`
-//! minus `lease-margin`, counted from the *start* of the last round that a majority answered. A
-//! successor needs a vote from that majority, so it cannot commit anything during the lease, as
-//! long as clock rates differ by less than `election-timeout / (election-timeout - lease-margin)`.
+//! After hearing from its leader, or after starting, a follower refuses to vote for
+//! `election-timeout`, measured on its own clock. The leader serves reads without a round for
+//! `election-timeout` minus `lease-margin`, counted from the *start* of the last round that a
+//! majority responded to. A successor needs a vote from that majority, so it can't commit anything
+//! during the lease, as long as clock rates differ by less than `election-timeout /
+//! (election-timeout - lease-margin)`.
 //!
-//! The lease must be checked with a time taken after the read arrived, so the runtime reads the
-//! clock after it has collected a batch. A later delay is harmless, because the answer was correct
-//! at some time during the client's call. The lease is unsafe if the clock stands still, as in a
-//! frozen virtual machine. Its cost is that no node takes over before it ends, even after a crash.
+//! We must check the lease against a time taken after the read arrived, so the runtime reads the
+//! clock after collecting a batch. A later delay is harmless, because the result was correct at
+//! some point during the client's call. The lease is unsafe if the clock stands still, as in a
+//! frozen virtual machine. The cost is that no node can take over until the lease expires, even
+//! after a crash.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -37,7 +40,7 @@ use crate::types::Now;
 pub(crate) struct WaitingReads {
     /// Reads for which no round has started yet.
     queued: Vec<(Caller, Query)>,
-    /// The others, by round.
+    /// Reads that are waiting for a majority, grouped by round.
     confirming: VecDeque<(u64, Vec<(Caller, Query)>)>,
 }
 
@@ -73,7 +76,7 @@ impl Leader {
         }
     }
 
-    /// A bounded read at a leader that no majority has confirmed within the bound.
+    /// Handles a bounded read when no majority has confirmed this leader within the bound.
     pub(super) fn queue_bounded_read(
         &mut self,
         cx: &mut Context,
@@ -92,7 +95,7 @@ impl Leader {
         }
     }
 
-    /// Whether to start a round now. While one is under way, new reads are collected for the next.
+    /// Whether to start a round now. While one is in flight, we collect new reads for the next.
     pub(super) fn reads_need_a_round(&self, cx: &Context) -> bool {
         self.reads.confirming.is_empty() && self.has_reads_to_confirm(cx)
     }
@@ -113,7 +116,7 @@ impl Leader {
         }
     }
 
-    /// Renews the lease and answers reads, as far as a majority has answered rounds.
+    /// Renews the lease and serves the reads for all rounds that a majority has responded to.
     pub(super) fn confirm_rounds(&mut self, cx: &mut Context) {
         if self.unconfirmed_round.is_none() && self.reads.confirming.is_empty() {
             return;
@@ -127,7 +130,8 @@ impl Leader {
             }
         }
 
-        // A leader applies when it commits, so the read index of each of these is applied.
+        // A leader applies entries as it commits them, so these reads' read index is already
+        // applied.
         let rounds = self.reads.confirming.partition_point(|(round, _)| *round <= confirmed);
         let reads: Vec<_> = self.reads.confirming.drain(..rounds).collect();
         for (caller, query) in reads.into_iter().flat_map(|(_, reads)| reads) {
@@ -165,14 +169,14 @@ impl Leader {
         cx.committed >= self.epoch_start || cx.has_bug(Bug::ReadBeforeOwnCommit)
     }
 
-    /// The last time at which this was certainly the only leader.
+    /// The last time that this node was definitely the only leader.
     fn last_confirmed(&self, cx: &Context) -> Option<Now> {
         let is_sole_voter = cx.membership.majority() == 1 && cx.membership.is_voter(cx.me);
         if is_sole_voter { Some(cx.now) } else { self.confirmed_at }
     }
 
-    /// An upper bound on the age of the state. Without `majority` or `fencing` it covers only the
-    /// writes of this leader.
+    /// An upper bound on how stale the state is. Without `majority` or `fencing`, it only accounts
+    /// for this leader's writes.
     pub(crate) fn staleness(&self, cx: &Context) -> Option<Duration> {
         if !self.knows_commit_index(cx) {
             return None;

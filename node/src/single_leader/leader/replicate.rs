@@ -1,7 +1,9 @@
 //! Replication: sends entries and snapshots to the followers, and handles their responses.
 //!
-//! Entries are pipelined up to a window. A follower whose position is unknown only gets empty
-//! probes, so an unreachable follower costs little memory and gets little outdated data later.
+//! We pipeline entries up to a window. For example, if a follower stops responding, we keep sending
+//! until 4 MiB or 16,384 entries are unconfirmed, and from then on send only empty heartbeats. A
+//! follower whose position is unknown also gets only empty probes. So an unreachable follower costs
+//! little memory, and isn't flooded with outdated data later.
 
 use std::sync::Arc;
 
@@ -13,7 +15,7 @@ use crate::single_leader::log::{Log, SharedBytes};
 use crate::single_leader::message::{APPEND_BYTES_MAX, APPEND_ENTRIES_MAX, Message, SnapshotChunk};
 use crate::types::{EntryId, NodeId};
 
-/// The bytes of a snapshot in one message.
+/// The most snapshot bytes in one message.
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
 /// The limits on data sent to a follower but not yet confirmed.
@@ -52,7 +54,7 @@ impl Leader {
             return false;
         }
         if progress.next() <= cx.log.base().index {
-            // The next entry is compacted.
+            // We already compacted the next entry.
             self.start_transfer(cx, to, None);
             return false;
         }
@@ -85,11 +87,11 @@ impl Leader {
         cx.send(to, Message::Append { leader_id, round, prev, entries, committed, confirmed });
     }
 
-    /// Handles a follower's response. It identifies the follower's disk, may answer a heartbeat
-    /// round, and may report a position.
+    /// Handles a follower's response. It identifies the follower's disk, and may also acknowledge a
+    /// heartbeat round and report a log position.
     pub(crate) fn on_response(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         let Some((disk, response)) = untag(message) else { return };
-        // A response to an earlier epoch of this node must change nothing.
+        // Ignore responses to what this node sent as leader in an earlier epoch.
         if response.responds_to() != Some(self.id) || !self.followers.contains_key(&from) {
             return;
         }
@@ -106,9 +108,9 @@ impl Leader {
         self.on_reported_position(cx, from, response);
     }
 
-    /// Handles what a response says about the follower's log, or about its part of a snapshot. The
-    /// follower has the entries up to `upto` on disk (`Matched`), in memory (`Received`) or in its state
-    /// (`Applied`). That counts only if `upto` is an entry that this leader has too.
+    /// Handles what a response says about the follower's log or snapshot progress. The follower has
+    /// the entries up to `upto` on disk (`Matched`), in memory (`Received`) or in its state
+    /// (`Applied`). We only count that if our log contains `upto` too.
     fn on_reported_position(&mut self, cx: &mut Context, from: NodeId, message: Message) {
         let progress = self.progress(from);
         match message {
@@ -188,7 +190,7 @@ impl Leader {
         let Some(snapshot) = cx.snapshot_to_send() else { return };
         let last = snapshot.last;
 
-        // The image is encoded only once for all followers that get this snapshot.
+        // Encode the image only once for all followers that get this snapshot.
         let mut others = self.followers.values().filter_map(|other| other.transfer());
         let shared = others.find(|other| other.last == last).map(|other| other.image.clone());
         let is_shared = shared.is_some();
@@ -257,8 +259,8 @@ fn may_send_entries(log: &Log, progress: &Progress) -> bool {
         && log.bytes_upto(sent) - log.bytes_upto(matched) < WINDOW_BYTES_MAX
 }
 
-/// Separates a response from the disk that sent it. A disk that took part in the bootstrap does not
-/// tag its responses. Returns `None` if the inner message is malformed.
+/// Splits a response into the sender's disk and the inner message. A disk that took part in the
+/// bootstrap doesn't tag its responses. Returns `None` if the inner message is malformed.
 fn untag(message: Message) -> Option<(Disk, Message)> {
     match message {
         Message::WithIncarnation { incarnation, votes, response } => {
@@ -268,7 +270,8 @@ fn untag(message: Message) -> Option<(Disk, Message)> {
     }
 }
 
-/// The heartbeat round that a response answers, and the follower's boot id if the response has it.
+/// The heartbeat round that a response refers to, and the follower's boot ID if the response
+/// includes it.
 fn answered_round(response: &Message) -> Option<(u64, Option<u64>)> {
     match response {
         Message::Alive { round, boot_id, .. } | Message::Matched { round, boot_id, .. } => {

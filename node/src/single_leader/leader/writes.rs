@@ -1,4 +1,5 @@
-//! The writes whose clients wait at a leader, from the append to the acknowledgement.
+//! Tracks the writes that clients are waiting for, from when the leader appends them until it
+//! acknowledges them.
 
 use std::collections::VecDeque;
 
@@ -6,7 +7,7 @@ use crate::single_leader::routing::Caller;
 use crate::state::Answer;
 use crate::types::{EntryId, Now};
 
-/// Both queues are in log order.
+/// The writes that clients are waiting for. Both queues are in log order.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingWrites {
     appended: VecDeque<(EntryId, Caller)>,
@@ -14,7 +15,7 @@ pub(crate) struct WaitingWrites {
     answer_bytes: u64,
 }
 
-/// A write that is applied, and whose caller gets the answer once it is acknowledged.
+/// An applied write, whose caller gets the response once the write is acknowledged.
 #[derive(Debug)]
 pub(crate) struct AppliedWrite {
     pub(crate) id: EntryId,
@@ -27,7 +28,7 @@ impl WaitingWrites {
         self.appended.push_back((id, caller));
     }
 
-    /// Keeps the answer of an applied entry if a client waits for it.
+    /// Keeps an applied entry's result, if a client is waiting for it.
     pub(crate) fn on_applied(&mut self, id: EntryId, answer: Answer) {
         if self.appended.front().is_some_and(|(first, _)| *first == id)
             && let Some((_, caller)) = self.appended.pop_front()
@@ -54,7 +55,7 @@ impl WaitingWrites {
         self.answer_bytes = self.applied.iter().map(|write| size(&write.answer)).sum();
     }
 
-    /// The memory of the writes that are applied and not acknowledged; 0 if there are none.
+    /// The memory used by writes that are applied but not yet acknowledged; 0 if there are none.
     pub(crate) fn answer_bytes(&self) -> u64 {
         self.answer_bytes
     }

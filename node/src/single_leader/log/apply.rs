@@ -1,8 +1,12 @@
-//! Appending, truncating, committing and applying entries: `apply-delay`, `promote-by`.
+//! Appends, truncates, commits and applies entries. Implements the switches `apply-delay` and
+//! `promote-by`.
 //!
-//! With `apply-delay` a follower applies an entry only that long after the leader wrote it (MySQL
-//! `SOURCE_DELAY`, PostgreSQL `recovery_min_apply_delay`). The age compares two wall clocks, so the
-//! wait is capped at the delay. Snapshots are installed without delay.
+//! With `apply-delay`, a follower applies an entry only that long after the leader wrote it (MySQL
+//! `SOURCE_DELAY`, PostgreSQL `recovery_min_apply_delay`). For example, with a 10 s delay, an entry
+//! that is already 3 s old when we commit it waits another 7 s.
+//!
+//! Computing the age means comparing two nodes' wall clocks, so we cap the wait at the delay.
+//! Snapshots are installed without delay.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +25,7 @@ pub(crate) struct DelayedApply(VecDeque<DelayedEntry>);
 #[derive(Debug)]
 struct DelayedEntry {
     index: u64,
-    /// When it is applied.
+    /// When to apply the entry.
     due: Now,
 }
 
@@ -36,7 +40,7 @@ impl DelayedApply {
         self.0.push_back(DelayedEntry { index, due: due.max(previous) });
     }
 
-    /// Removes the entries that are due, and returns the index of the last one.
+    /// Removes the entries that are due, and returns the last one's index.
     fn take_due(&mut self, now: Now) -> Option<u64> {
         let count = self.0.partition_point(|entry| entry.due <= now);
         self.0.drain(..count).next_back().map(|entry| entry.index)
@@ -46,7 +50,7 @@ impl DelayedApply {
 /// The result of [`Context::apply_next`].
 pub(crate) struct AppliedEntry {
     pub(crate) id: EntryId,
-    /// The name of the lock that its command concerns.
+    /// The lock's name, if the entry is a lock command.
     pub(crate) lock: Option<Arc<str>>,
     pub(crate) answer: Answer,
 }
@@ -59,7 +63,8 @@ impl Context {
         self.counters.appended += 1;
     }
 
-    /// Removes the entries after an index in favor of a leader, and undoes the applied ones.
+    /// Removes the entries after `index` because they conflict with a leader's log, and rolls back
+    /// any that were applied.
     pub(crate) fn truncate_after(&mut self, index: u64, leader_id: LeaderId) {
         self.check_truncation(index);
         self.drop_snapshots_after(index);
@@ -100,7 +105,7 @@ impl Context {
         has_configuration
     }
 
-    /// Rebuilds the state after an index from the base snapshot and the log.
+    /// Rebuilds the state as of `index`, from the base snapshot and the log.
     fn state_at(&mut self, index: u64) -> State {
         let mut state = self.snapshots.base.state.clone();
         let context = &mut ApplyContext { now: self.wall.0, rng: &mut self.statement_rng };
@@ -166,8 +171,8 @@ impl Context {
         AppliedEntry { id, lock, answer: self.early_answers.remove(&id).unwrap_or(answer) }
     }
 
-    /// With `promote-by=applied` a new leader drops what it has not applied, even if that was
-    /// acknowledged, like a MySQL failover that discards the relay log.
+    /// Prepares a new leader's log. With `promote-by=applied`, we drop all unapplied entries, even
+    /// acknowledged ones, like a MySQL failover that discards the relay log.
     pub(crate) fn prepare_log_for_leading(&mut self, leader_id: LeaderId) {
         match self.settings.promote_by {
             PromoteBy::Received => self.apply_upto(self.committed),

@@ -1,14 +1,16 @@
-//! Taking snapshots and compacting the log: `snapshot-entries`.
+//! Takes snapshots and compacts the log. Implements the `snapshot-entries` switch.
 //!
-//! When a snapshot is on disk, the log is compacted up to the *previous* one. The entries between
-//! the two serve followers that are a little behind, and let a diverged node rebuild its state.
+//! Once a snapshot is on disk, we compact the log up to the *previous* snapshot. For example, after
+//! snapshots at entries 1,000 and 2,000, the log starts at entry 1,001. The entries between the two
+//! snapshots serve followers that are slightly behind, and let a diverged node rebuild its state.
 //!
 //! After any crash, the snapshot and the log on disk must fit together:
 //!
-//! - A node takes snapshots only of entries that are on its disk.
-//! - A received snapshot is saved before [`WalRecord::Reset`]. In between, it counts and the log
-//!   does not.
-//! - Before entries of the newest snapshot are truncated, the previous one is saved again.
+//! - We only snapshot entries that are already on our disk.
+//! - We save a received snapshot before writing [`WalRecord::Reset`]. If we crash in between,
+//!   recovery uses the snapshot and discards the log.
+//! - Before truncating entries that the newest snapshot contains, we save the previous snapshot
+//!   again.
 
 use std::sync::Arc;
 
@@ -18,18 +20,19 @@ use crate::single_leader::action::{Action, Event};
 use crate::single_leader::context::Context;
 use crate::types::{EntryId, LeaderId};
 
-/// A snapshot is due after this many bytes of commands, if the last one was less than half as big.
+/// We take a snapshot after this many command bytes, or after twice the last snapshot's size if
+/// that is more.
 const SNAPSHOT_AFTER_BYTES: u64 = 8 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Snapshots {
-    /// The snapshot after which the log in memory starts.
+    /// The in-memory log starts right after this snapshot.
     pub(crate) base: Arc<Snapshot>,
     /// The snapshot on disk: the base or a later one.
     pub(crate) newest: Arc<Snapshot>,
-    /// The size of the last saved image; 0 after a restart.
+    /// The last saved image's size; 0 after a restart.
     bytes: u64,
-    /// The number of the last [`Action::Save`].
+    /// The last [`Action::Save`]'s number.
     number: u64,
     saving: Option<Saving>,
     /// Whether the next snapshot is due regardless of the interval.
@@ -42,11 +45,11 @@ pub(crate) struct Snapshots {
 /// Why a snapshot is written to disk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SaveReason {
-    /// This node has taken it.
+    /// This node took the snapshot itself.
     Own,
-    /// It came from a leader, so it counts even if the log does not reach it.
+    /// The snapshot came from a leader, so it is valid even if our log ends before it.
     Received,
-    /// It overwrites one that does not fit the log. Later records must wait for that.
+    /// The snapshot overwrites another that doesn't fit the log. Later records must wait for it.
     Restore,
 }
 
@@ -70,21 +73,21 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) id: ImageId,
     /// The number of bytes that have arrived.
     pub(crate) bytes: u64,
-    /// Empty again once the job that decodes them has started.
+    /// The chunks received so far. The decoding job takes them when it starts.
     pub(crate) chunks: Vec<SharedBytes>,
-    /// While that job runs, the value for [`Received::replaces`].
+    /// While the decoding job runs, the value for [`Received::replaces`].
     pub(crate) decoding: Option<Option<EntryId>>,
 }
 
-/// Identifies the image of a snapshot. Its last entry is not enough: two leaders, or the same
-/// leader at different times, may encode the same state differently.
+/// Identifies a snapshot image. The last entry alone isn't enough: two leaders, or the same leader
+/// at different times, may encode the same state differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ImageId {
     /// The sender.
     pub(crate) leader_id: LeaderId,
     /// The last entry in the snapshot.
     pub(crate) last: EntryId,
-    /// The length of the image.
+    /// The image's length in bytes.
     pub(crate) size: u64,
 }
 
@@ -93,7 +96,7 @@ impl IncomingSnapshot {
         IncomingSnapshot { id, bytes: 0, chunks: Vec::new(), decoding: None }
     }
 
-    /// Ignores a chunk that is empty, or that does not continue the bytes so far.
+    /// Appends a chunk, unless it is empty or doesn't start where the previous one ended.
     pub(crate) fn add_chunk(&mut self, offset: u64, chunk: SharedBytes) {
         if offset == self.bytes && !chunk.0.is_empty() {
             self.bytes += chunk.0.len() as u64;
@@ -159,7 +162,8 @@ impl Context {
         let applied = self.state.applied();
         let has_new_entries = applied > self.snapshots.newest.last.index;
         let is_busy = self.snapshots.is_saving() || self.snapshots.is_decoding();
-        // A snapshot must not be ahead of the log on disk: recovery requires that the log reaches it.
+        // A snapshot must not be ahead of the on-disk log, because recovery requires the log to
+        // reach it.
         let is_durable = applied <= self.durable;
         has_new_entries && is_durable && !is_busy
     }
@@ -170,7 +174,7 @@ impl Context {
         let applied = self.state.applied();
         let saved = self.snapshots.newest.last.index;
 
-        // The interval grows with the state, so that a large one is not saved all the time.
+        // The interval grows with the state, so that we don't keep rewriting a large state.
         let entries_max = self.settings.snapshot_entries.max(self.state.len() as u64);
         let bytes_max = SNAPSHOT_AFTER_BYTES.max(2 * self.snapshots.bytes);
         let bytes = self.log.bytes_upto(applied) - self.log.bytes_upto(saved);
@@ -195,14 +199,15 @@ impl Context {
         self.snapshots.is_requested = true;
     }
 
-    /// `None` if the last applied entry is compacted.
+    /// Snapshots the applied state. Returns `None` if the last applied entry is already compacted.
     fn take_snapshot(&self) -> Option<Snapshot> {
         let entry = self.log.get(self.state.applied())?;
         let epochs = self.log.epochs().upto(entry.id.index);
         Some(Snapshot { last: entry.id, written: entry.written, epochs, state: self.state.clone() })
     }
 
-    /// A snapshot after which the log in memory continues.
+    /// Returns a snapshot for a follower, recent enough that our in-memory log can continue from
+    /// it.
     pub(crate) fn snapshot_to_send(&self) -> Option<Arc<Snapshot>> {
         let newest = &self.snapshots.newest;
         let fits = newest.last.index >= self.log.base().index.max(1);
@@ -228,7 +233,8 @@ impl Context {
         self.snapshots.saving = Some(Saving::Received(received));
     }
 
-    /// Overwrites a snapshot that does not fit the log, on disk or on its way there.
+    /// Saves our newest snapshot again, to overwrite one that doesn't fit the log and is on disk or
+    /// being written.
     pub(crate) fn restore_newest_snapshot(&mut self) {
         if let Some(Saving::Received(_)) = self.snapshots.saving.take() {
             self.snapshots.incoming = None;
@@ -236,7 +242,8 @@ impl Context {
         self.save(Arc::clone(&self.snapshots.newest), SaveReason::Restore);
     }
 
-    /// Compacts the log after an own snapshot. Returns a received one for the caller to install.
+    /// Handles a completed save. For our own snapshot, compacts the log. For a received snapshot,
+    /// returns it for the caller to install.
     pub(crate) fn on_saved(&mut self, number: u64, bytes: u64) -> Option<Received> {
         if number != self.snapshots.number {
             // A later save overwrites this one.
@@ -255,7 +262,8 @@ impl Context {
         }
     }
 
-    /// Makes a snapshot the newest and the previous one the base, and compacts the log up to there.
+    /// Makes `newest` the newest snapshot and its predecessor the base, and compacts the log up to
+    /// that base.
     fn rotate_snapshots(&mut self, newest: Arc<Snapshot>) {
         let previous = std::mem::replace(&mut self.snapshots.newest, newest);
         let base = previous.last;
@@ -268,14 +276,15 @@ impl Context {
         }
     }
 
-    /// The hard state and the disk's identity may be in purged records, so they are written again.
+    /// Schedules a purge. The purged records may hold the hard state and the disk's identity, so we
+    /// write both again.
     fn purge_upto(&mut self, index: u64) {
         self.barrier.write(WalRecord::Hard(self.durable_hard()));
         self.barrier.write(self.disk.record());
         self.snapshots.purge = Some(index);
     }
 
-    /// Gives up the snapshots that hold entries after an index, before those are truncated.
+    /// Discards any snapshot that contains entries after `index`, before we truncate those entries.
     pub(super) fn drop_snapshots_after(&mut self, index: u64) {
         let snapshots = &mut self.snapshots;
         let hits_saving =
@@ -289,8 +298,9 @@ impl Context {
         }
     }
 
-    /// Replaces log and state with a leader's snapshot, which is already saved. The old log can match the
-    /// leader's only up to the index `shared`, so its later entries are archived in lost+found.
+    /// Replaces the log and state with a leader's snapshot, which must already be saved. The old
+    /// log can match the leader's only up to index `shared`, so we archive its later entries in
+    /// lost+found.
     pub(crate) fn reset_to(&mut self, snapshot: Arc<Snapshot>, shared: u64) {
         let last = snapshot.last;
         self.archive_after(shared, self.hard.leader_id());
@@ -304,7 +314,7 @@ impl Context {
             std::mem::replace(&mut self.snapshots.base, Arc::clone(&snapshot)),
             std::mem::replace(&mut self.snapshots.newest, snapshot),
         );
-        // Dropping a large state takes long, so another thread does it.
+        // Dropping a large state is slow, so another thread does it.
         self.free(obsolete);
 
         self.committed = last.index;
@@ -316,7 +326,7 @@ impl Context {
         self.counters.snapshots_installed += 1;
         self.report(Event::SnapshotInstalled(last));
 
-        // The old entries are still on disk, where the saved snapshot has made them unnecessary.
+        // The old entries are still on disk, but the saved snapshot makes them unnecessary.
         self.purge_upto(last.index);
         self.mark_durable_after_sync(last);
     }

@@ -1,4 +1,4 @@
-//! A log entry, and the shared bytes of its command.
+//! A log entry, with its command as shared bytes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,11 +10,12 @@ use crate::single_leader::message::Message;
 use crate::state::Change;
 use crate::types::{EntryId, WallTime};
 
-/// Cheap to clone.
+/// A log entry. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: EntryId,
-    /// The time by the leader's wall clock, so it can be earlier than that of the previous entry.
+    /// When the entry was written, by the leader's wall clock. It can be earlier than the previous
+    /// entry's time.
     pub(crate) written: WallTime,
     /// The encoded change. The leader encodes it once; the log and the frames copy the bytes.
     pub(crate) change: SharedBytes,
@@ -33,8 +34,8 @@ impl SharedBytes {
         Change::is_configuration(&self.0)
     }
 
-    /// Panics if the bytes are malformed. Entries from the network are validated before they are
-    /// stored, and those on disk have a checksum.
+    /// Decodes the change, and panics if the bytes are malformed. That can't normally happen: we
+    /// validate entries from the network before storing them, and entries on disk have a checksum.
     pub(crate) fn decode(&self) -> Change {
         postcard::from_bytes(&self.0).expect("an entry of this version holds a change")
     }
@@ -44,7 +45,7 @@ impl SharedBytes {
         SharedBytes(Arc::from(crate::codec::encode(message)))
     }
 
-    /// `None` if the bytes are malformed.
+    /// Decodes a nested message. Returns `None` if the bytes are malformed.
     pub(crate) fn message(&self) -> Option<Message> {
         crate::codec::decode(&self.0)
     }

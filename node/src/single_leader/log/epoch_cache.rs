@@ -1,6 +1,7 @@
-//! The first entry of every leader in a log, like Kafka's leader epoch cache.
+//! Remembers each leader's first entry in the log, like Kafka's leader epoch cache.
 //!
-//! Snapshots include it, so the id of every entry stays known after compaction.
+//! Snapshots include the cache, so we still know every entry's ID after compaction. For example, if
+//! it holds `n1@1:1` and `n2@2:18`, then entry 12 must be `n1@1:12`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{EntryId, LeaderId};
 
-/// In log order. Clones share the memory.
+/// Each leader's first entry, in log order. Clones share the memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EpochCache(Arc<Vec<EntryId>>);
 
@@ -20,7 +21,7 @@ impl EpochCache {
         }
     }
 
-    /// Whether a decoded cache is ordered and ends by an index.
+    /// Whether a decoded cache is sorted, and has no entry after `index`.
     pub(crate) fn is_valid_upto(&self, index: u64) -> bool {
         self.0.is_sorted_by(|previous, next| previous.index < next.index)
             && self.0.iter().all(|first| (1..=index).contains(&first.index))
@@ -39,7 +40,7 @@ impl EpochCache {
         cache
     }
 
-    /// The id at an index, which the log must have reached.
+    /// The entry ID at `index`, which must not be past the log's end.
     pub(crate) fn id_at(&self, index: u64) -> Option<EntryId> {
         let started = self.0.partition_point(|first| first.index <= index);
         Some(EntryId { leader_id: self.0[started.checked_sub(1)?].leader_id, index })
@@ -48,7 +49,7 @@ impl EpochCache {
     /// The entries in `after + 1..=upto`, written like MySQL's `Executed_Gtid_Set`:
     /// `n1@1:1-17,n2@2:18`.
     pub(crate) fn gtids(&self, after: u64, upto: u64) -> String {
-        // The entries of a leader end where those of the next one start.
+        // One leader's entries end where the next leader's start.
         let ends = self.0.iter().skip(1).map(|next| next.index - 1).chain([u64::MAX]);
 
         let mut sources: BTreeMap<LeaderId, String> = BTreeMap::new();

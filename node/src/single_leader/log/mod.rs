@@ -1,7 +1,8 @@
-//! The replicated log in memory, and its snapshots and records.
+//! The in-memory replicated log, with its snapshots and write-ahead log records.
 //!
-//! Entries in a snapshot are compacted. Of these the log keeps only the id of the last one, the
-//! *base*.
+//! Entries covered by a snapshot can be compacted away. The log remembers only the last compacted
+//! entry's ID, called the *base*. For example, after compacting up to entry 100, `get(100)` returns
+//! `None`, but `id_at(100)` still works, so a follower can check that entry 101 fits its log.
 
 mod apply;
 mod compaction;
@@ -28,10 +29,10 @@ use crate::types::{EntryId, LeaderId};
 pub(crate) struct Log {
     /// The last compacted entry, or [`EntryId::ORIGIN`].
     base: EntryId,
-    /// [`StoredEntry::end`] of the base.
+    /// The base entry's [`StoredEntry::end`].
     base_end: u64,
     epochs: EpochCache,
-    /// The first `compacted` of these are compacted but not yet freed.
+    /// The stored entries. The first `compacted` slots are compacted but not yet freed.
     slots: VecDeque<StoredEntry>,
     compacted: usize,
 }
@@ -39,7 +40,7 @@ pub(crate) struct Log {
 /// The bytes of memory charged per entry, in addition to its command.
 pub(crate) const ENTRY_OVERHEAD: u64 = 128;
 
-/// The most entries that are freed in one batch; it takes less than a millisecond.
+/// The most entries that we free in one batch. That takes less than a millisecond.
 const FREED_MAX: usize = 4096;
 
 #[derive(Clone, Debug)]
@@ -66,7 +67,7 @@ impl Log {
         }
     }
 
-    /// Takes the history up to the base from a snapshot.
+    /// Restores the epochs up to the base from a snapshot.
     pub(crate) fn restore_epochs(&mut self, epochs: &EpochCache) {
         self.epochs = epochs.upto(self.base.index);
         for slot in self.slots.range(self.compacted..) {
@@ -91,7 +92,7 @@ impl Log {
         self.get(self.last_index()).map_or(self.base, |entry| entry.id)
     }
 
-    /// `None` before the base and after the end.
+    /// The entry ID at `index`; `None` before the base or past the end.
     pub(crate) fn id_at(&self, index: u64) -> Option<EntryId> {
         if index == self.base.index {
             return Some(self.base);
@@ -99,7 +100,7 @@ impl Log {
         self.get(index).map(|entry| entry.id)
     }
 
-    /// The base counts too.
+    /// Whether the log contains this entry, or has it as its base.
     pub(crate) fn contains(&self, id: EntryId) -> bool {
         self.id_at(id.index) == Some(id)
     }
@@ -116,7 +117,7 @@ impl Log {
         self.slots.push_back(StoredEntry { entry, end });
     }
 
-    /// Returns the removed entries.
+    /// Removes and returns the entries after `index`.
     pub(crate) fn truncate_after(&mut self, index: u64) -> Vec<Entry> {
         let keep = self.end_of(index);
         self.epochs.truncate_after(index.max(self.base.index));
@@ -145,14 +146,14 @@ impl Log {
         }
     }
 
-    /// The approximate memory of the entries after an index.
+    /// The approximate memory used by the entries after `index`.
     pub(crate) fn memory_after(&self, index: u64) -> u64 {
         let count = (self.slots.len() - self.end_of(index)) as u64;
         self.bytes_upto(self.last_index()) - self.bytes_upto(index) + count * ENTRY_OVERHEAD
     }
 
-    /// At most `count_max` entries from an index on. They have at most `bytes_max` bytes of
-    /// commands, unless it is a single entry.
+    /// Returns up to `count_max` entries, starting at index `from`. Their commands total at most
+    /// `bytes_max` bytes, except that the first entry is always included.
     pub(crate) fn slice(&self, from: u64, count_max: usize, bytes_max: u64) -> Vec<Entry> {
         let before = self.bytes_upto(from.saturating_sub(1));
         self.slots
@@ -164,8 +165,9 @@ impl Log {
             .collect()
     }
 
-    /// The last entry up to `index` whose leader is not later than `leader_id`, or else the base. A
-    /// log that has an entry of that leader at `index` can match this one at most up to there.
+    /// The last entry up to `index` whose leader isn't later than `leader_id`, or else the base. If
+    /// another log has an entry from that leader at `index`, it can't match ours beyond the
+    /// returned entry.
     pub(crate) fn last_not_after(&self, index: u64, leader_id: LeaderId) -> EntryId {
         let older = self.slots.partition_point(|slot| slot.entry.id.leader_id <= leader_id);
         match older.min(self.end_of(index)) {

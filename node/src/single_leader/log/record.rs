@@ -1,7 +1,9 @@
-//! The records of the write-ahead log, and the recovery of a node's state from them.
+//! The write-ahead log's records, and how a node recovers its state from them.
 //!
-//! Entries, hard state and truncations share one order on disk. A truncation is a record too, so a
-//! crash between it and the following entries is unambiguous.
+//! Entries, hard state and truncations all go into one log, in order. Since a truncation is a
+//! record too, a crash right after it leaves no ambiguity. For example, the records `Entry 1`,
+//! `Entry 2`, `Truncate(1)`, `Entry 2'` replay to the log `1, 2'`. If we crash before the last
+//! record, they replay to just `1`.
 
 use std::sync::Arc;
 
@@ -15,7 +17,7 @@ use crate::single_leader::hard_state::HardState;
 use crate::storage::wal::Record;
 use crate::types::{EntryId, LeaderId};
 
-/// The version byte of every record's payload.
+/// The version byte that starts every record's payload.
 pub(crate) const RECORD_VERSION: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +26,8 @@ pub(crate) enum WalRecord {
     Hard(HardState),
     /// Removes all entries after this index.
     Truncate(u64),
-    /// Removes all entries. The log continues after this one, which ends a snapshot that is on
-    /// disk.
+    /// Removes all entries. The log continues after the given entry, which is the last entry in a
+    /// saved snapshot.
     Reset(EntryId),
     Disk(DiskIdentity),
 }
@@ -34,12 +36,12 @@ pub(crate) enum WalRecord {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Saved {
     pub(crate) snapshot: Arc<Snapshot>,
-    /// Whether the snapshot is valid even if the log does not reach it.
+    /// Whether the snapshot is valid even if the log ends before it.
     pub(crate) received: bool,
 }
 
-/// The checksums were correct, so the cause is another version or a bug. `at` counts records from
-/// 0.
+/// Why the log can't be replayed. The checksums were correct, so the cause is a different version
+/// or a bug. `at` is the record number, counting from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum ReplayError {
     #[error(
@@ -112,8 +114,8 @@ pub(crate) struct RecoveredState {
     pub(crate) disk: DiskIdentity,
     pub(crate) snapshot: Arc<Snapshot>,
     pub(crate) log: Log,
-    /// Whether the log on disk does not reach the snapshot, so that [`WalRecord::Reset`] must be
-    /// written first.
+    /// Whether the on-disk log ends before the snapshot, so that we must write [`WalRecord::Reset`]
+    /// first.
     pub(crate) needs_reset: bool,
 }
 
@@ -137,9 +139,9 @@ impl RecoveredState {
         Self::replay(saved, startup.purged, records).context(CANNOT_REPLAY)
     }
 
-    /// Rebuilds the state of a node from its snapshot and the records of its log. With `purged`, earlier
-    /// records were deleted, so the first entry can have any index. Fails on a gap between entries, or if
-    /// the log lacks the last entry of the snapshot, unless `saved.received` allows that.
+    /// Rebuilds a node's state from its snapshot and log records. With `purged`, earlier records
+    /// were deleted, so the first entry can have any index. Fails on a gap between entries. Also
+    /// fails if the log lacks the snapshot's last entry, unless `saved.received` allows that.
     pub(crate) fn replay(
         saved: Saved,
         purged: bool,
@@ -150,7 +152,8 @@ impl RecoveredState {
         let last = snapshot.last;
         let mut log = log.unwrap_or_else(|| Log::starting_after(last));
 
-        // The base of a log is the entry before its first. If that one was purged, only its index is known.
+        // A log's base is the entry before its first. If that entry was purged, we only know its
+        // index.
         let follows_snapshot = log.base() == purged_id(last.index);
 
         // Make the log continue right after the snapshot.
@@ -158,8 +161,8 @@ impl RecoveredState {
         if log.contains(last) || follows_snapshot {
             log.compact(last);
         } else if received {
-            // The node crashed between saving a snapshot from its leader and resetting the log, or it has
-            // lost the end of a log that is not always synced.
+            // The node crashed between saving its leader's snapshot and resetting the log, or it
+            // lost an unsynced log tail.
             log = Log::starting_after(last);
             needs_reset = true;
         } else {
@@ -168,8 +171,8 @@ impl RecoveredState {
         }
         log.restore_epochs(&snapshot.epochs);
 
-        // Without fsync the record of the epoch can be lost while the snapshot survives. An epoch
-        // must not be started twice.
+        // Without fsync, the epoch's record can be lost while the snapshot survives. We must not
+        // start the same epoch twice.
         let hard = hard.enter(log.last().leader_id.epoch);
         Ok(RecoveredState { hard, disk, snapshot, log, needs_reset })
     }
@@ -185,11 +188,12 @@ impl RecoveredState {
     }
 }
 
-/// The state that the records give by themselves, without the snapshot.
+/// The state that we get from the records alone, without the snapshot.
 struct ReplayedRecords {
     hard: HardState,
     disk: DiskIdentity,
-    /// `None` if earlier records were purged, and no remaining one shows where the log starts.
+    /// The replayed log; `None` if earlier records were purged, and no remaining record shows where
+    /// it starts.
     log: Option<Log>,
 }
 
@@ -228,7 +232,8 @@ impl ReplayedRecords {
         }
     }
 
-    /// `at` is the number of the entry's record. After a purge, the first entry starts the log.
+    /// Appends the entry from record number `at`. After a purge, the first entry that we see starts
+    /// the log.
     fn append(&mut self, at: usize, entry: Entry) -> Result<(), ReplayError> {
         let found = entry.id.index;
         let previous = purged_id(found.saturating_sub(1));
@@ -243,7 +248,7 @@ impl ReplayedRecords {
     }
 }
 
-/// The id of a purged entry, of which only the index is known.
+/// A placeholder ID for a purged entry, when we only know its index.
 fn purged_id(index: u64) -> EntryId {
     EntryId { leader_id: LeaderId::NONE, index }
 }

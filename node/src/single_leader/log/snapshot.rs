@@ -1,4 +1,4 @@
-//! A snapshot of the state machine, and its image: the bytes that are saved and sent.
+//! A state machine snapshot, and its image: the bytes that we save and send.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,16 +7,17 @@ use crate::codec;
 use crate::state::{QUOTA_BYTES, Shard, State};
 use crate::types::{EntryId, WallTime};
 
-/// The largest image that is accepted from another node. It is assembled in memory.
+/// The largest image that we accept from another node, since we assemble it in memory.
 pub(crate) const IMAGE_BYTES_MAX: u64 = 1 << 30;
 
-/// Limit on the structure of a snapshot (`codec::decode_within`). A key or resource counts at least
-/// 64 bytes against the quota; the lengths of a small one take 2 bytes, a token up to 11 more.
+/// A snapshot's structure limit (see `codec::decode_within`). Each key or resource counts at least
+/// 64 bytes against the quota. A small one needs 2 bytes for its lengths, and up to 11 more for a
+/// token.
 const IMAGE_STRUCTURE_MAX: usize = QUOTA_BYTES / 4;
 
 const IMAGE_VERSION: u8 = 5;
 
-/// The version of a group of a sharded store, whose image ends with its [`Shard`].
+/// The image version for a group in a sharded store. Such an image ends with the group's [`Shard`].
 const SHARD_IMAGE_VERSION: u8 = IMAGE_VERSION | 0x40;
 
 /// The state machine after the entry `last`, which was written at `written`.
@@ -52,7 +53,7 @@ impl Default for Snapshot {
 }
 
 impl Snapshot {
-    /// The image is a version byte, the CRC32C of the rest, and postcard.
+    /// Encodes the image: a version byte, the body's CRC32C, and the body in postcard.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let image = vec![IMAGE_VERSION, 0, 0, 0, 0];
         let mut image = postcard::to_extend(self, image).expect("plain data encodes into memory");
@@ -84,7 +85,7 @@ impl Snapshot {
         snapshot.filter(Snapshot::is_valid).ok_or(ImageError::Damaged)
     }
 
-    /// Decodes the body of an image with [`SHARD_IMAGE_VERSION`].
+    /// Decodes an image body in the [`SHARD_IMAGE_VERSION`] format.
     fn decode_with_shard(body: &[u8]) -> Option<Self> {
         let (mut snapshot, shard): (Snapshot, Shard) =
             codec::decode_within(body, IMAGE_STRUCTURE_MAX)?;
@@ -92,7 +93,7 @@ impl Snapshot {
         Some(snapshot)
     }
 
-    /// Whether the parts of a decoded snapshot fit together.
+    /// Whether a decoded snapshot's parts are consistent with each other.
     fn is_valid(&self) -> bool {
         let index = self.last.index;
         index == self.state.applied() && self.epochs.is_valid_upto(index) && self.state.is_valid()

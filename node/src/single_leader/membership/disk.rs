@@ -1,22 +1,24 @@
-//! When a node with an empty disk may vote: at the bootstrap, and after it has lost its disk.
+//! Decides when a node with an empty disk may vote, both in a new cluster and after losing its
+//! disk.
 //!
-//! A node that has lost its disk has forgotten its confirmations and votes. If it counted at once,
-//! it could elect a node that lacks acknowledged writes, or support a deposed leader.
+//! A node that lost its disk has forgotten its confirmations and votes. For example, suppose n1 and
+//! n3 hold a write that n2 lacks, and n3 loses its disk. If n3 could vote right away, it could
+//! elect n2, and the write would be lost. It could also support a deposed leader.
 //!
 //! # Admission
 //!
-//! Every disk has a random [`Incarnation`]. A leader that sees a new one stops counting the node
-//! and appends a no-op entry, the *marker*. It admits the disk when the marker is on that disk and
-//! on a majority of the others. Every later leader then has the marker, so it was not elected with
-//! a vote of the old disk; and all that the old disk confirmed precedes the marker, so the new disk
-//! has it again. Merely asking the others for their state would not be safe (Michael et al.,
-//! "Recovering shared objects without stable storage", DISC 2017).
+//! Every disk has a random [`Incarnation`]. When a leader sees a new one, it stops counting that
+//! node and appends a no-op entry, the *marker*. It admits the disk once the marker is on that disk
+//! and on a majority of the others. Every later leader then has the marker, so it wasn't elected
+//! with a vote from the old disk. And everything that the old disk confirmed precedes the marker,
+//! so the new disk has it again. Merely asking the others for their state would not be safe
+//! (Michael et al., "Recovering shared objects without stable storage", DISC 2017).
 //!
 //! # Bootstrap
 //!
-//! An empty node cannot tell a new cluster from a lost disk. So it votes only when every other
-//! initial member has confirmed that it was empty too, at a time after this disk was created. The
-//! first start therefore needs all nodes.
+//! An empty node can't tell a new cluster from a lost disk. So it votes only once every other
+//! initial member has confirmed that it was empty too, at some time after this disk was created.
+//! That is why a cluster's first start needs all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,18 +34,18 @@ use crate::types::{LeaderId, NodeId};
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskStatus {
-    /// As last written.
+    /// The identity that we last wrote to the log.
     identity: DiskIdentity,
-    /// Becomes true only when the identity that votes is on disk.
+    /// Whether this disk may vote. It becomes true only once the voting identity is durable.
     votes: bool,
-    /// `Some` while the node is empty and has met no leader.
+    /// The bootstrap state, while the node is empty and hasn't met a leader.
     bootstrap: Option<Bootstrap>,
 }
 
 #[derive(Debug, Default)]
 struct Bootstrap {
     heard: BTreeMap<NodeId, Incarnation>,
-    /// The nodes that had heard of this disk while they were empty.
+    /// The nodes that learned about this disk while they were still empty.
     heard_by: BTreeSet<NodeId>,
 }
 
@@ -60,7 +62,8 @@ impl DiskStatus {
         self.bootstrap = None;
     }
 
-    /// Adds the incarnation to a response for the leader, unless the disk is a bootstrapped one.
+    /// Adds our incarnation to a response for the leader, unless this disk took part in the
+    /// bootstrap.
     pub(crate) fn tag(&self, message: Message) -> Message {
         let is_first_disk =
             self.votes && matches!(self.identity.status, VoterStatus::Bootstrapped(_));
@@ -78,7 +81,7 @@ impl DiskStatus {
 }
 
 impl Core {
-    /// Adopts the identity that the node has found at its start. A new disk gets an incarnation.
+    /// Adopts the identity found at startup. A new disk gets a random incarnation.
     pub(crate) fn load_disk_identity(&mut self, identity: DiskIdentity, may_bootstrap: bool) {
         let cx = &mut self.cx;
         let votes = identity.votes();
@@ -94,7 +97,7 @@ impl Core {
         }
     }
 
-    /// The election timer of a node that may not campaign.
+    /// Handles an election timeout on a node that may not campaign.
     pub(crate) fn tick_non_voter(&mut self) {
         if self.cx.disk.bootstrap.is_none() {
             return self.become_idle("suspects its leader");
@@ -140,7 +143,7 @@ impl Core {
         }
     }
 
-    /// Becomes a voter if all other initial members have heard of this disk while they were empty.
+    /// Becomes a voter if all other initial members learned about this disk while they were empty.
     fn try_bootstrap(&mut self) {
         if let Some(Bootstrap { heard, heard_by }) = &self.cx.disk.bootstrap
             && heard_by.len() == self.cx.membership.peers().len()

@@ -1,14 +1,17 @@
-//! The members of the cluster, changed one at a time by log entries (Raft thesis, chapter 4).
+//! Cluster membership, changed one node at a time through log entries (Raft thesis, chapter 4).
 //!
-//! A configuration takes effect as soon as its entry is in a node's log, and ends if the entry is
-//! truncated. Consecutive configurations differ by one voter, so their majorities intersect. To
-//! keep them consecutive, a leader starts a change only when a majority has on disk both the
-//! current configuration and an entry of its own epoch (Ongaro, "Bug in single-server membership
-//! changes", raft-dev, 10 July 2015). Settings in which a minority acknowledges writes, and which
-//! promise not to lose them, refuse changes (`Settings::check_change`).
+//! A configuration takes effect as soon as its entry is in a node's log, and is undone if the entry
+//! is truncated. Consecutive configurations differ by one voter, so their majorities intersect. For
+//! example, when we add n4 to {n1, n2, n3}, any two old members overlap any three new ones.
 //!
-//! A node is added as a learner, and becomes a voter by a second entry when it has caught up. A
-//! leader that removes itself continues, without counting itself, until the entry is committed.
+//! To keep configurations consecutive, a leader starts a change only when a majority has both the
+//! current configuration and an entry from the leader's own epoch on disk (Ongaro, "Bug in
+//! single-server membership changes", raft-dev, 10 July 2015). We refuse changes under settings
+//! that let a minority acknowledge writes but still guarantee not to lose them
+//! (`Settings::check_change`).
+//!
+//! A node joins as a learner, and a second entry makes it a voter once it has caught up. A leader
+//! that removes itself keeps leading, without counting itself, until that entry is committed.
 
 mod disk;
 
@@ -28,13 +31,14 @@ use crate::types::{EntryId, NodeId};
 /// The configuration in effect.
 #[derive(Debug)]
 pub(crate) struct Membership {
-    /// In effect while the log has no configuration. Empty for a node that waits to be added.
+    /// The configuration to use until the log has one. Empty for a node that is waiting to be
+    /// added.
     initial: Arc<Configuration>,
     current: Arc<Configuration>,
     id: EntryId,
     peers: Vec<NodeId>,
     voters: usize,
-    /// Whether a member has said that this node is removed, and no leader was heard since.
+    /// Whether a member told us that we were removed, and we haven't heard from a leader since.
     pub(crate) was_told_removed: bool,
 }
 
@@ -55,7 +59,7 @@ impl Membership {
         &self.current
     }
 
-    /// The entry that holds the configuration; the origin for the initial one.
+    /// The entry that holds the configuration, or the origin for the initial configuration.
     pub(crate) fn id(&self) -> EntryId {
         self.id
     }
@@ -87,8 +91,9 @@ impl Context {
         self.disk.votes() && self.membership.is_voter(self.me) && !self.membership.was_told_removed
     }
 
-    /// A node whose removal is not committed may still campaign. It may be the only one with that
-    /// entry, and then no other node can win (Raft thesis, section 4.2.2).
+    /// Whether this node may run for leader. It still may if its removal isn't committed yet: it
+    /// may be the only node with that entry, and then no other node can win (Raft thesis, section
+    /// 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
         let membership = &self.membership;
         let is_leaving = membership.id.index > self.committed && !membership.contains(self.me);
@@ -100,7 +105,7 @@ impl Context {
         membership.was_told_removed || (membership.id.index > 0 && !membership.contains(self.me))
     }
 
-    /// Puts the configuration of a new entry into effect, if it has one.
+    /// If a new entry holds a configuration, puts that into effect.
     pub(crate) fn configure_by(&mut self, entry: &Entry) {
         if entry.change.is_configuration()
             && let Command::Configuration(members) = entry.change.decode().command
@@ -109,7 +114,7 @@ impl Context {
         }
     }
 
-    /// Puts the last configuration of the log or its snapshot into effect.
+    /// Switches to the latest configuration in the log or, failing that, in the snapshot.
     pub(crate) fn reload_configuration(&mut self) {
         let last = self.log.after(0).filter(|entry| entry.change.is_configuration()).last();
         if let Some(entry) = last.cloned() {
@@ -132,7 +137,7 @@ impl Context {
         self.actions.push(Action::Members(members));
     }
 
-    /// Tells a node that is not a member so, if this configuration is committed.
+    /// Tells a non-member that it was removed, if our configuration is committed.
     pub(crate) fn notify_removed(&mut self, node: NodeId) {
         let index = self.membership.id.index;
         if (1..=self.committed).contains(&index) {
@@ -155,7 +160,8 @@ impl Core {
         }
     }
 
-    /// The message responds to an election request, so it is outdated once a leader is heard.
+    /// Handles a notice that we were removed. The notice is a response to an election request, so
+    /// we ignore it if we now hear from a leader.
     pub(crate) fn on_removed(&mut self, index: u64) {
         let own = &self.cx.membership;
         let knows_better =

@@ -1,4 +1,4 @@
-//! The test programs of the protocol. `docs/internals/store.md` says what each of them shows.
+//! Tests for the protocol. `docs/internals/store.md` says what each kind of test shows.
 //!
 //! They all import this module with a glob.
 
@@ -25,7 +25,7 @@ use crate::state::State;
 use crate::storage::wal::Token;
 use crate::types::*;
 
-/// Tests look at the context all the time.
+/// A shortcut for tests, which access the context constantly.
 impl std::ops::Deref for Core {
     type Target = Context;
 

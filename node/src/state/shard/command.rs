@@ -1,4 +1,4 @@
-//! The log entries with which groups move ranges and commit transactions together.
+//! The log commands that groups use to move ranges and to commit transactions together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use super::map::{GroupId, Range};
 use crate::state::TRANSACTION_BYTES_MAX;
 use crate::state::validate::check_entry;
 
-/// One attempt of a cross-shard transaction.
+/// Identifies one attempt at a cross-shard transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct TransactionId {
-    /// Random, and different for every process of a node.
+    /// Identifies the coordinator's process. It is random, and changes when the node restarts.
     pub(crate) coordinator: u64,
     pub(crate) number: u64,
 }
@@ -30,22 +30,25 @@ pub(crate) struct Scope {
     pub(crate) listing: Option<Listing>,
 }
 
-/// One group's part of a list: it reads all keys with a prefix, including those that do not exist yet.
+/// One group's part of a list. It covers all keys with a prefix, including keys that don't exist
+/// yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Listing {
     pub(crate) prefix: Arc<str>,
-    /// The positions that the router expects here. The group refuses unless it owns all of them, so
-    /// an outdated map cannot make a list incomplete.
+    /// The ranges that the router expects this group to own. The group refuses unless it owns them
+    /// all, so an outdated map can't make a list incomplete.
     pub(crate) ranges: Vec<Range>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum ShardCommand {
-    /// Starts to move the part of a range that this group owns from its start on. The answer is the
-    /// owner of that start if no move is needed here, and otherwise `Busy`.
+    /// Starts moving `range`, or as much of it as this group owns contiguously from its start. If
+    /// this group has nothing to move, the response names the start's owner. Otherwise it is
+    /// `Busy`.
     Move { range: Range, to: GroupId, freezes: bool },
-    /// A chunk of a move, at its target. With the last one the target owns the range.
+    /// At the target: stores one chunk of a moving range. With the last chunk, the target becomes
+    /// the owner.
     Install {
         source: GroupId,
         number: u64,
@@ -53,19 +56,19 @@ pub(crate) enum ShardCommand {
         entries: Vec<(Arc<str>, Arc<str>)>,
         is_last: bool,
     },
-    /// At the source: gives up the range of a move, and deletes the next chunk of it.
+    /// At the source: gives up the moved range, and deletes its next chunk.
     Drop { number: u64 },
     /// Locks the keys and returns their values. `anchor` is the group that records the decision.
     Prepare { id: TransactionId, anchor: GroupId, scope: Scope },
-    /// At the anchor group: commits, and records the writes of every other participant.
+    /// At the anchor group: commits, and records every other participant's writes.
     Decide { id: TransactionId, writes: BTreeMap<GroupId, Writes> },
     /// Applies the writes and releases the locks.
     Commit { id: TransactionId, writes: Writes },
-    /// Releases the locks. The answer is `Busy` if this group has decided to commit.
+    /// Releases the locks. The response is `Busy` if this group has already decided to commit.
     Abort { id: TransactionId },
-    /// At the anchor group: every participant has committed.
+    /// At the anchor group: drops the decision, because every participant has committed.
     Forget { id: TransactionId },
-    /// At the source: the target has refused a move, so the range stays here.
+    /// At the source: the target refused the move, so the range stays here.
     Cancel { number: u64 },
     /// Forgets the waiting writers that were last refused at or before this index.
     ExpireWaiting { upto: u64 },
@@ -90,7 +93,7 @@ impl Scope {
         let prefix = self.listing.iter().map(|listing| &listing.prefix);
         check_entries(self.keys().chain(prefix).map(|key| (key, None)))?;
 
-        // The end of a prefix can be a byte longer than the longest key.
+        // A prefix's end bound can be one byte longer than the longest key.
         let bounds = self.listed_ranges().flat_map(|range| range.end.iter().chain([&range.start]));
         check_size(bounds.map(|bound| bound.len() + 1).sum())
     }
@@ -115,8 +118,9 @@ impl ShardCommand {
         }
     }
 
-    /// A prepared transaction must be able to commit, so the quota applies to its first phase. An
-    /// `Install` checks the quota by itself, because it must then end its move.
+    /// Whether the quota applies to this command. A prepared transaction must be able to commit, so
+    /// we check the quota when preparing. `Install` checks the quota itself, because it must then
+    /// end its move.
     pub(in crate::state) fn may_add_data(&self) -> bool {
         matches!(self, ShardCommand::Prepare { scope, .. } if !scope.writes.is_empty())
     }

@@ -1,7 +1,9 @@
 //! The shard map: which group owns which range of positions.
 //!
-//! The position of a key is the key itself or its hash, so range and hash partitioning differ in
-//! one function.
+//! A key's *position* is either the key itself or its hash, so range and hash partitioning differ
+//! in only one function. For example, with range partitioning and one split at `m`, g1 owns `apple`
+//! and g2 owns `pear`. With hash partitioning and a split at `8000`, a key that hashes to slot
+//! `9f3c` belongs to g2.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fnv::fnv1a;
 
-/// A replication group. It is counted from 0 and written from `g1`.
+/// A replication group. Group 0 is displayed as `g1`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct GroupId(pub(crate) u8);
 
@@ -50,14 +52,15 @@ pub enum Partitioning {
 }
 
 impl Partitioning {
-    /// As in Redis Cluster, only the hash tag is hashed if the key has one: `{user7}/name`.
+    /// Returns a key's position. As in Redis Cluster, if the key has a hash tag, such as
+    /// `{user7}/name`, we hash only the tag.
     pub(crate) fn position(self, key: &str) -> Cow<'_, str> {
         if self == Partitioning::Range {
             return Cow::Borrowed(key);
         }
 
         let hashed = hash_tag(key).unwrap_or(key);
-        // The last byte barely changes the high bits of FNV, so they are mixed (Fibonacci hashing).
+        // The last byte barely changes FNV's high bits, so we mix them (Fibonacci hashing).
         let slot = fnv1a(hashed.as_bytes()).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
 
         let digit = |shift: u32| char::from(b"0123456789abcdef"[(slot >> shift) as usize & 15]);
@@ -87,7 +90,7 @@ fn hash_tag(key: &str) -> Option<&str> {
     (!tag.is_empty()).then_some(tag)
 }
 
-/// The least text that is greater than all texts with this prefix, if there is one.
+/// The smallest string that is greater than all strings with this prefix, if there is one.
 fn end_of_prefix(prefix: &str) -> Option<Arc<str>> {
     let mut end = prefix.to_string();
     while let Some(last) = end.pop() {
@@ -103,7 +106,7 @@ fn end_of_prefix(prefix: &str) -> Option<Arc<str>> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Range {
     pub(crate) start: Arc<str>,
-    /// `None` is after every position.
+    /// The exclusive end; `None` means unbounded.
     pub(crate) end: Option<Arc<str>>,
 }
 
@@ -146,12 +149,13 @@ pub(crate) struct Placement {
     pub(crate) group: GroupId,
 }
 
-/// The owner of every position, by the start of its range. Neighbors have different owners.
+/// Maps each range's start to its owner. Adjacent ranges always have different owners.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ShardMap(BTreeMap<Arc<str>, GroupId>);
 
 impl ShardMap {
-    /// Gives the ranges between ascending split points to the groups in turn.
+    /// Splits the positions at the ascending `splits`, and assigns the ranges to the groups
+    /// round-robin.
     pub(crate) fn new(splits: &[String], groups: u8) -> Self {
         let starts = [""].into_iter().chain(splits.iter().map(String::as_str)).map(Arc::from);
         let mut map = ShardMap(starts.zip((0..groups).map(GroupId).cycle()).collect());
@@ -194,7 +198,7 @@ impl ShardMap {
         self.merge_neighbors();
     }
 
-    /// Removes the start of each range that has the same owner as the range before it.
+    /// Merges adjacent ranges that have the same owner.
     fn merge_neighbors(&mut self) {
         let mut previous = None;
         self.0.retain(|_, group| previous.replace(*group) != Some(*group));

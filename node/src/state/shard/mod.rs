@@ -1,8 +1,10 @@
-//! The replicated state that a group has as one shard of several: the ranges that it owns, the range
-//! that it is moving away, and its prepared transactions.
+//! A group's replicated shard state: the ranges that it owns, the range that it is moving away, and
+//! its prepared transactions.
 //!
-//! Every command is checked against it when it is applied, and every read when it is answered. So a
-//! router with an outdated map can send a request to the wrong group, but cannot get it executed.
+//! We check every command against this state when applying it, and every read when serving it. So a
+//! router with an outdated map can send a request to the wrong group, but can't get it executed
+//! there. For example, if g1 has handed `k` over to g2, a put to `k` may still enter g1's log.
+//! Applying it changes nothing, and responds that g2 is the owner.
 
 mod command;
 mod map;
@@ -27,7 +29,8 @@ pub(crate) use transactions::Prepared;
 use super::watch::Values;
 use super::{Answer, Command, Query, Refusal, list_within_limits};
 
-/// The answer to a request that can succeed later: its keys are locked, or their range is frozen.
+/// The response to a request that may succeed later, because its keys are locked or their range is
+/// frozen.
 const BUSY: Answer = Answer::Refused(Refusal::Busy);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,18 +39,20 @@ pub(crate) struct Shard {
     partitioning: Partitioning,
     /// False with `ownership-check=router`.
     checks_ownership: bool,
-    /// Exact for the ranges of this group. For any other it names the group that got the range from
-    /// this one, or its first owner.
+    /// The shard map, which is only exact for this group's own ranges. For other ranges, it names
+    /// the group that we handed the range to, or else the initial owner.
     map: ShardMap,
     moving: Option<Move>,
-    /// A move that its target has refused, until the operator has learned that.
+    /// A move that its target refused. We keep it until we have told the operator.
     cancelled: Option<Move>,
-    /// For each source, the last move that has ended here.
+    /// For each source group, the last incoming move that ended.
     ended: BTreeMap<GroupId, EndedMove>,
-    /// The keys of the writers that wait for shared locks, with the index of their last refusal.
+    /// The keys that writers are waiting to lock, each with the log index where its writer was last
+    /// refused.
     waiting: BTreeMap<Arc<str>, u64>,
     prepared: BTreeMap<TransactionId, Prepared>,
-    /// The committed transactions of which this is the anchor, with the writes of the other groups.
+    /// The committed transactions that this group is the anchor for, each with the other groups'
+    /// writes.
     decisions: BTreeMap<TransactionId, BTreeMap<GroupId, Writes>>,
 }
 
@@ -76,7 +81,7 @@ impl Shard {
         &self.map
     }
 
-    /// The ranges of this group, including a frozen one.
+    /// This group's ranges, including any frozen range.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = Range> {
         let own = self.map.placements().filter(|placement| placement.group == self.group);
         own.map(|placement| placement.range)
@@ -94,7 +99,7 @@ impl Shard {
         &self.decisions
     }
 
-    /// The answer to the command at `index`, if this group must not execute it now.
+    /// Returns the refusal for the command at `index`, if this group must not execute it now.
     pub(super) fn refuse_command(&mut self, index: u64, command: &Command) -> Option<Answer> {
         let (refusal, written) = match command {
             Command::Transaction(transaction) => {
@@ -114,7 +119,8 @@ impl Shard {
         refusal
     }
 
-    /// The answer to a query that the group's values alone do not answer.
+    /// Handles the queries that we must refuse, or that ask about ownership. Returns `None` to read
+    /// the values normally.
     pub(super) fn intercept_query(&self, query: &Query) -> Option<Answer> {
         match query {
             Query::Get { key } => self.refuse_key(key, false),
@@ -127,7 +133,7 @@ impl Shard {
         }
     }
 
-    /// Refuses unless this group serves every position of a range.
+    /// Refuses unless this group serves every position in `range`.
     fn refuse_range(&self, range: &Range) -> Option<Answer> {
         for placement in self.map.placements() {
             if placement.group != self.group && placement.range.overlaps(range) {
@@ -161,7 +167,7 @@ impl Shard {
         Answer::Owner(Box::new(self.map.placement(position)))
     }
 
-    /// The existing keys of a scope with their values, regardless of locks.
+    /// Reads the existing keys in a scope, ignoring locks.
     pub(super) fn read(&self, values: &Values, scope: &Scope) -> Answer {
         if let Some(refusal) = scope.keys().find_map(|key| self.refuse_foreign(key)) {
             return refusal;
@@ -182,8 +188,8 @@ impl Shard {
         list_within_limits(entries).unwrap_or(Answer::Refused(Refusal::TooLarge))
     }
 
-    /// Applies the entry at `index`, a step of a move or of two-phase commit. `is_full` says whether the
-    /// group has reached its quota.
+    /// Applies the entry at `index`, which is a step in a move or in two-phase commit. `is_full`
+    /// says whether the group has reached its quota.
     pub(super) fn carry_out(
         &mut self,
         values: &mut Values,

@@ -1,7 +1,9 @@
-//! The steps of a move, as its source and its target apply them. `sharded/migration.rs` drives them.
+//! The steps in a range move, as the source and target groups apply them. `sharded/migration.rs`
+//! drives them.
 //!
 //! The source freezes the range before the first key is copied, and the target owns it only after
-//! the last. So at any time at most one group serves a key.
+//! the last, so at most one group serves a key at any time. For example, while a range moves from
+//! g1 to g2, a put to it gets `Busy` from g1. After g1 applies `Drop`, the put is redirected to g2.
 
 use std::sync::Arc;
 
@@ -11,16 +13,17 @@ use super::{BUSY, GroupId, Partitioning, Range, Shard};
 use crate::state::watch::Values;
 use crate::state::{Answer, Refusal};
 
-/// A chunk ends at any of these limits, so that other entries of the two groups wait only briefly.
+/// A chunk ends when it hits any of these limits, so that it doesn't hold up the two groups' other
+/// entries for long.
 const CHUNK_KEYS: usize = 500;
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNK_SCANNED_KEYS: usize = 4000;
 
-/// A move at its source. A group moves one range at a time, and cancels a move only if its
-/// target has refused it.
+/// A move, as its source sees it. A group moves one range at a time, and cancels a move only if the
+/// target refuses it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Move {
-    /// The index of the entry that started it.
+    /// Identifies the move: the log index where it started.
     pub(crate) number: u64,
     pub(crate) range: Range,
     pub(crate) to: GroupId,
@@ -36,13 +39,13 @@ impl Move {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MoveStage {
-    /// The keys are copied. The range is not frozen with `move-order=flip-first`.
+    /// The keys are being copied. With `move-order=flip-first`, the range isn't frozen meanwhile.
     Copying { is_frozen: bool },
-    /// The target owns the range. The keys from `next` on are still to be deleted here.
+    /// The target owns the range. We still have to delete our keys from `next` on.
     Dropping { next: Arc<str> },
 }
 
-/// How the last move from a source has ended at its target.
+/// How a source's last move to this group ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EndedMove {
     number: u64,
@@ -60,7 +63,7 @@ pub(super) struct Installation {
 
 const FULL: Answer = Answer::Refused(Refusal::QuotaExceeded);
 
-/// Some keys of a range with their values, and the key at which the next chunk starts.
+/// Some keys from a range with their values, and the key where the next chunk starts.
 #[derive(Debug, Default)]
 pub(crate) struct Chunk {
     pub(crate) entries: Vec<(Arc<str>, Arc<str>)>,
@@ -68,7 +71,8 @@ pub(crate) struct Chunk {
 }
 
 impl Shard {
-    /// The range in which this group executes nothing, although its map still names it.
+    /// The range that this group has stopped serving for a move, although its map still lists it as
+    /// the owner.
     pub(crate) fn frozen(&self) -> Option<&Range> {
         let moving = self.moving.as_ref()?;
         (moving.stage == MoveStage::Copying { is_frozen: true }).then_some(&moving.range)
@@ -78,9 +82,10 @@ impl Shard {
         self.frozen().is_some_and(|frozen| frozen.overlaps(range))
     }
 
-    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move), the entry at index `number`: starts to
-    /// move `range` from this group to the group `to`. The operator repeats that command while the answer
-    /// is `BUSY`. Once this group has nothing to move, the answer is the owner of the range's start.
+    /// Applies [`ShardCommand::Move`](super::ShardCommand::Move) at log index `number`: starts
+    /// moving `range` from this group to the group `to`. The router repeats the command for as long
+    /// as the response is `BUSY`. Once this group has nothing to move, the response names the group
+    /// that owns the range's start.
     pub(super) fn start_move(
         &mut self,
         number: u64,
@@ -88,14 +93,14 @@ impl Shard {
         to: GroupId,
         is_frozen: bool,
     ) -> Answer {
-        // If the target was full and refused this move, the operator is told so once.
+        // If the target was full and refused this move, we report that once.
         let is_same = |cancelled: &mut Move| cancelled.to == to && cancelled.range.overlaps(&range);
         if self.cancelled.take_if(is_same).is_some() {
             return FULL;
         }
 
-        // Nothing is to be moved if another group owns the start of the range, or if this one is the
-        // target. But a move that is still under way here must end first.
+        // There is nothing to move if another group owns the range's start, or if we are the
+        // target. But if we are still moving part of the range, that must finish first.
         let placement = self.map.placement(&range.start);
         let is_leaving = self.moving.as_ref().is_some_and(|moving| moving.range.overlaps(&range));
         let has_nothing_to_move = placement.group != self.group || to == self.group;
@@ -103,16 +108,18 @@ impl Shard {
             return self.owner_of(&range.start);
         }
 
-        // A group moves one range at a time. During another move, a later repetition starts this one.
+        // A group moves one range at a time. If another move is under way, a later retry will start
+        // this one.
         if self.moving.is_none() {
-            // The move stops where this group's range ends; `None` is after every position.
+            // The move stops where this group's range ends; `None` means unbounded.
             range.end = [range.end, placement.range.end].into_iter().flatten().min();
             self.moving = Some(Move { number, range, to, stage: MoveStage::Copying { is_frozen } });
         }
         BUSY
     }
 
-    /// The chunk of a move that starts at a key. Returns `None` if that move is not being copied.
+    /// Returns the chunk that starts at key `from`, or `None` if move `number` isn't in its copying
+    /// stage.
     pub(in crate::state) fn chunk_to_copy(
         &self,
         values: &Values,
@@ -126,10 +133,10 @@ impl Shard {
         Some(self.chunk(values, &moving.range, from))
     }
 
-    /// The entries of a range from the key `from` on, up to the limits of a chunk.
+    /// Collects one chunk from `range`, starting at key `from`.
     fn chunk(&self, values: &Values, range: &Range, from: &Arc<str>) -> Chunk {
-        // With range partitioning, the keys of a range are adjacent. With hash partitioning they
-        // are scattered, and all keys must be scanned.
+        // With range partitioning, a range's keys are adjacent. With hash partitioning they are
+        // scattered, so we must scan all keys.
         let is_sorted = self.partitioning == Partitioning::Range;
         let start = if is_sorted { from.max(&range.start) } else { from };
         let candidates =
@@ -150,7 +157,7 @@ impl Shard {
         Chunk { entries, next: None }
     }
 
-    /// Deletes the keys of one chunk. Returns the key at which the next chunk starts.
+    /// Deletes one chunk's keys. Returns the key where the next chunk starts.
     fn delete_chunk(
         &self,
         values: &mut Values,
@@ -164,10 +171,11 @@ impl Shard {
         next
     }
 
-    /// Stores a chunk at the target of a move. With the last chunk, this group becomes the range's owner.
-    /// `is_full` says whether the group has reached its quota.
+    /// Stores a chunk at a move's target. With the last chunk, this group becomes the range's
+    /// owner. `is_full` says whether the group has reached its quota.
     ///
-    /// The moves from one source have increasing numbers, and `self.ended` has the last one that has ended.
+    /// Moves from the same source have increasing numbers, and `self.ended` holds the last one that
+    /// ended.
     pub(super) fn install(
         &mut self,
         values: &mut Values,
@@ -176,13 +184,13 @@ impl Shard {
     ) -> Answer {
         let Installation { source, number, range, entries, is_last } = installation;
 
-        // A chunk that arrives late, or again from a new leader, must not overwrite newer values.
+        // A chunk that arrives late, or that a new leader resends, must not overwrite newer values.
         if let Some(ended) = self.ended.get(&source)
             && number <= ended.number
         {
             return if ended.is_refused { FULL } else { Answer::Written };
         }
-        // The range may be coming back before its old keys are deleted.
+        // The range may be coming back to us before we have deleted its old keys.
         if self.moving.as_ref().is_some_and(|own| own.range.overlaps(&range)) {
             return BUSY;
         }
@@ -204,7 +212,8 @@ impl Shard {
         Answer::Written
     }
 
-    /// Deletes what a refused move has installed. A later move would otherwise revive deleted keys.
+    /// Deletes the keys that a refused move installed. Otherwise, a later move would resurrect
+    /// deleted keys.
     fn delete_copy(&self, values: &mut Values, range: &Range) {
         let mut from = Some(Arc::default());
         while let Some(start) = from {
@@ -219,7 +228,7 @@ impl Shard {
         Answer::Written
     }
 
-    /// Gives up the range of a move, and deletes its next chunk. The move ends with the last one.
+    /// Gives up a moved range, and deletes its next chunk. The move ends with the last chunk.
     pub(super) fn drop_chunk(&mut self, values: &mut Values, number: u64) -> Answer {
         let Some(moving) = self.moving.take_if(|moving| moving.number == number) else {
             return Answer::Written;

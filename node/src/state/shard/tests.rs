@@ -1,4 +1,4 @@
-//! Tests of one group's state that the simulation does not reach or does not measure.
+//! Tests for the parts of a group's state that the simulation doesn't reach or doesn't measure.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::state::State;
 
 const FULL: Answer = Answer::Refused(Refusal::QuotaExceeded);
 
-/// A group of a store in which g1 owns the keys before `m`, and g2 the others.
+/// One group in a store where g1 owns the keys before `m`, and g2 the rest.
 fn shard(group: u8) -> Shard {
     Shard::new(GroupId(group), Partitioning::Range, ShardMap::new(&["m".into()], 2), true)
 }

@@ -1,9 +1,12 @@
-//! A participant of two-phase commit: its locks and, in the anchor group, the decision.
+//! A two-phase commit participant: its locks and, in the anchor group, the decision.
 //! `sharded/two_phase.rs` is the coordinator.
 //!
-//! A conflict is refused at once instead of waiting, so there are no deadlocks. A transaction that
-//! the anchor group neither holds prepared nor has decided counts as aborted (presumed abort: Mohan,
-//! Lindsay and Obermarck, 1986).
+//! We refuse a conflicting request immediately instead of waiting, so there are no deadlocks. For
+//! example, once T1 has prepared a write to `a`, preparing T2 on `a` returns `Busy` until T1
+//! commits or aborts.
+//!
+//! If the anchor group has neither prepared nor decided a transaction, that transaction counts as
+//! aborted (presumed abort: Mohan, Lindsay and Obermarck, 1986).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,8 +18,8 @@ use crate::state::operation::transact;
 use crate::state::watch::Values;
 use crate::state::{Answer, Operation, Refusal, Transaction};
 
-/// Limits the prepared transactions and the decisions of a group. Every request is compared with
-/// all prepared ones.
+/// The most prepared transactions and decisions in a group. We limit them because we compare every
+/// request with all prepared transactions.
 const TRANSACTIONS_MAX: usize = 1024;
 
 /// A transaction that holds shared locks on what it reads, and exclusive ones on what it may write.
@@ -40,7 +43,7 @@ impl Shard {
             || (for_write && self.has_shared_lock(key))
     }
 
-    /// Whether a prepared transaction has locked a position of a range.
+    /// Whether a prepared transaction holds a lock in `range`.
     pub(crate) fn has_locks_in(&self, range: &Range) -> bool {
         let is_inside = |key: &Arc<str>| range.contains(&self.partitioning.position(key));
         self.scopes().any(|scope| {
@@ -54,8 +57,8 @@ impl Shard {
         self.scopes().flat_map(|scope| &scope.writes).any(|key| key.starts_with(prefix))
     }
 
-    /// Phase 1 of two-phase commit, the entry at `index`: locks the keys that a transaction reads or writes
-    /// (its scope) and returns their values, or refuses without locking any.
+    /// Phase 1 of two-phase commit, at log index `index`. Locks the keys that a transaction reads
+    /// or writes (its scope) and returns their values, or refuses without locking any.
     pub(super) fn prepare(
         &mut self,
         values: &Values,
@@ -81,13 +84,13 @@ impl Shard {
         let answer = self.read(values, scope);
         if matches!(answer, Answer::Entries(_)) {
             self.stop_waiting(&scope.writes);
-            // An entry in `prepared` is what locks the keys of its scope.
+            // Being in `prepared` is what locks the scope's keys.
             self.prepared.insert(id, new);
         }
         answer
     }
 
-    /// Commits this group's part of a transaction, and records the writes of the other groups.
+    /// Commits this group's part of a transaction, and records the other groups' writes.
     pub(super) fn decide(
         &mut self,
         values: &mut Values,
@@ -124,7 +127,7 @@ impl Shard {
 }
 
 impl Transaction {
-    /// The keys of the comparisons and of both branches.
+    /// The keys that the comparisons and both branches use.
     pub(crate) fn scope(&self) -> Scope {
         let mut scope = Scope::default();
         scope.reads.extend(self.compare.iter().map(|comparison| Arc::clone(&comparison.key)));
@@ -142,8 +145,8 @@ impl Transaction {
         scope
     }
 
-    /// Executes the transaction on a copy of the keys of its scope. Returns its answer and the keys
-    /// that it changed.
+    /// Executes the transaction on a copy of its keys. Returns its response and the keys that it
+    /// changed.
     pub(crate) fn evaluate(&self, before: &BTreeMap<Arc<str>, Arc<str>>) -> (Answer, Writes) {
         let mut values = Values::default();
         for (key, value) in before {

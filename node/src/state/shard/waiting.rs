@@ -1,23 +1,26 @@
-//! Writers that wait for shared locks.
+//! Keeps readers from starving writers.
 //!
-//! A conflicting request is refused and comes again. Shared locks can overlap without end, so a
-//! writer might never find its key free. A group therefore remembers the keys of such writers, and
-//! grants readers no new lock on them. Its leader ends the wait of a writer that does not return.
+//! We refuse a conflicting request, and its sender retries. But shared locks can overlap endlessly,
+//! so a writer might never find its key free. For example, if one list always starts before the
+//! previous one ends, a put to a listed key would be refused forever.
+//!
+//! A group therefore remembers the keys that refused writers wanted, and grants readers no new
+//! locks on them. If a writer never retries, the leader eventually ends its wait.
 
 use std::sync::Arc;
 
 use super::{Scope, Shard};
 
-/// The most keys that are remembered.
+/// The most keys that we remember.
 const WAITING_MAX: usize = 1024;
 
 impl Shard {
-    /// The index at which a writer was last refused, if any waits.
+    /// The log index where a writer was last refused, if any writer is waiting.
     pub(crate) fn last_waiting_writer(&self) -> Option<u64> {
         self.waiting.values().copied().max()
     }
 
-    /// Notes that the entry at `index` was refused, for those of its keys that have a shared lock.
+    /// Records that the write at `index` was refused, for each of its keys that has a shared lock.
     pub(super) fn start_waiting<'a>(
         &mut self,
         index: u64,
@@ -37,8 +40,8 @@ impl Shard {
         }
     }
 
-    /// Whether a request for locks must let a waiting writer go first. One that writes never does,
-    /// because two of them could wait for each other.
+    /// Whether a lock request must let a waiting writer go first. A request that writes never
+    /// yields, because two writers could then wait for each other.
     pub(super) fn must_yield(&self, scope: &Scope) -> bool {
         scope.writes.is_empty() && self.waiting.keys().any(|key| scope.is_read(key))
     }

@@ -1,8 +1,9 @@
-//! Random sequences of appends, syncs, kills, power failures, failed syncs and full disks, checked
-//! against a model.
+//! Runs random sequences of appends, syncs, kills, power failures, failed syncs and full disks, and
+//! checks them against a model.
 //!
-//! A record that was synced, or returned by a recovery, must be found by every later recovery. Any
-//! further records must be the ones appended after it, in order and unchanged.
+//! Once a record is synced, or returned by a recovery, every later recovery must find it. Any
+//! further records must be the ones appended after it, in order and unchanged. For example, after
+//! "append A, sync, append B, append C, power failure", the model allows A, AB or ABC, but not AC.
 
 use proptest::prelude::*;
 use serde_json::json;
@@ -48,7 +49,7 @@ struct Run {
     log: Option<Log>,
     /// The appended records that are not purged, oldest first.
     appended: Vec<Record>,
-    /// How many of them must survive.
+    /// How many `appended` records must survive.
     promised: usize,
     kind: u8,
 }
@@ -77,8 +78,8 @@ impl Run {
         self.log().append(&records)
     }
 
-    /// Performs a step on the log. Each restart checks that the promised records have survived.
-    /// `machine.order` sets the faults of the disk, and an empty order ends them.
+    /// Performs a step on the log. Each restart checks that the guaranteed records survived.
+    /// `machine.order` sets the disk's faults, and an empty order clears them.
     fn perform(&mut self, step: &Step) {
         match step {
             Step::Append(sizes) => self.append(sizes).expect("a healthy disk"),
@@ -89,8 +90,8 @@ impl Run {
             Step::Purge => {
                 self.log().sync().expect("a healthy disk");
                 self.promised = self.appended.len();
-                // Purge at most the older half. Both `appended` and the log count from the first record
-                // of the last recovery.
+                // Purge at most the older half. Both `appended` and the log count from the first
+                // record that the last recovery returned.
                 let records = self.appended.len() as u64 / 2;
                 self.log().purge(records).expect("a healthy disk");
             }
@@ -214,12 +215,12 @@ fn without_fsync_a_power_failure_loses_only_unsynced_records() {
     assert_eq!(recovered.records, [record(1, 100)], "a start syncs what it hands out");
 }
 
-/// Any sectors of any frames may survive, across several segments.
+/// Any sectors from any frames may survive, across several segments.
 #[test]
 fn without_fsync_recovery_returns_a_prefix_after_any_power_failure() {
     let options = Options { fsync: Fsync::Never, ..OPTIONS };
-    // The recoveries that found frames behind a hole, and those that found them in several segments. The
-    // test proves little unless both occur.
+    // Count the recoveries that found frames after a hole, and the ones that found them in several
+    // segments. The test proves little unless both cases occur.
     let mut holes = 0;
     let mut later = 0;
     for seed in 0..cases(100) {

@@ -1,9 +1,9 @@
-//! The errors of opening a log. Errors while writing are plain `io::Error`s and end the process.
+//! Errors from opening a log. Errors while writing are plain `io::Error`s, and stop the process.
 
 use std::io;
 use std::path::PathBuf;
 
-/// The records on disk are unchanged after any of these.
+/// Why a log couldn't be opened. The records on disk are left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {
     #[error(

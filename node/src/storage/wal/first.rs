@@ -1,6 +1,6 @@
 //! The file `first`, which names the first segment after older ones were purged.
 //!
-//! It is written before the segments are deleted. [`super`] documents its layout.
+//! We write it before deleting the segments. [`super`] documents its layout.
 
 use std::fs;
 use std::io;
@@ -14,16 +14,16 @@ use splitbrain_disk::Disk;
 const MAGIC: &[u8; 8] = b"SPLITFST";
 /// The number of bytes that the checksum covers.
 const SUMMED: usize = 40;
-/// The size of the file: the summed bytes and their checksum.
+/// The file's size: the checksummed bytes, plus the checksum.
 const FILE_BYTES: usize = SUMMED + 4;
-/// The offsets of the fields of [`FirstSegment`] in the file.
+/// The file offsets for [`FirstSegment`]'s fields.
 pub(super) const SEGMENT_AT: usize = 24;
 const SEQUENCE_AT: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FirstSegment {
     pub(super) segment: u64,
-    /// The sequence number of the last purged frame.
+    /// The last purged frame's sequence number.
     pub(super) sequence: u64,
 }
 

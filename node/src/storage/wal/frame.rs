@@ -1,17 +1,17 @@
-//! Builds and parses frames. A frame is the unit of one write; [`super`] documents its layout.
+//! Builds and parses frames. A frame is what we write in one call; [`super`] documents its layout.
 
 use super::{MAX_FRAME_BODY, Record};
 
 pub(super) const FRAME_HEADER: usize = 16;
 pub(super) const RECORD_HEADER: usize = 5;
-/// The length of the smallest frame, which has one empty record.
+/// The smallest possible frame, with one empty record.
 const MIN_FRAME_BYTES: usize = FRAME_HEADER + RECORD_HEADER;
 
-/// The bit of the length field that marks a frame written before all earlier ones were synced.
+/// The bit in the length field that marks a frame as written before all earlier frames were synced.
 const LOOSE: u32 = 1 << 31;
 const _: () = assert!(MAX_FRAME_BODY < LOOSE as usize);
 
-/// The position of a frame. The checksum covers it, so a frame is invalid anywhere else.
+/// A frame's position in the log. The checksum covers it, so a frame is invalid anywhere else.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FramePosition {
     pub(super) segment: u64,
@@ -29,7 +29,7 @@ pub(super) struct Frame<'a> {
 /// Why there is no frame at a position.
 #[derive(Debug)]
 pub(super) enum FrameDefect {
-    /// The length is zero. This is the end of the log if only zeros follow.
+    /// The length is zero. If only zeros follow, this is where the log ends.
     End,
     /// The length exceeds the limit or the segment.
     Length(u32),
@@ -63,7 +63,7 @@ pub(super) fn begin(buffer: &mut Vec<u8>) {
     buffer.resize(FRAME_HEADER, 0);
 }
 
-/// The caller has checked the length of the payload.
+/// Appends a record to the frame. The caller must have checked the payload's length.
 pub(super) fn push(buffer: &mut Vec<u8>, record: &Record) {
     buffer.extend_from_slice(&(record.payload.len() as u32).to_le_bytes());
     buffer.push(record.kind);
@@ -81,7 +81,7 @@ pub(super) fn seal(buffer: &mut [u8], place: FramePosition, sequence: u64, is_lo
     buffer[..4].copy_from_slice(&sum.to_le_bytes());
 }
 
-/// Parses the frame at the start of `bytes`, which must extend to the end of the segment.
+/// Parses the frame at the start of `bytes`, which must extend to the segment's end.
 pub(super) fn parse(bytes: &[u8], place: FramePosition) -> Result<Frame<'_>, FrameDefect> {
     let Some((header, rest)) = bytes.split_first_chunk::<FRAME_HEADER>() else {
         return Err(FrameDefect::End);
@@ -116,12 +116,12 @@ pub(super) fn parse_unchecked(bytes: &[u8]) -> Frame<'_> {
     Frame { sequence: u64_at(bytes, 8), is_loose, body: &bytes[FRAME_HEADER..end] }
 }
 
-/// Limits the sequence numbers that a frame can have in a search.
+/// The range of sequence numbers that a frame can plausibly have, when we search for one.
 #[derive(Clone, Copy)]
 pub(super) struct SequenceWindow {
     /// The last known sequence number.
     pub(super) last: u64,
-    /// The bytes of segments between that frame and the start of the search.
+    /// The number of segment bytes between the last known frame and where the search starts.
     pub(super) gap: u64,
 }
 
@@ -133,8 +133,8 @@ impl SequenceWindow {
     }
 }
 
-/// Searches for an intact frame, loose or not as requested, that starts before byte `used`. Returns
-/// its offset in `bytes`, which extend from `place` to the end of the segment.
+/// Searches for an intact frame that starts before byte `used`, and whose loose flag equals
+/// `is_loose`. Returns its offset in `bytes`, which runs from `place` to the segment's end.
 ///
 /// Sequence numbers are consecutive and a frame has at least 21 bytes, so only a few numbers are
 /// possible at each offset. Checking that first keeps the search linear and rules out accidental
@@ -146,7 +146,7 @@ pub(super) fn find_intact(
     window: SequenceWindow,
     is_loose: bool,
 ) -> Option<usize> {
-    // No frame fits into fewer bytes than the smallest one has.
+    // Stop once there is no room left for even the smallest frame.
     let end = used.min(bytes.len().saturating_sub(MIN_FRAME_BYTES - 1));
     for at in 0..end {
         let candidate = &bytes[at..];
@@ -162,7 +162,7 @@ pub(super) fn find_intact(
     None
 }
 
-/// Appends the records of a frame's body. Returns `None` if the body is malformed.
+/// Decodes a frame's body, and appends its records. Returns `None` if the body is malformed.
 pub(super) fn decode(mut body: &[u8], records: &mut Vec<Record>) -> Option<()> {
     while !body.is_empty() {
         let (header, rest) = body.split_first_chunk::<RECORD_HEADER>()?;
@@ -173,7 +173,7 @@ pub(super) fn decode(mut body: &[u8], records: &mut Vec<Record>) -> Option<()> {
     Some(())
 }
 
-/// CRC32C of the segment number, the offset, and the frame after its checksum field.
+/// The CRC32C over the segment number, the offset, and the frame after its checksum field.
 fn checksum(behind: &[u8], place: FramePosition) -> u32 {
     let mut seed = [0; 16];
     seed[..8].copy_from_slice(&place.segment.to_le_bytes());
@@ -181,7 +181,7 @@ fn checksum(behind: &[u8], place: FramePosition) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&seed), behind)
 }
 
-/// Little-endian. The caller has checked the length.
+/// Reads a little-endian `u32`. The caller must have checked the length.
 pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }

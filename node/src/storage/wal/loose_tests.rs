@@ -1,4 +1,4 @@
-//! Logs that were written without syncs, damaged at every byte.
+//! Damages every byte, in turn, in logs that were written without syncs.
 
 use std::fs;
 
@@ -36,7 +36,8 @@ fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
     let whole = fs::read(&path).unwrap();
     let (_, log_end) = ends[3];
 
-    // Damage each byte. No frame was synced, so none of them proves that the damage is in synced data.
+    // Damage each byte. No frame was synced, so no frame can prove that the damage is in synced
+    // data.
     for at in START..log_end {
         // Flip its lowest bit, flip its highest bit, or zero it.
         for change in [0x01, 0x80, whole[at]].into_iter().take(cases(3) as usize) {
@@ -51,14 +52,14 @@ fn damage_in_unsynced_frames_cuts_the_log_there_and_it_still_opens() {
             assert_eq!(recovered.records, all[..left], "byte {at} ^ {change:02x}");
             assert!(recovered.torn_bytes > 0);
 
-            // What was cut is saved in a file if an intact frame follows the damaged one.
+            // If an intact frame follows the damaged one, the discarded bytes are saved in a file.
             let holds_more = left < 3;
             assert_eq!(recovered.loose.len(), usize::from(holds_more), "byte {at}");
             for kept in recovered.loose {
                 let from = if left == 0 { START } else { ends[left - 1].1 };
                 assert_eq!(fs::read(kept).unwrap(), bytes[from..log_end], "as it was found");
             }
-            // New records are found, and none of those that were cut.
+            // Recovery finds the new records, but not the discarded ones.
             log.append(&[record(9, 5)]).unwrap();
             drop(log);
             let again = open(dir.path(), US, &NEVER).unwrap().1.records;
@@ -139,7 +140,7 @@ fn with_an_fsync_interval_only_frames_before_the_last_sync_must_be_intact() {
         ends.push(log.end as usize);
         // Only the sync after the third record reaches the disk.
         if record.kind == 3 {
-            // This has the same effect as the end of the interval.
+            // This has the same effect as the interval elapsing.
             log.options.fsync = Fsync::Always;
             log.sync().unwrap();
             log.options.fsync = options.fsync;

@@ -1,14 +1,19 @@
 //! The write-ahead log: an append-only sequence of opaque records on disk.
-//! Entries, hard state and logical truncations are all records of the protocol. This module only
-//! ever discards a torn tail, the write that was in progress when the node stopped. [`open`]
+//!
+//! The protocol stores entries, hard state and logical truncations as records. This module only
+//! ever discards a *torn tail*: the write that was in progress when the node stopped. [`open`]
 //! recovers the log, [`Log`] appends to it, and [`Writer`] runs a log on its own thread with group
 //! commit.
+//!
 //! # Layout, version 2 (little-endian)
-//! A directory holds a file `lock` and consecutively numbered segments (`0000000001.log`, ...).
-//! After a [`Log::purge`], the file `first` names the oldest required segment. It is synced before
-//! any segment is removed, so recovery can distinguish a purged segment from a missing one.
-//! Segments are preallocated, zero-filled and synced in the background. Overwriting them changes no
+//!
+//! The directory holds a file `lock` and consecutively numbered segments (`0000000001.log`, ...).
+//! After a [`Log::purge`], the file `first` names the oldest required segment. We sync it before
+//! removing any segment, so recovery can tell a purged segment from a missing one.
+//!
+//! We preallocate, zero-fill and sync segments in the background. Overwriting them changes no
 //! metadata, which makes `fdatasync` 25 to 50% faster than on a growing file.
+//!
 //! ```text
 //! segment            frame, at any byte              record
 //!    0  "SPLITLOG"      0  crc32c     u32               0  payload length  u32
@@ -23,32 +28,43 @@
 //!
 //! first
 //!    0  "SPLITFST"  8  version u32  12  node u32  16  cluster u64
-//!   24  number of the first segment  u64
-//!   32  sequence of the last frame before it  u64
+//!   24  first segment's number  u64
+//!   32  last purged frame's sequence  u64
 //!   40  crc32c    u32  of bytes 0..40
 //! ```
+//!
 //! A frame is one batch of records, written with one call, and never spans segments. Its checksum
-//! also covers the segment number and offset, so stale bytes from another position do not validate.
-//! Sequence numbers count frames from 1 across all segments. A length of 0 marks the end.
+//! also covers the segment number and offset, so stale bytes from another position don't validate.
+//! Frames are numbered from 1 across all segments. A length of 0 marks the end.
+//!
 //! # Torn tail or corruption
-//! Invariant: *a frame is written only after all earlier frames are durable*. Only the last frame
-//! can therefore be incomplete. If no intact frame follows a bad one, it is a torn tail: it was
-//! never acknowledged, and recovery zeroes it. If anything follows it, or sequence numbers have a
-//! gap, synced data was corrupted: the node refuses to start with [`LogError::Damaged`].
-//! The unit is the frame because a disk may persist the pages of one write in any order. Corruption
-//! of the last frame and the loss of trailing files are indistinguishable from a torn tail;
-//! [`Recovered::torn_bytes`] is logged for that reason.
+//!
+//! Invariant: *we write a frame only after all earlier frames are durable*. So only the last frame
+//! can be incomplete.
+//!
+//! For example, suppose frame 9 has a bad checksum. If no intact frame follows, it is a torn tail:
+//! it was never acknowledged, and recovery zeroes it. If frame 10 follows, then frame 9 was synced
+//! and later corrupted, so the node refuses to start with [`LogError::Damaged`]. A gap in the
+//! sequence numbers is corruption too.
+//!
+//! We check whole frames, because a disk may persist one write's pages in any order. We can't tell
+//! a corrupted last frame, or lost trailing files, from a torn tail. That is why we log
+//! [`Recovered::torn_bytes`].
+//!
 //! # Without fsync
-//! [`Fsync::Never`] and [`Fsync::Interval`] break the invariant, and mark each frame written after
-//! unsynced ones as *loose*. A hole followed only by loose frames is not corruption: recovery
-//! truncates there and saves the remainder in `NUMBER.log.OFFSET.unsynced` files for inspection. A
-//! partial frame in a later segment has no mark; it counts as corruption only under
+//!
+//! [`Fsync::Never`] and [`Fsync::Interval`] break the invariant, so they mark a frame as *loose* if
+//! it is written after unsynced ones. A hole followed only by loose frames is not corruption:
+//! recovery truncates the log there, and saves the rest in `NUMBER.log.OFFSET.unsynced` files for
+//! inspection. A partial frame in a later segment has no mark, and counts as corruption only under
 //! [`Fsync::Always`].
+//!
 //! # Errors
-//! A failed write or sync is never retried: after a failed `fsync`, Linux marks the pages clean and
-//! the next call succeeds without writing them. A [`Log`] is unusable after an error, and a
-//! [`Writer`] exits the process. For the same reason, recovery rewrites the last frame before it
-//! syncs what it has read.
+//!
+//! We never retry a failed write or sync. After a failed `fsync`, Linux marks the pages clean, and
+//! the next call succeeds without writing them. So a [`Log`] is unusable after an error, and a
+//! [`Writer`] exits the process. For the same reason, recovery rewrites the last frame before
+//! syncing what it has read.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -84,22 +100,23 @@ use frame::{FRAME_HEADER, FramePosition, RECORD_HEADER};
 use recovery::Tail;
 use segment::Segment;
 
-/// Logs with another version are refused.
+/// The format version. We refuse logs with any other version.
 pub(crate) const FORMAT_VERSION: u32 = 2;
 /// The largest record payload. It exceeds any client request and bounds the allocation for a
 /// corrupt length.
 pub(crate) const MAX_PAYLOAD_BYTES: usize = 4 << 20;
-/// Unit of segment sizes, and the size of the header, which so shares no page with a frame.
+/// Segment sizes are a multiple of this. The header also takes a whole page, so that it never
+/// shares one with a frame.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 /// The smallest segment: a header and one page of frames.
 pub(crate) const MIN_SEGMENT_BYTES: u64 = 2 * PAGE_BYTES;
-/// Bounded because recovery reads a whole segment into memory.
+/// The largest segment. We need a limit because recovery reads a whole segment into memory.
 pub(crate) const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
-/// The size at which a frame is closed. Trades the cost of syncs against the latency of the batch's
+/// We close a frame at this size. Larger frames mean fewer syncs, but more latency for the batch's
 /// first record.
 const BATCH_BYTES: usize = 1 << 20;
-/// The largest body of a frame: a batch, or one record that is larger than a batch.
+/// The largest frame body: a batch, or a single record that is larger than a batch.
 const MAX_FRAME_BODY: usize = MAX_PAYLOAD_BYTES + RECORD_HEADER;
 const _: () = assert!(BATCH_BYTES <= MAX_FRAME_BODY);
 
@@ -111,14 +128,14 @@ pub(crate) struct Record {
     pub(crate) payload: Vec<u8>,
 }
 
-/// The owner of a log. It is stored in every segment, and another node's log is refused.
+/// Which node owns a log. Every segment stores this, so that we can refuse another node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) cluster: u64,
     pub(crate) node: u16,
 }
 
-/// Options may differ from one [`open`] to the next.
+/// How to write the log. The options may differ from one [`open`] to the next.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
     /// The size of new segments in bytes: a multiple of [`PAGE_BYTES`] within
@@ -151,14 +168,14 @@ impl Options {
     }
 }
 
-/// The result of recovery.
+/// What recovery found.
 #[derive(Debug)]
 pub(crate) struct Recovered {
     /// All records, oldest first.
     pub(crate) records: Vec<Record>,
-    /// The length of the discarded torn tail; 0 if there was none.
+    /// The discarded torn tail's length; 0 if there was none.
     pub(crate) torn_bytes: u64,
-    /// The file and the offset in it where the torn tail began.
+    /// The file and offset where the torn tail started.
     pub(crate) torn_at: Option<(PathBuf, u64)>,
     /// The files in which discarded loose frames were saved.
     pub(crate) loose: Vec<PathBuf>,
@@ -217,7 +234,7 @@ pub(crate) fn read(dir: &Path, identity: Identity) -> Result<Recovered, LogError
     recovery::read(&disk, dir, identity)
 }
 
-/// The append end of the log. Dropping it syncs nothing, like a crash.
+/// An open log that we can append to. Dropping it doesn't sync, just like a crash.
 #[derive(Debug)]
 pub(crate) struct Log {
     disk: Disk,
@@ -227,7 +244,7 @@ pub(crate) struct Log {
     active: Segment,
     /// Where the next frame goes in the active segment.
     end: u64,
-    /// The sequence of the last frame.
+    /// The last frame's sequence number.
     sequence: u64,
     /// The frame being built; its header is filled in when it is written. Reused for all frames.
     frame: Vec<u8>,
@@ -237,7 +254,7 @@ pub(crate) struct Log {
     records: u64,
     /// The segments before the active one, in order.
     closed: VecDeque<ClosedSegment>,
-    /// The last frame has been written and [`Log::sync`] was not called since.
+    /// Whether we wrote a frame that [`Log::sync`] hasn't dealt with yet.
     unsynced: bool,
     /// Whether unsynced frames exist, which makes the next frame loose.
     is_loose: bool,
@@ -245,7 +262,7 @@ pub(crate) struct Log {
     synced_at: Instant,
     /// The first error; the log is not used after it.
     failed: Option<String>,
-    /// `None` only during a segment switch or after a failed one.
+    /// The next segment; `None` only during a segment switch or after a failed one.
     next: Option<NextSegment>,
     _lock: Flock<fs::File>,
 }
@@ -255,9 +272,9 @@ pub(crate) struct Log {
 struct ClosedSegment {
     number: u64,
     path: PathBuf,
-    /// [`Log::records`] when it was closed.
+    /// The value of [`Log::records`] when the segment was closed.
     records: u64,
-    /// The sequence of its last frame, or of the last before it.
+    /// The last sequence number in this segment, or in an earlier one if this segment is empty.
     sequence: u64,
 }
 
@@ -269,7 +286,7 @@ enum NextSegment {
 }
 
 impl Log {
-    /// A log that appends at `tail`, behind this many recovered records.
+    /// Builds a log that appends at `tail`, after `records` recovered records.
     fn resume(
         disk: &Disk,
         dir: &Path,
@@ -279,7 +296,8 @@ impl Log {
         records: u64,
         lock: Flock<fs::File>,
     ) -> Log {
-        // A blank segment of another size was prepared under other options; it is replaced.
+        // If the blank segment has a different size, it was prepared with other options, so we
+        // replace it.
         let next = tail.next.filter(|next| next.bytes == options.segment_bytes);
 
         let mut log = Log {
@@ -305,8 +323,9 @@ impl Log {
         log
     }
 
-    /// Appends records, as one frame if they fit. They are durable after the next [`Log::sync`]; a
-    /// crash before that keeps a prefix of them.
+    /// Appends records, as one frame if they fit. They are durable after the next [`Log::sync`]. If
+    /// we crash before that, some prefix of them survives.
+    ///
     /// # Errors
     /// `InvalidInput` if a payload is too long, in which case nothing is written. After any other
     /// error, every later call fails.
@@ -380,7 +399,7 @@ impl Log {
     }
 
     /// Adds records to the frame being built, writing it whenever it is full. The writer thread
-    /// stages many submissions and writes them with one call of [`Log::write`].
+    /// stages many submissions, then writes them with one call to [`Log::write`].
     fn stage(&mut self, records: &[Record]) -> io::Result<()> {
         self.check_usable()?;
 
@@ -417,7 +436,7 @@ impl Log {
         // A frame never spans segments.
         while self.frame.len() as u64 > self.active.bytes - self.end {
             self.change_segment().map_err(|error| self.fail("continue in the next", error))?;
-            // A bug seeded for tests, off otherwise: the frame is discarded.
+            // With the seeded bug, we discard the frame.
             if self.options.bugs.has(Bug::LoseEntryAtSegmentEnd) {
                 frame::begin(&mut self.frame);
                 return Ok(());
@@ -429,8 +448,8 @@ impl Log {
         self.active.write(&self.frame, self.end).map_err(|error| self.fail("write", error))?;
 
         self.unsynced = true;
-        // Unless a sync reaches the disk first, the next frame is marked as loose. That tells recovery that
-        // the frames before it may be missing without any corruption.
+        // Unless a sync reaches the disk first, we mark the next frame as loose. That tells
+        // recovery that a missing earlier frame doesn't imply corruption.
         self.is_loose = true;
         self.sequence += 1;
         self.records += std::mem::take(&mut self.framed);

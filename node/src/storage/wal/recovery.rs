@@ -1,5 +1,11 @@
-//! Reads the log after a stop or crash and distinguishes a torn tail from corruption.
-//! The rules are described in [`super`]. Nothing on disk changes unless the whole log is valid.
+//! Reads the log after a stop or crash, and tells a torn tail from corruption. [`super`] describes
+//! the rules.
+//!
+//! For example, if frames 1-8 parse and frame 9 doesn't, we search the remaining bytes for an
+//! intact frame. Finding one that isn't loose proves that frame 9 was synced, so we fail. Otherwise
+//! we return frames 1-8, and zero the rest.
+//!
+//! Nothing on disk changes unless the whole log is valid.
 
 use std::path::{Path, PathBuf};
 
@@ -16,17 +22,17 @@ use splitbrain_disk::Disk;
 pub(super) struct Tail {
     /// The segment that takes the next frame.
     pub(super) segment: Segment,
-    /// The offset of the next frame in `segment`.
+    /// The next frame's offset in `segment`.
     pub(super) end: u64,
-    /// The sequence of the last frame; 0 when there is none.
+    /// The last frame's sequence number; 0 if there is none.
     pub(super) sequence: u64,
     /// The next blank segment, if one was already prepared.
     pub(super) next: Option<Segment>,
-    /// The segments before it.
+    /// The segments before `segment`.
     pub(super) closed: Vec<ClosedSegment>,
 }
 
-/// The unmodified contents of a log directory.
+/// A log directory's contents, before any repair.
 struct LogDirectory {
     scan: Scan,
     purged: bool,
@@ -34,7 +40,7 @@ struct LogDirectory {
     leftovers: Vec<u64>,
 }
 
-/// Reads all segments and changes nothing in them.
+/// Reads all segments without modifying them.
 fn scan_directory(
     disk: &Disk,
     dir: &Path,
@@ -44,7 +50,7 @@ fn scan_directory(
 ) -> Result<LogDirectory, LogError> {
     let first = FirstSegment::read(dir, identity)?;
     let purged = first != FirstSegment::WHOLE;
-    // A crash during a purge leaves segments before the first one. They are removed last.
+    // A crash during a purge can leave segments before the first one. We remove them last.
     let (leftovers, numbers): (Vec<u64>, Vec<u64>) =
         segment::list(dir)?.into_iter().partition(|number| *number < first.segment);
 
@@ -76,8 +82,9 @@ pub(super) fn read(disk: &Disk, dir: &Path, identity: Identity) -> Result<Recove
     Ok(summarize(scan.records, scan.torn.as_ref(), purged))
 }
 
-/// Reads all segments and repairs what a crash left: it zeroes a torn tail, sets aside the unsynced frames
-/// behind it, and finishes an interrupted purge. The [`Tail`] is `None` if there is no segment yet.
+/// Reads all segments and repairs what a crash left behind: zeroes a torn tail, sets aside any
+/// unsynced frames after it, and finishes an interrupted purge. The [`Tail`] is `None` if there is
+/// no segment yet.
 pub(super) fn recover(
     disk: &Disk,
     dir: &Path,
@@ -96,8 +103,8 @@ pub(super) fn recover(
     let mut recovered = summarize(records, torn.as_ref(), purged);
     let Some(ActiveSegment { segment, end }) = active else { return Ok((None, recovered)) };
 
-    // `loose` is what was written behind the torn tail before that was synced. If it includes later
-    // segments, none of them remains as the `next` one, the blank segment that is prepared in advance.
+    // `loose` is whatever was written after the torn frame before that frame was synced. If it
+    // includes later segments, we remove them all, so there is no preallocated `next` segment left.
     let next = if loose.segments.is_empty() { next } else { None };
     recovered.loose = loose.set_aside(disk, dir, &segment.path, end)?;
     repair_tail(&segment, last_frame.as_ref(), torn.as_ref())?;
@@ -109,7 +116,7 @@ pub(super) fn recover(
     Ok((Some(Tail { segment, end, sequence, next, closed }), recovered))
 }
 
-/// The result of a scan. It names no files of loose frames, because only [`recover`] saves them.
+/// Summarizes a scan. The result lists no loose-frame files, because only [`recover`] saves those.
 fn summarize(records: Vec<Record>, torn: Option<&TornTail>, purged: bool) -> Recovered {
     Recovered {
         records,
@@ -120,7 +127,7 @@ fn summarize(records: Vec<Record>, torn: Option<&TornTail>, purged: bool) -> Rec
     }
 }
 
-/// Makes the last frame of the active segment durable, and zeroes the torn bytes behind it.
+/// Makes the active segment's last frame durable, and zeroes any torn bytes after it.
 fn repair_tail(
     segment: &Segment,
     last_frame: Option<&LastFrame>,
@@ -136,7 +143,7 @@ fn repair_tail(
     }
 
     if let Some(torn) = torn {
-        // Zero the torn bytes before appending, or they could follow a shorter frame.
+        // Zero the torn bytes before appending, or some could remain after a shorter new frame.
         segment
             .zero(torn.from, torn.to)
             .and_then(|()| segment.sync())
@@ -145,11 +152,11 @@ fn repair_tail(
     Ok(())
 }
 
-/// The state of recovery after the segments read so far.
+/// What recovery has found in the segments read so far.
 #[derive(Default)]
 struct Scan {
     records: Vec<Record>,
-    /// The sequence number of the last frame.
+    /// The last frame's sequence number.
     sequence: u64,
     active: Option<ActiveSegment>,
     /// The first blank segment after the active one.
@@ -160,8 +167,8 @@ struct Scan {
     read_to: u64,
     last_frame: Option<LastFrame>,
     loose: UnsyncedFrames,
-    /// Whether every frame is synced under the current options. Decides how a partial frame behind
-    /// a hole is treated, since it has no loose mark.
+    /// Whether the current options sync every frame. This decides how we treat a partial frame
+    /// after a hole, since it has no loose mark.
     syncs_every_frame: bool,
     bugs: Bugs,
 }
@@ -169,7 +176,7 @@ struct Scan {
 /// The segment in which the log ends so far.
 struct ActiveSegment {
     segment: Segment,
-    /// The offset after its last frame.
+    /// The offset just after the segment's last frame.
     end: u64,
 }
 
@@ -180,12 +187,12 @@ struct LastFrame {
     bytes: Vec<u8>,
 }
 
-/// Bytes behind the last frame that are neither frames nor zeros.
+/// Bytes after the last frame that are neither frames nor zeros.
 struct TornTail {
-    /// The path and the number of their segment.
+    /// The segment's path.
     path: PathBuf,
     number: u64,
-    /// The contents of the segment at the offsets `from..to`.
+    /// The segment's bytes at offsets `from..to`.
     bytes: Vec<u8>,
     from: u64,
     to: u64,
@@ -194,17 +201,18 @@ struct TornTail {
 }
 
 impl Scan {
-    /// Adds the records of the next segment, of which `bytes` is the whole file. Notes a *torn tail* behind
-    /// them, the remains of a write that a crash interrupted. Fails if synced data is damaged.
+    /// Adds the records from the next segment, given its whole file in `bytes`. Also records any
+    /// *torn tail* after them, that is, what remains from a write that a crash interrupted. Fails
+    /// if synced data is damaged.
     fn read_segment(&mut self, segment: Segment, bytes: &[u8]) -> Result<(), LogError> {
-        // Segments are filled with zeros in advance, and their first page is the header.
+        // Segments are zero-filled in advance, and their first page is the header.
         let used = used_bytes(bytes);
         if used <= PAGE_BYTES as usize {
             self.add_blank(segment);
             return Ok(());
         }
 
-        // The log has already ended in an earlier segment, so this one adds no records.
+        // The log already ended in an earlier segment, so this one adds no records.
         if let Some(torn) = &self.torn {
             self.check_never_synced(torn, &segment, bytes, used)?;
             self.loose.add_segment(torn, self.next.take(), segment);
@@ -216,7 +224,7 @@ impl Scan {
         // Recovered records count as durable, but a killed process may not have synced them.
         segment.sync().map_err(LogError::io("sync", &segment.path))?;
 
-        // Anything but zeros behind the last frame is a torn tail.
+        // Anything but zeros after the last frame is a torn tail.
         if end < used {
             let rest = &bytes[end..];
             let torn = TornTail {
@@ -243,7 +251,7 @@ impl Scan {
         Ok(())
     }
 
-    /// Notes a prepared, unused segment. Only the first one after the tail is kept.
+    /// Records a prepared but unused segment. We keep only the first one after the tail.
     fn add_blank(&mut self, segment: Segment) {
         if !self.loose.segments.is_empty() {
             self.loose.segments.push(LaterSegment { segment, has_data: false });
@@ -265,8 +273,8 @@ impl Scan {
         }
     }
 
-    /// Checks a segment with data that follows a torn tail. Fails unless its frames may have been
-    /// written before the torn one was synced. `bytes` has only zeros from `used` on.
+    /// Checks a non-blank segment that follows a torn tail. Fails unless its frames could have been
+    /// written before the torn frame was synced. `bytes` has only zeros from `used` on.
     fn check_never_synced(
         &self,
         torn: &TornTail,
@@ -280,7 +288,7 @@ impl Scan {
         let gap = (segment.number - torn.number) * MAX_SEGMENT_BYTES;
         let window = SequenceWindow { last: self.sequence, gap };
 
-        // A frame that is not loose was written when all earlier ones were synced.
+        // A frame that isn't loose proves that all earlier frames were synced.
         let proves_sync = frame::find_intact(frames, frames_used, place, window, false).is_some();
         let has_loose = frame::find_intact(frames, frames_used, place, window, true).is_some();
         if !proves_sync && (has_loose || !self.syncs_every_frame) {
@@ -291,8 +299,9 @@ impl Scan {
         Err(damaged(&torn.path, torn.from, "an intact frame".into(), got))
     }
 
-    /// Searches a torn tail for intact frames. Loose ones are noted, so that they are set aside.
-    /// Any other proves that synced data is damaged. `rest` is the segment from the torn tail on.
+    /// Searches a torn tail for intact frames. If we find loose frames, we set them aside later.
+    /// Any other frame proves that synced data is damaged. `rest` is the segment from the torn tail
+    /// on.
     fn examine_torn_tail(&mut self, torn: &TornTail, rest: &[u8]) -> Result<(), LogError> {
         let used = torn.bytes.len();
         let place = FramePosition { segment: torn.number, offset: torn.from };
@@ -309,21 +318,21 @@ impl Scan {
         Ok(())
     }
 
-    /// Adds the records of a segment's intact frames to `self.records`. Returns the offset at which these
-    /// frames end, and why there is no further one.
+    /// Adds the records from a segment's intact frames to `self.records`. Returns the offset where
+    /// these frames end, and why no further frame follows.
     fn read_frames(
         &mut self,
         segment: &Segment,
         bytes: &[u8],
     ) -> Result<(usize, FrameDefect), LogError> {
-        // The first page is the header of the segment.
+        // The first page is the segment header.
         let mut at = PAGE_BYTES as usize;
         let mut last_start = None;
         let flaw = loop {
             let place = FramePosition { segment: segment.number, offset: at as u64 };
             let frame = match frame::parse(&bytes[at..], place) {
                 Ok(frame) => frame,
-                // A bug seeded for tests, off otherwise: a damaged frame is accepted.
+                // With the seeded bug, we accept a damaged frame.
                 Err(FrameDefect::Checksum { .. }) if self.bugs.has(Bug::SkipChecksum) => {
                     frame::parse_unchecked(&bytes[at..])
                 }
@@ -351,7 +360,8 @@ impl Scan {
 }
 
 impl TornTail {
-    /// The error for a tail that is not torn but damaged, as the intact frame at this offset shows.
+    /// Builds the error for a tail that is corrupt rather than torn, as proven by the intact frame
+    /// at `intact_at`.
     fn damaged_before(&self, intact_at: u64) -> LogError {
         let TornTail { path, from, flaw, .. } = self;
         if let FrameDefect::Gap { expected, .. } = flaw {
@@ -363,12 +373,12 @@ impl TornTail {
     }
 }
 
-/// Unsynced frames that survived a power failure behind a hole.
+/// Unsynced frames that survived a power failure, but come after a hole in the log.
 #[derive(Default)]
 struct UnsyncedFrames {
-    /// The contents of the active segment from the hole onwards.
+    /// The active segment's bytes from the hole onwards.
     bytes: Vec<u8>,
-    /// In ascending order.
+    /// The later segments, in ascending order.
     segments: Vec<LaterSegment>,
 }
 
@@ -379,9 +389,10 @@ struct LaterSegment {
 }
 
 impl UnsyncedFrames {
-    /// Adds a segment with data behind a torn tail, and the blank segment between them, if any.
+    /// Adds a non-blank segment that follows a torn tail, along with any blank segment between
+    /// them.
     fn add_segment(&mut self, torn: &TornTail, blank: Option<Segment>, segment: Segment) {
-        // A blank segment in between has lost all its frames.
+        // A blank segment in between must have lost all its frames.
         if let Some(blank) = blank {
             self.segments.push(LaterSegment { segment: blank, has_data: false });
         }
@@ -392,9 +403,9 @@ impl UnsyncedFrames {
         }
     }
 
-    /// Saves the unsynced frames behind a hole in the log to `NUMBER.log.OFFSET.unsynced` files, and returns
-    /// their paths. The hole is at offset `hole_at` of the active segment. Later segments are taken out of
-    /// the log last to first, so that a crash leaves no gap between segments.
+    /// Saves the unsynced frames after a hole to `NUMBER.log.OFFSET.unsynced` files, and returns
+    /// their paths. The hole is at offset `hole_at` in the active segment. We remove later segments
+    /// from last to first, so that a crash can't leave a gap between segments.
     fn set_aside(
         self,
         disk: &Disk,
@@ -415,7 +426,7 @@ impl UnsyncedFrames {
             disk.sync_dir(dir).map_err(LogError::io("sync", dir))?;
         }
 
-        // The active segment stays in the log, so its part is copied.
+        // The active segment stays in the log, so we copy its part instead.
         if !self.bytes.is_empty() {
             let to = unsynced_path(active_path, hole_at);
             disk.replace(&to, &[&self.bytes]).map_err(LogError::io("write", &to))?;
@@ -427,13 +438,13 @@ impl UnsyncedFrames {
     }
 }
 
-/// The file for the loose frames that a segment has from offset `at` on.
+/// The file that we save a segment's loose frames to, starting at offset `at`.
 fn unsynced_path(segment_path: &Path, at: u64) -> PathBuf {
     segment_path.with_extension(format!("log.{at}.unsynced"))
 }
 
-/// The length of `bytes` without the zeros at their end. Compares page by page, which the
-/// compiler turns into a call of `memcmp`: most of a segment may be zeros.
+/// The length of `bytes` without trailing zeros. Most of a segment may be zeros, so we compare page
+/// by page, which the compiler turns into `memcmp`.
 fn used_bytes(bytes: &[u8]) -> usize {
     const BLANK: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
     let mut end = bytes.len();

@@ -1,4 +1,5 @@
-//! One file of the log. It knows nothing of frames or records; [`super`] documents its layout.
+//! A segment: one log file. This module knows nothing about frames or records; [`super`] documents
+//! the layout.
 
 use std::fs;
 use std::io;
@@ -11,7 +12,7 @@ use splitbrain_disk::{Disk, File};
 const MAGIC: &[u8; 8] = b"SPLITLOG";
 /// The number of header bytes that the checksum covers.
 const SUMMED: usize = 40;
-/// The offsets of the segment's number and size in the header.
+/// The header offsets for the segment's number and size.
 const NUMBER_AT: usize = 24;
 const FILE_SIZE_AT: usize = 32;
 /// Zeros are written in pieces of this size, to save memory.
@@ -192,7 +193,7 @@ fn check_header(
     Ok(())
 }
 
-/// Checks the format version in a segment or in the file `first`, whose headers begin alike.
+/// Checks the format version in a segment or in the file `first`. Their headers start the same way.
 pub(super) fn check_version(path: &Path, header: &[u8]) -> Result<(), LogError> {
     let got = u32_at(header, 8);
     if got != FORMAT_VERSION {

@@ -1,4 +1,4 @@
-//! The log on real files: which damage it survives, and which it refuses.
+//! Tests the log on real files: which damage it survives, and which it refuses.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use splitbrain_disk::File;
 const US: Identity = Identity { cluster: 0xC0FFEE, node: 2 };
 const SMALL: Options =
     Options { segment_bytes: MIN_SEGMENT_BYTES, fsync: Fsync::Always, bugs: Bugs::NONE };
-/// The offset of a segment's first frame.
+/// Where a segment's first frame starts.
 const START: usize = PAGE_BYTES as usize;
 
 /// The payload has no zeros, so that a missing part is noticed.
@@ -239,7 +239,7 @@ fn a_missing_segment_is_refused() {
     }
 }
 
-/// The numbers of the segments on disk.
+/// The segment numbers on disk.
 fn segments(dir: &TempDir) -> Vec<u64> {
     segment::list(dir.path()).unwrap()
 }
@@ -430,7 +430,7 @@ fn a_log_is_not_used_after_a_failed_write() {
     let healthy = std::mem::replace(&mut log.active.file, full_disk());
     let error = log.append(&[record(2, 1)]).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
-    // Even where writing would work again: nothing is retried.
+    // We retry nothing, even if writing would work again.
     log.active.file = healthy;
     let later = log.append(&[record(3, 1)]).unwrap_err().to_string();
     assert!(later.contains("not used after an error: cannot write segment"), "{later}");
@@ -458,7 +458,7 @@ fn a_frame_is_written_only_after_the_one_before_it_was_synced() {
     }
 }
 
-/// Every write to it fails with `ENOSPC`.
+/// A file where every write fails with `ENOSPC`.
 pub(super) fn full_disk() -> File {
     fs::File::options().write(true).open("/dev/full").unwrap().into()
 }
@@ -546,7 +546,7 @@ fn a_seeded_resurrection_of_a_torn_tail_is_found() {
 
 #[test]
 fn a_seeded_skipped_checksum_is_found() {
-    // Another frame follows the first, so the first had been synced.
+    // Another frame follows the first, so the first must have been synced.
     let flipped = |bytes: &mut Vec<u8>, last: usize| bytes[last - 1] ^= 1;
     let honest = reopened_with(Bugs::NONE, flipped);
     assert!(matches!(honest, Err(LogError::Damaged { .. })));

@@ -1,6 +1,8 @@
 //! The thread that writes the log, with group commit.
 //!
-//! Records reach the disk in the order of their submission, and tokens are reported in that order.
+//! Records reach the disk in submission order, and we report tokens in the same order. For example,
+//! if tokens 2, 3 and 4 are submitted while token 1 is syncing, we write all three as one frame,
+//! sync once, and then report 2, 3 and 4.
 
 use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -9,8 +11,8 @@ use std::thread::{self, JoinHandle};
 use super::{BATCH_BYTES, Log, Record};
 use splitbrain_disk::EXIT_DISK_FAILED;
 
-/// The maximum number of submissions that share one sync, so that a flood of empty ones is still
-/// reported.
+/// The most submissions that share one sync. Without a limit, a flood of empty submissions might
+/// never be reported.
 const BATCH_TOKENS: usize = 4096;
 
 /// Identifies a submission. The caller chooses the number.
@@ -29,7 +31,8 @@ const BATCH_TOKENS: usize = 4096;
 )]
 pub(crate) struct Token(pub(crate) u64);
 
-/// Dropping it writes, syncs and reports all submissions, and joins the thread.
+/// A handle to the writer thread. Dropping it writes, syncs and reports all submissions, and joins
+/// the thread.
 #[derive(Debug)]
 pub(crate) struct Writer {
     sender: Option<Sender<Work>>,
@@ -59,8 +62,8 @@ impl Writer {
     ) -> Writer {
         let (sender, receiver) = mpsc::channel();
         let body = move || {
-            // These are borrowed so that they outlive `on_error`. Otherwise another thread could
-            // see a closed channel and end the process first, with a less useful message.
+            // We only borrow these, so that they outlive `on_error`. Otherwise another thread could
+            // see a closed channel and exit the process first, with a less useful message.
             if let Err(error) = write_all(&mut log, &receiver, &mut flushed) {
                 on_error(error);
             }
@@ -73,8 +76,8 @@ impl Writer {
         Writer { sender: Some(sender), thread: Some(thread) }
     }
 
-    /// Queues records and returns at once. The queue is unbounded, so the caller must limit it. A
-    /// payload above [`Log::max_payload_bytes`] fails the log. Panics if the thread has ended.
+    /// Queues records and returns immediately. The queue is unbounded, so the caller must limit it.
+    /// A payload above [`Log::max_payload_bytes`] fails the log. Panics if the thread has stopped.
     pub(crate) fn submit(&self, records: Vec<Record>, token: Token) {
         self.send(Work::Write { records, token });
     }
@@ -84,8 +87,8 @@ impl Writer {
         self.send(Work::Purge { records });
     }
 
-    /// Runs a job in the writer's thread, after earlier submissions are on disk and before later
-    /// ones are written. Returns at once. An error of the job is handled like one of the log.
+    /// Runs a job on the writer thread, after earlier submissions are on disk and before later ones
+    /// are written. Returns immediately. If the job fails, we handle that like a log error.
     pub(crate) fn run(&self, job: impl FnOnce() -> anyhow::Result<()> + Send + 'static) {
         self.send(Work::Run(Box::new(job)));
     }
@@ -111,8 +114,8 @@ impl Drop for Writer {
     }
 }
 
-/// Writes everything that is queued as one frame, syncs once, and reports it. The next batch
-/// collects during the sync, so there is no batching delay.
+/// Repeatedly writes everything that is queued as one frame, syncs once, and reports it. The next
+/// batch builds up during the sync, so batching adds no delay.
 fn write_all(
     log: &mut Log,
     receiver: &Receiver<Work>,
@@ -177,8 +180,8 @@ fn stage_batch(
 }
 
 fn end_process(error: io::Error) {
-    // This bypasses the logger, whose filter could drop it. If stderr is closed, the exit code
-    // remains.
+    // Bypass the logger, whose filter could drop this message. If stderr is closed, there is still
+    // the exit code.
     let _ = writeln!(
         io::stderr(),
         "the write-ahead log failed: {error}; help: the node stops, because the content of the \
@@ -204,7 +207,7 @@ mod tests {
     const US: Identity = Identity { cluster: 1, node: 1 };
     const OPTIONS: Options =
         Options { segment_bytes: 64 * 1024, fsync: Fsync::Always, bugs: Bugs::NONE };
-    /// Set for the child processes of these tests; its value is the directory of the log.
+    /// The environment variable that marks a test's child process. Its value is the log directory.
     const CHILD: &str = "SPLITBRAIN_LOG_TEST_CHILD";
 
     fn numbered(token: u64) -> Vec<Record> {
@@ -327,7 +330,7 @@ mod tests {
         drop(writer);
     }
 
-    /// Runs a test of this file in a child process, after the shell commands in `shell`.
+    /// Runs one of this file's tests in a child process, after the shell commands in `shell`.
     fn child(test: &str, dir: &Path, shell: &str) -> Command {
         let mut command = Command::new("sh");
         command

@@ -1,4 +1,4 @@
-//! A check for each "always" or "unreachable" assertion that a node or a command evaluated.
+//! Creates a check for each "always" or "unreachable" assertion that a node or a command evaluated.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::commands;
 use crate::facts::Facts;
 use crate::wording;
 
-/// Returns the failed assertions in the order of their failures, and then those that held.
+/// Returns the failed assertions in the order they failed, followed by the assertions that held.
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     let check = |name, outcome| Check::new(name, "it never fails", outcome);
 
@@ -26,7 +26,7 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
         checks.push(check(CheckName::Assertion(message), Outcome::Held("it held".to_string())));
     }
 
-    // The line may have reported a failure.
+    // A line that we couldn't parse may have reported a failure.
     if let Some(why) = run.malformed_assertion {
         let outcome = Outcome::Unknown(Cause::CheckerLimit, why.to_string());
         checks.push(Check::new(CheckName::AssertionLines, "every line can be read", outcome));
@@ -59,7 +59,7 @@ fn incident(at: Micros, report: &Assertion, run: &Facts<'_>) -> Incident {
                     ..commands::incident(execution)
                 };
             }
-            // The events are cut off before the command's end.
+            // The event log was cut off before the command finished.
             (format!("command {number}"), Execution::PARENT.to_string())
         }
     };
@@ -75,7 +75,7 @@ fn incident(at: Micros, report: &Assertion, run: &Facts<'_>) -> Incident {
     }
 }
 
-/// Returns which assertions held in this run, and which should.
+/// Returns which assertions held in this run, and which were expected to.
 pub(crate) fn coverage(run: &Facts<'_>) -> AssertionCoverage {
     AssertionCoverage {
         awaited: messages(run, AssertionState::Awaited),

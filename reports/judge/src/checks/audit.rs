@@ -1,7 +1,9 @@
-//! Decides whether the final audit saw enough for its answers to count.
+//! Decides whether the final audit saw enough for us to trust its results.
 //!
-//! The checkers judge the final reads that were made. These checks require that all were made, that they
-//! had something to find, and that they reached more than one replica.
+//! The checkers only judge the final reads that were actually made. So we also require that every
+//! read was made, that there was data to find, and that the reads reached more than one replica.
+//! For example, if only n1 responded to the local reads for a key, the checkers see no divergence,
+//! but we never compared two replicas, so the run is undecided.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -18,24 +20,25 @@ use crate::measure::END;
 use crate::measure::groups::Groups;
 use crate::measure::serving::time_of;
 
-/// If this many writes were sent before a fault, one must have been acknowledged. A fault at the very
-/// start of the load may meet fewer.
+/// If this many writes were sent before a fault, at least one must have been acknowledged. We don't
+/// require that with fewer writes, since a fault may come at the very start of the load.
 const WRITES_SENT: usize = 20;
 
-/// The load has stopped writing if it sent no write for this long, beyond the timeout of an operation.
+/// We consider the load to have stopped writing if it sent no write for this long, plus the
+/// operation timeout.
 const WRITE_GAP: Micros = Micros(1_000_000);
 
-/// The text of a final read and, for a local read, its node.
+/// Identifies a final read by its text and, for a local read, its node.
 type FinalRead = (String, Option<NodeId>);
 
-/// Checks the evidence for the three answers of the audit.
+/// Checks the evidence behind the audit's three conclusions.
 pub(crate) fn evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     let mut checks = final_read_checks(run, judgements);
     checks.insert(1, durability(run, judgements));
     checks
 }
 
-/// Checks that every key was read at every node, also after the final restart.
+/// Checks that every key was read at every node, including after the final restart.
 pub(super) fn final_read_checks(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     let written = written_keys(&run.history.operations);
     let reads = run.setup.workload.final_reads(&written, Consistency::Linearizable);
@@ -83,7 +86,7 @@ fn durable(run: &Facts<'_>, judgements: &[Judgement], required: &[FinalRead]) ->
     Check::new(CheckName::Durable, format!("every key is read after all nodes {event}"), outcome)
 }
 
-/// Requires a response to each of these reads, at any attempt after `since`.
+/// Requires a response to each `required` read, in any attempt after `since`.
 fn responses(history: &History, required: &[FinalRead], since: Micros) -> record::Outcome {
     let best_attempts = best_attempts(history, since);
     let attempts = || required.iter().filter_map(|read| best_attempts.get(read).copied());
@@ -99,7 +102,7 @@ fn responses(history: &History, required: &[FinalRead], since: Micros) -> record
     record::Outcome::evidence(answered == required.len(), Cause::NoResponse, observed)
 }
 
-/// Returns the first answered attempt of each final read, or else its last attempt.
+/// Returns each final read's first attempt that got a response, or else its last attempt.
 fn best_attempts(history: &History, since: Micros) -> HashMap<FinalRead, &Operation> {
     let mut attempts: HashMap<FinalRead, &Operation> = HashMap::new();
     let is_outdated = history.precedes_last_write();
@@ -121,7 +124,7 @@ fn is_answered(read: &Operation) -> bool {
     read.reply().is_some() || read.outcome.is_no_replica()
 }
 
-/// Requires that writes met every fault, and that the final reads verified some.
+/// Requires that every fault overlapped with writes, and that the final reads verified some writes.
 fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
     let check = |observed, is_met| {
         let outcome = record::Outcome::evidence(is_met, Cause::TooLittleLoad, observed);
@@ -138,7 +141,8 @@ fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
     check(format!("{} of {all} verified", units::count(verified)), verified > 0)
 }
 
-/// Returns why a fault met no writes: the load had stopped writing, or no write was acknowledged yet.
+/// Explains why a fault missed the writes: either the load had stopped writing, or no write had
+/// been acknowledged yet.
 fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> {
     let began = fault.in_force?;
     let id = fault.id.0;
@@ -175,8 +179,8 @@ fn replicas(run: &Facts<'_>, written: &BTreeSet<Key>) -> Check {
     Check::new(CheckName::Replicas, "as many as before, and >= 2 of each key compared", outcome)
 }
 
-/// Returns the key of which the fewest replicas were `compared`, and their number. The keys of a group with
-/// only one node are left out, because they have nothing to be compared with.
+/// Returns the key with the fewest `compared` replicas, and that count. Skips keys in single-node
+/// groups, where there is nothing to compare.
 fn least_compared_key<'k>(
     compared: &BTreeMap<&'k Key, BTreeSet<NodeId>>,
     groups: &Groups,
@@ -191,8 +195,8 @@ fn least_compared_key<'k>(
     counts.filter(|(key, _)| !is_unreplicated(key)).min_by_key(|(_, count)| *count)
 }
 
-/// Describes the first group that ends with fewer replicas than it had at `load_began`. A group may be
-/// dissolved if it no longer owns any of the `written` keys.
+/// Describes the first group that ends with fewer replicas than it had at `load_began`. A group is
+/// allowed to disappear if it no longer owns any `written` key.
 fn shrunken_group(groups: &Groups, load_began: Micros, written: &BTreeSet<Key>) -> Option<String> {
     let members = groups.members(END);
     let owners: BTreeSet<_> = written.iter().filter_map(|key| groups.owner(key, END)).collect();
@@ -207,7 +211,7 @@ fn shrunken_group(groups: &Groups, load_began: Micros, written: &BTreeSet<Key>) 
     None
 }
 
-/// Returns the nodes that answered a final local read of each key.
+/// Returns, for each key, the nodes that responded to a final local read.
 fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
     let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
     let is_outdated = history.precedes_last_write();

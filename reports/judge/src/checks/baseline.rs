@@ -1,12 +1,13 @@
-//! Decides the exit code of `splitbrain compare` from a suite and its comparison with a baseline.
+//! Decides the exit code for `splitbrain compare`, given a suite and its comparison with a
+//! baseline.
 
 use splitbrain_record::{Cause, RunResult, SuiteRecord};
 
 use crate::measure::regression::Comparison;
 use crate::{ExitCode, conclude};
 
-/// Returns the exit code and its reason. The suite's own result counts too, and whatever could not be compared
-/// is a gap in its plan.
+/// Returns the exit code and the reason for it. The suite's own result counts too, and anything we
+/// couldn't compare is treated as a gap in the suite's plan.
 pub fn against_baseline(now: &SuiteRecord, comparison: &Comparison) -> (ExitCode, String) {
     let mut suite = now.clone();
     if let Some(why) = what_was_not_compared(comparison) {

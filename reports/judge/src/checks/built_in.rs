@@ -1,4 +1,5 @@
-//! The gates of every run: nodes come back, none crashes, and the healed cluster catches up.
+//! The gates that apply to every run: nodes come back after a fault, no node crashes, and the
+//! healed cluster catches up.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::measure::serving::time_of;
 use crate::measure::{END, Window};
 use crate::{tolerated, wording};
 
-/// Returns the gates. The first broken one becomes the reason for the result, and `came-back` explains a crash.
+/// Returns the built-in gates. The first broken gate is reported as the reason for the result, so
+/// `came-back` goes first: it explains a crash better than `no-crash` does.
 pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     let mut gates = came_back(run);
     gates.extend(no_crash(run));
@@ -52,8 +54,8 @@ fn crashed_in(period: Window, run: &Facts<'_>) -> BTreeSet<NodeId> {
     run.crashes.iter().filter(is_within).map(|crash| crash.node).collect()
 }
 
-/// Returns the check for a store that did not recover during `wait`. A slow machine cannot excuse that if
-/// nodes have `crashed`.
+/// Returns the check for a store that did not recover during `wait`. A slow machine can excuse
+/// this, but not if any node `crashed`.
 fn missed_recovery(
     run: &Facts<'_>,
     what: String,
@@ -74,7 +76,7 @@ fn missed_recovery(
     Check::new(CheckName::CameBack, "every node recovers from a fault", outcome)
 }
 
-/// Returns one check for the crashes that fail the run, and another for those that are tolerated.
+/// Returns one check for the crashes that fail the run, and another for the tolerated crashes.
 fn no_crash(run: &Facts<'_>) -> Vec<Check> {
     let may_crash = tolerated::expectation(run).may_crash;
     let (tolerated, unexpected): (Vec<&Crash>, Vec<&Crash>) =
@@ -129,8 +131,9 @@ fn settled(run: &Facts<'_>) -> Check {
     Check::new(CheckName::Settled, rule, outcome)
 }
 
-/// Requires that the replicas stop changing and agree before the audit gives up. The checkers see only the
-/// last reads, which can agree by chance. A suite's own gate `convergence` replaces this one.
+/// Requires that the replicas stop changing and agree before the audit gives up. The checkers only
+/// see the last reads, which may agree by chance. Skipped if the suite sets its own `convergence`
+/// gate.
 fn converged(run: &Facts<'_>) -> Option<Check> {
     let has_own_gate = run.setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
     if has_own_gate || !run.setup.reads_locally || !run.has_history() {

@@ -8,8 +8,8 @@ use splitbrain_record::{Cause, Check, CheckName, Opinion, Outcome, Proof, Rechec
 use crate::facts::Facts;
 use crate::violation;
 
-/// Returns each checker's judgement. The last reads show the final state only if the replicas had the time and
-/// the network to reach it.
+/// Returns each checker's judgement. Checkers that rely on the final reads stay undecided if the
+/// replicas lacked the time or the network to reach their final state.
 pub(crate) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
     if !run.has_history() {
         return Vec::new();
@@ -57,7 +57,7 @@ pub(crate) fn checks(
         checks.push(Check::new(CheckName::Checker(checker.clone()), "no anomaly", outcome));
     }
 
-    // Invalid responses are the reason why other checkers have nothing to check, so they are named first.
+    // List invalid responses first, since they are why the other checkers have nothing to check.
     checks.sort_by_key(|check| check.name != CheckName::Checker("answers".to_string()));
     checks
 }

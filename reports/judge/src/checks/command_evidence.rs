@@ -1,7 +1,9 @@
 //! Decides whether the user's commands tested enough to pass.
 //!
-//! A running process proves nothing, so we count its requests to the store, with the thresholds of the built-in
-//! workloads. Only a command can know whether a request succeeded.
+//! A running process proves nothing, so we count its requests to the store, using the same
+//! thresholds as the built-in workloads. We can't count successes, since only the command knows
+//! whether a request succeeded. For example, if a test script finishes before the first fault, it
+//! sends no requests after the heal, and the run is undecided.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
@@ -26,9 +28,9 @@ fn unit(run: &Facts<'_>) -> ActivityUnit {
     run.activity.first().map_or(ActivityUnit::Request, |(_, activity)| activity.unit)
 }
 
-/// Counts the requests that the load certainly sent within a period.
+/// Counts the load's requests that were definitely sent within a period.
 fn count(run: &Facts<'_>, period: Window) -> u64 {
-    // The load begins when we see its first request, so that request is a little older.
+    // The load starts when we see its first request, so that request was sent slightly earlier.
     let in_load = run.executions.iter().filter(|execution| execution.kind.is_in_load());
     let began = in_load.map(|execution| execution.began).min().unwrap_or(END);
 
@@ -57,7 +59,8 @@ fn requests(run: &Facts<'_>) -> Check {
     )
 }
 
-/// Requires that something examined the store. Assertions from before the load say nothing about it.
+/// Requires that something examined the store. Assertions from before the load say nothing about
+/// the store, and don't count.
 pub(super) fn assertions(run: &Facts<'_>) -> Check {
     let load_began = run.load.map_or(END, |load| load.from);
     let reports = run.assertions.iter().filter(|(at, _)| *at >= load_began);
@@ -65,7 +68,7 @@ pub(super) fn assertions(run: &Facts<'_>) -> Check {
         .filter(|(_, report)| matches!(report.state, AssertionState::Held | AssertionState::Failed))
         .count();
 
-    // A test that outlasts the faults is its own final check.
+    // A test that is still running after the last heal serves as its own final check.
     let healed = run.faults.iter().filter_map(|fault| fault.healed).max().unwrap_or_default();
     let is_final_check = |execution: &&&Execution| {
         let is_test = execution.kind.is_only_driver() || execution.kind == CommandKind::Anytime;
@@ -91,9 +94,10 @@ pub(super) fn assertions(run: &Facts<'_>) -> Check {
     check(CheckName::Assertions, "an \"always\" assertion or a final check", is_met, observed)
 }
 
-/// Requires that the commands were active around every listed fault, and around one fault of a mix.
+/// Requires that the commands were active around every listed fault, and around at least one fault
+/// from a random mix.
 fn around_faults(run: &Facts<'_>) -> Option<Check> {
-    // A fault during the first start is over before any command runs.
+    // A fault that hits the initial startup is over before any command runs.
     let in_load =
         run.faults.iter().filter(|fault| fault.healed.is_none_or(|at| at >= run.load().from));
     let (of_mix, listed): (Vec<_>, Vec<_>) = in_load.partition(|fault| fault.from_mix);
@@ -110,8 +114,8 @@ fn around_faults(run: &Facts<'_>) -> Option<Check> {
     Some(check(CheckName::TrafficIntoFaults, &rule, is_met, observed))
 }
 
-/// Counts the requests shortly before or during a fault, and those after its heal. Returns the lower number with
-/// a description, or `None` if the fault never began.
+/// Counts the requests shortly before or during a fault, and the requests after its heal. Returns
+/// the lower count with a description, or `None` if the fault never started.
 fn weaker_side(fault: &FaultRecord, run: &Facts<'_>) -> Option<(u64, String)> {
     let before = (count(run, window_around(fault, run)?), "just before or during");
     let after = (count(run, Window { from: fault.healed.unwrap_or(END), to: END }), "after");

@@ -1,5 +1,5 @@
-//! A check for each command of the user's workload. Any nonzero exit code breaks it, whatever the
-//! command printed.
+//! Creates a check for each command in the user's workload. Any nonzero exit code breaks the check,
+//! regardless of what the command printed.
 
 use splitbrain_record::{
     AssertionState, Cause, Check, CheckName, CommandKind, CommandStats, Execution, ExecutionEnd,
@@ -9,15 +9,15 @@ use splitbrain_record::{
 use crate::facts::Facts;
 use crate::wording;
 
-/// The number of failed tests that a message names.
+/// The maximum number of failed tests to name in a message.
 const TESTS_MAX: usize = 3;
 
-/// Returns whether this is a shell's exit code for a program that it cannot execute or find.
+/// Returns whether `code` is what a shell exits with when it can't find or execute a program.
 pub(super) fn could_not_run(code: u16) -> bool {
     matches!(code, 126 | 127)
 }
 
-/// Returns a check for each command that ran or had to.
+/// Returns a check for each command that ran or should have run.
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for CommandStats { name, executions, ok, .. } in stats(run) {
@@ -36,15 +36,15 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     checks
 }
 
-/// Returns the outcome of a command that never ran, unless it is a driver or a `first_` command. The seed chooses
-/// among those, so the report lists them for the whole suite.
+/// Returns the outcome for a command that never ran, or `None` for a driver or a `first_` command.
+/// The seed picks which of those run, so the report covers them for the suite as a whole.
 fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
     let (_, kind) = run.commands.iter().find(|(command, _)| command == name)?;
     if kind.is_driver() || *kind == CommandKind::First || run.load.is_none() {
         return None;
     }
 
-    // A `finally_` command may assume that every other command ran to its end.
+    // A `finally_` command may assume that every other command ran to completion.
     let unfinished =
         run.executions.iter().filter(|other| !matches!(other.end, ExecutionEnd::Exited(_)));
     let worst = unfinished.min_by_key(|other| other.end.is_cut_short());
@@ -64,7 +64,7 @@ fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
     })
 }
 
-/// Returns whether an `eventually_` command has examined the healed store.
+/// Returns whether an `eventually_` command examined the healed store.
 fn has_eventually(run: &Facts<'_>) -> bool {
     let has_finished = |execution: &&Execution| matches!(execution.end, ExecutionEnd::Exited(_));
     run.executions
@@ -74,7 +74,7 @@ fn has_eventually(run: &Facts<'_>) -> bool {
         .any(|execution| execution.kind == CommandKind::Eventually)
 }
 
-/// Returns whether an execution has evaluated an "always" assertion.
+/// Returns whether an execution evaluated an "always" assertion.
 fn has_asserted(execution: &Execution, run: &Facts<'_>) -> bool {
     run.assertions.iter().any(|(_, report)| {
         report.reporter == Reporter::Execution(execution.number)
@@ -82,8 +82,8 @@ fn has_asserted(execution: &Execution, run: &Facts<'_>) -> bool {
     })
 }
 
-/// Returns a command's first failure, and then its first execution without a verdict. The second still counts
-/// if the first is a known bug.
+/// Returns a command's first failure, followed by its first undecided execution. We need both,
+/// since the failure may turn out to be a known bug.
 fn problems<'a>(name: &str, run: &Facts<'a>) -> impl Iterator<Item = (&'a Execution, Outcome)> {
     let own = run.executions.iter().filter(|execution| execution.name == name);
     let all = own.filter_map(|execution| Some((*execution, problem(execution, run)?)));
@@ -91,7 +91,7 @@ fn problems<'a>(name: &str, run: &Facts<'a>) -> impl Iterator<Item = (&'a Execut
     failed.into_iter().take(1).chain(undecided.into_iter().take(1))
 }
 
-/// Returns the outcome of an execution, unless it succeeded or we cut it short.
+/// Returns an execution's outcome, or `None` if it succeeded or we cut it short.
 fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     let name = &execution.name;
     let took = || units::duration(execution.ended - execution.began);
@@ -110,7 +110,8 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
                 ),
             )
         }
-        // An endless command line reports through assertions, like an endless driver.
+        // A command line that runs forever reports through assertions, just like a driver that runs
+        // forever.
         ExecutionEnd::TimedOut
             if execution.kind == CommandKind::Line && has_asserted(execution, run) =>
         {
@@ -127,7 +128,8 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     })
 }
 
-/// Returns the outcome of a nonzero exit code or a bad test. It fails the test, unless no test took place.
+/// Returns the outcome for a nonzero exit code or a test that didn't pass. This counts as a
+/// failure, unless the command never got to test the store.
 fn failure(execution: &Execution, code: u16, run: &Facts<'_>) -> Outcome {
     let exit = format!("{} exited with code {code}", execution.name);
     let when = wording::when(execution.ended, &run.faults);
@@ -161,7 +163,7 @@ fn listed(tests: &[String]) -> String {
     }
 }
 
-/// Returns the execution that decided each check that did not hold.
+/// For each check that did not hold, returns the execution that decided it.
 pub(crate) fn incidents(run: &Facts<'_>) -> Vec<Incident> {
     let worst = names(run).into_iter().filter_map(|name| problems(name, run).next());
     worst.map(|(execution, _)| incident(execution)).collect()
@@ -181,7 +183,7 @@ pub(super) fn incident(execution: &Execution) -> Incident {
     }
 }
 
-/// Counts the executions of each command.
+/// Counts each command's executions.
 pub(crate) fn stats(run: &Facts<'_>) -> Vec<CommandStats> {
     let mut all = Vec::new();
     for name in names(run) {

@@ -1,4 +1,4 @@
-//! The check `completed`: the run took place as planned, to its end.
+//! The `completed` check: the run went as planned, all the way to the end.
 
 use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_record::{Cause, Check, CheckName, NetworkPath, Outcome, StopRecord, units};
@@ -7,7 +7,7 @@ use crate::facts::Facts;
 
 pub(crate) const RULE: &str = "the run ends as planned";
 
-/// Words in a store's output that suggest a network error. They only select advice.
+/// Words in a store's output that suggest a network error. We only use them to choose a hint.
 const CONNECTION_ERRORS: [&str; 8] = [
     "refused",
     "unreachable",
@@ -49,7 +49,7 @@ fn outcome(run: &Facts<'_>, judgements: &[Judgement]) -> Outcome {
     Outcome::Unknown(Cause::Interrupted, why)
 }
 
-/// The live check may stop a run only for an anomaly that the whole history has too.
+/// The live check may only stop a run for an anomaly that also shows up in the full history.
 fn stopped_early(stop: &StopRecord, judgements: &[Judgement]) -> Outcome {
     let stopped = format!("stopped at {} because of {}", units::moment(stop.at), stop.kind);
     if judgements.iter().any(|judgement| judgement.found.contains_key(&stop.kind)) {
@@ -65,7 +65,7 @@ fn stopped_early(stop: &StopRecord, judgements: &[Judgement]) -> Outcome {
     )
 }
 
-/// Says how the network may have caused an error.
+/// Explains how the network may have caused an error.
 fn network_note(run: &Facts<'_>, error: &str) -> Option<String> {
     if let Some(note) = run.network.lost_traffic().or_else(|| run.network.bypassed()) {
         return Some(note);

@@ -1,5 +1,9 @@
-//! Defines when a fault took effect. The injector's evidence is not enough: the fault must also have reached
-//! the traffic and the data of the load.
+//! Decides whether a fault took effect. The injector's evidence is not enough: the fault must also
+//! have reached the load's traffic and data.
+//!
+//! For example, a power failure on n1 may kill the process as planned. But if the store keeps its
+//! files outside the data directory, we had no unsynced data to discard, so the fault doesn't
+//! count.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +15,8 @@ use crate::measure::failover;
 
 const KEEP_IN_DATA: &str = "make the store keep all its files in `{data}`";
 
-/// Returns the effect of a fault. `has_anomaly` shows that the faults reached the data, wherever it is kept.
+/// Returns a fault's effect. If `has_anomaly` is set, the faults evidently reached the data,
+/// wherever the store keeps it.
 pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) -> Effect {
     if let Some(why) = run.network.evading(&fault.links) {
         return Effect::None(why);
@@ -20,7 +25,8 @@ pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) ->
         return fault.effect.clone();
     };
     if fault.needs_client_evidence {
-        // Only a history shows that. Validation ensures that commands have a workload alongside to judge it.
+        // We need a history to see whether clients noticed. For commands, validation ensures that a
+        // second workload runs alongside and judges this.
         if !run.has_history() {
             return fault.effect.clone();
         }
@@ -33,7 +39,8 @@ pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) ->
     }
 }
 
-/// Describes the victims of a fault if they all hold replicas, but only of groups without a key of the load.
+/// Describes a fault's victims if they all hold replicas, but only for groups that own none of the
+/// load's keys.
 fn idle_victims(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     let without_keys = run.groups.without_keys();
     let mut hit = run.groups.all();
@@ -46,8 +53,8 @@ fn idle_victims(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     is_idle.then(|| format!("its group {group} holds no key of the load; hit a group that does"))
 }
 
-/// Returns why a fault that acts on stored data, such as a power cut or a move of keys, did not reach the
-/// data that the load wrote. Returns `None` if it did, or if it is another kind of fault.
+/// Explains why a fault that acts on stored data, such as a power failure or a key move, missed the
+/// data that the load wrote. Returns `None` if it reached that data, or doesn't act on stored data.
 fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     let effect = fault.on_data?;
     let mut data_directory_changed = false;
@@ -64,8 +71,8 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     }
 
     match effect {
-        // A power cut can lose nothing if no file changed. But if a node did not come back from it
-        // (`failure`), it had an effect anyway, and may be the reason why nothing was written.
+        // A power failure can't lose anything if no file changed. But if a node failed to come back
+        // (`failure`), the fault still had an effect, and may be why nothing was written.
         OnData::UnsyncedLost if !data_directory_changed && fault.failure.is_none() => {
             Some(format!("the load changed no file that a power failure reaches; {KEEP_IN_DATA}"))
         }
@@ -78,9 +85,9 @@ fn why_missed(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
     }
 }
 
-/// Returns whether no key that the load had written changed its owner during a task.
+/// Returns whether every key that the load had written kept its owner during a task.
 fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
-    // Owners are polled, so a move is only known to lie between two answers.
+    // We poll for owners, so we only know that a move happened between two polls.
     let mut moved: BTreeSet<&Key> = BTreeSet::new();
     for record in run.events {
         if let Event::Owner { key, moved_after: Some(after), .. } = &record.event
@@ -91,7 +98,8 @@ fn moved_no_key(task: &FaultRecord, run: &Facts<'_>) -> bool {
         }
     }
 
-    // The first workload may be a bystander of the move. Each further one is still held to this rule.
+    // The move may be aimed at another workload's keys, so any moved key will do for the first
+    // workload. Each additional workload must still meet the full rule.
     if !run.setup.alongside.is_empty() {
         return moved.is_empty();
     }

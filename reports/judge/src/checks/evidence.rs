@@ -1,8 +1,12 @@
-//! Decides whether a run tested enough to pass: operations of every kind, at every node, and faults
-//! that took effect.
+//! Decides whether a run tested enough to pass. We require operations of every kind, at every node,
+//! and faults that took effect.
 //!
-//! The checkers pass an empty history, which says nothing about the store; such a run is undecided.
-//! These checks never read a verdict.
+//! The checkers would pass an empty history, even though it says nothing about the store. The
+//! checks here make such a run undecided instead. They never look at a verdict.
+//!
+//! For example, suppose n2 is paused for a second, and no client has a request in flight to n2
+//! during that time. The history may be linearizable, but no client ran into the fault, so the run
+//! can't pass.
 
 use std::collections::BTreeMap;
 
@@ -20,31 +24,33 @@ use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
 use crate::measure::{self, END, Window};
 
-/// The successes required of each kind of operation. Fewer could all stem from one client's start-up.
+/// How many operations of each kind must succeed. With fewer, they could all come from one client's
+/// startup.
 pub(super) const PER_KIND_MIN: u64 = 10;
 
-/// The successes required of list operations, which are rare because each returns the whole set. Two
-/// bound an interval in which an element can go missing. Watches are rare if they stay open for long.
+/// How many list operations must succeed. Lists are rare, since each returns the whole set, and two
+/// are enough to bound an interval in which an element can go missing. Also used for watches, which
+/// are rare if they stay open for long.
 const LISTS: u64 = 2;
 
-/// The required number of compare-and-sets that swapped, and of those that did not.
+/// How many compare-and-sets must swap, and how many must find a mismatch.
 const PER_BRANCH_MIN: u64 = 2;
 
-/// The operations that each node must have answered. One shows that its clients reached it; any higher
+/// How many operations each node must respond to. One shows that its clients reached it; any higher
 /// number would depend on how long faults kept it down.
 const BY_EACH_NODE: u64 = 1;
 
-/// The operations that must have been open at each victim while its fault was active.
+/// How many operations must be in flight at each victim while its fault is active.
 const INTO_EACH_FAULT: u64 = 1;
 
-/// The successes required shortly before or during each fault. A fault
-/// tests little if the store is not serving.
+/// How many operations must succeed shortly before or during each fault. A fault tests little if
+/// the store is not serving.
 pub(super) const AROUND_EACH_FAULT: u64 = 5;
 
-/// The length of "shortly before", unless the rate is so low that it holds fewer than 20 arrivals.
+/// What "shortly before" means. At low rates, we extend it to cover 20 arrivals.
 const MARGIN: Micros = Micros(2_000_000);
 
-/// Returns the requirements that a longer load can meet.
+/// Returns the requirements that can be met by running the load for longer.
 pub(crate) fn load_checks(run: &Facts<'_>) -> Vec<Check> {
     let Facts { setup, history, .. } = run;
     let coverage = Coverage::from_history(history);
@@ -60,7 +66,7 @@ pub(crate) fn load_checks(run: &Facts<'_>) -> Vec<Check> {
     checks
 }
 
-/// Returns the requirements on the rest of the plan. `hits` are the faults that took effect.
+/// Returns the plan's remaining requirements. `hits` are the faults that took effect.
 pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     let Facts { setup, history, faults, .. } = run;
     let mut checks = Vec::new();
@@ -86,7 +92,7 @@ pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     checks
 }
 
-/// Returns the outcome of a requirement on the number of successful operations.
+/// Returns the outcome for a required number of successful operations.
 fn enough_load(is_enough: bool, observed: String, history: &History) -> Outcome {
     if is_enough {
         return Outcome::Held(observed);
@@ -96,7 +102,7 @@ fn enough_load(is_enough: bool, observed: String, history: &History) -> Outcome 
     Outcome::Unknown(Cause::TooLittleLoad, format!("{observed}; {help}"))
 }
 
-/// Returns how many operations of a kind must succeed, in a run whose workload sends that kind.
+/// Returns how many operations of this kind must succeed, if the workload sends that kind.
 pub fn successes_required(kind: OpKind) -> u64 {
     match kind {
         OpKind::List | OpKind::ReadList | OpKind::Watch => LISTS,
@@ -148,8 +154,9 @@ fn nodes(coverage: &Coverage, events: &[EventRecord], history: &History, clients
     Check::new(CheckName::Nodes, format!("each served or refused >= {BY_EACH_NODE}"), outcome)
 }
 
-/// Returns advice if all writes at a node ended with the same unknown outcome. That is how a follower
-/// looks whose refusal the description does not know, and a longer run would not help then.
+/// Returns a hint if all writes at a node ended with the same unknown outcome. This usually means
+/// the node is a follower, and the target doesn't recognize its refusal. A longer run wouldn't
+/// help.
 fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
     let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final;
     let mut writes = history.operations.iter().filter(at_node).filter(|sent| !sent.op.is_read());
@@ -165,8 +172,8 @@ fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
     })
 }
 
-/// Requires of a sharded store that every group which got requests served one, and that no replica
-/// evaded the comparison of the final local reads. Returns `None` if the store is not sharded.
+/// For a sharded store, requires that every group that got requests served at least one, and that
+/// the final local reads compared every replica. Returns `None` if the store is not sharded.
 fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<Check> {
     if !groups.is_sharded() {
         return None;
@@ -178,15 +185,15 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
         if operations.iter().any(|op| op.reply().is_some()) {
             serving += 1;
         } else if operations.len() as u64 >= PER_KIND_MIN {
-            // With fewer requests than this minimum, a group is not required to have served one.
+            // A group only has to serve a request if it got at least this many.
             problems.push(format!("{group} never served"));
         }
     }
 
-    // A member of a group also evades the comparison if it answers that it has no replica of a key.
+    // A group member also escapes the comparison if it claims to have no replica for a key.
     problems.extend(denied_replica(history, groups));
-    // The audit does not compare a node that has left all its groups, so its data goes unchecked. That is
-    // accepted only in a run with an operator's task, which may move replicas on purpose.
+    // The audit skips a node that left all its groups, so its data goes unchecked. We only accept
+    // this in a run with an operator task, which may move replicas on purpose.
     let has_task = faults.iter().any(FaultRecord::is_task);
     if !has_task && let Some(node) = drained_node(history, groups) {
         problems.push(format!("{node} no longer has a replica"));
@@ -200,7 +207,8 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
     Some(Check::new(CheckName::Groups, "each served, if it got requests", outcome))
 }
 
-/// Describes the first final read in which a member of a key's owner denied having a replica of it.
+/// Describes the first final read where a node claimed to have no replica for a key, even though
+/// its group owns the key.
 fn denied_replica(history: &History, groups: &Groups) -> Option<String> {
     let members = groups.members(END);
     let is_denial = |read: &&Operation| read.is_final && read.outcome.is_no_replica();
@@ -224,8 +232,8 @@ fn drained_node(history: &History, groups: &Groups) -> Option<NodeId> {
     groups.members(began).into_values().flatten().find(|node| !is_still_member(node))
 }
 
-/// Returns whether clients tried a node, which refused them. In many stores only the leader serves, and a
-/// standby may not even listen.
+/// Returns whether clients tried a node and were refused. In many stores only the leader serves
+/// requests, and a standby may not even listen.
 fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) -> bool {
     let is_standby = events.iter().any(|record| {
         matches!(record.event, Event::Role { node: of, role: Role::Follower, .. } if of == node)
@@ -238,8 +246,8 @@ fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) 
     at_node.any(|operation| !operation.is_final && is_refused(&operation.outcome))
 }
 
-/// Describes the kind of operation that the store nearly always refused, if there is one. A longer
-/// run would not help then.
+/// Describes the kind of operation that the store nearly always refused, if any. In that case, a
+/// longer run wouldn't help.
 fn dominant_refusal(history: &History) -> Option<String> {
     let mut refusals: BTreeMap<(OpKind, &Reason), usize> = BTreeMap::new();
     let load = || history.operations.iter().filter(|operation| !operation.is_final);
@@ -259,7 +267,8 @@ fn dominant_refusal(history: &History) -> Option<String> {
     Some(format!("{count} of {all} operations `{kind}` failed with \"{reason}\""))
 }
 
-/// Returns whether at least 90 % of `all` operations were refused, and the rest are too few to be evidence.
+/// Returns whether at least 90 % of `all` operations were refused, and the rest are too few to
+/// count as evidence.
 fn is_nearly_all(refused: usize, all: usize) -> bool {
     refused * 10 >= all * 9 && ((all - refused) as u64) < PER_KIND_MIN
 }
@@ -269,8 +278,8 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
     let mut counts = Vec::new();
     for fault in faults {
         for (node, count) in coverage::operations_during(history, fault) {
-            // A kill can end a fault before the next request is due. Clients see the two as one outage,
-            // so it is enough that a request ran into the kill.
+            // A kill can end a fault before the next request is due. Clients see both as a single
+            // outage, so it's enough that a request ran into the kill.
             if !is_ended_by_kill(fault, node, faults) {
                 counts.push((count, node, fault.id.0));
             }
@@ -283,14 +292,15 @@ fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
     Some(Check::new(CheckName::TrafficIntoFaults, rule, outcome))
 }
 
-/// Returns whether one of `faults` has ended `fault` at `node` by a kill, and became active itself.
+/// Returns whether one of `faults` ended `fault` by killing `node`, and became active itself.
 fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -> bool {
     let Some(kill) = fault.killed_by.get(&node) else { return false };
     faults.iter().any(|other| other.id == *kill && other.in_force.is_some())
 }
 
-/// Requires that the store served shortly before or during every listed fault. A mix may inject a fault
-/// while the store is still down from the last one, so one of its faults is enough.
+/// Requires that the store served requests shortly before or during every listed fault. A random
+/// mix may inject a fault while the store is still down from the previous fault, so only one fault
+/// from the mix has to qualify.
 fn served(run: &Facts<'_>) -> Option<Check> {
     let count = |fault: &FaultRecord| {
         Some((coverage::succeeded_in(run.history, window_around(fault, run)?), fault.id))
@@ -305,19 +315,22 @@ fn served(run: &Facts<'_>) -> Option<Check> {
     Some(Check::new(CheckName::ServedAroundFaults, rule, outcome))
 }
 
-/// Returns the period from shortly before a fault until its heal; `None` if it never began.
+/// Returns the period from shortly before a fault until its heal, or `None` if the fault never
+/// started.
 pub(super) fn window_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<Window> {
     let twenty_arrivals = run.setup.rate.map_or(0, |rate| 20_000_000 / u64::from(rate.max(1)));
     let margin = Micros(twenty_arrivals).max(MARGIN);
 
-    // A recent fault may already have stopped the store. This one then counts from that one's start.
+    // A recent fault may already have stopped the store. If so, we count from the start of that
+    // earlier fault.
     let began = fault.began()?;
     let is_recent = |other: &&FaultRecord| other.healed.is_none_or(|at| at + margin >= began);
     let recent = measure::main_faults(&run.faults).filter(is_recent);
     let from =
         recent.filter_map(FaultRecord::began).fold(began, Micros::min).saturating_sub(margin);
 
-    // Nothing can succeed before a fault at the very start of the load.
+    // If the fault comes at the very start of the load, nothing can succeed before it, so extend
+    // the window.
     let to = fault.healed.unwrap_or(END).max(run.load().from + margin);
     Some(Window { from, to })
 }
@@ -349,7 +362,8 @@ fn backup(backup: Option<&Backup>) -> Check {
     Check::new(CheckName::Backup, "a backup is restored, and the copy has keys", outcome)
 }
 
-/// Requires that traffic between regions was delayed as planned. Pairs without traffic do not count.
+/// Requires that traffic between regions was delayed as planned. Ignores region pairs without
+/// traffic.
 fn distances(regions: &RegionsRecord) -> Check {
     let mut observed = Vec::new();
     let mut is_met = true;

@@ -1,4 +1,9 @@
-//! The gates that a suite lists: the reading of each metric, widened by whatever casts doubt on it.
+//! Evaluates the gates that a suite lists. We measure each metric as a range, and widen the range
+//! for anything that casts doubt on it, such as CPU starvation.
+//!
+//! For example, take the gate `recovery: "<= 3s"`. If recovery took between 1 s and 2 s, the gate
+//! holds. Between 4 s and 5 s, it is broken. Between 2 s and 4 s we can't tell, so its outcome is
+//! unknown.
 
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
@@ -12,10 +17,11 @@ use crate::measure::cluster::ClusterHistory;
 use crate::measure::{self, Window, availability, lag, latency, leaders, loss, recovery};
 use crate::wording;
 
-/// Starvation for this long within a second can cause an election, at the shortest timeouts in use.
+/// With the shortest election timeouts in use, this much starvation within one second can cause an
+/// election.
 const ELECTION_TIMEOUT: Micros = Micros(250_000);
 
-/// A reading, or the unknown outcome that says why there is none.
+/// A reading, or an unknown outcome that explains why we have none.
 type Measured = Result<Reading, Outcome>;
 
 /// Evaluates one of the suite's gates.
@@ -71,13 +77,15 @@ fn longest_during_faults(run: &Facts<'_>, longest: Option<Interval>) -> Measured
         .ok_or_else(|| run.unknown(Cause::FaultMissed, "no fault began and ended"))
 }
 
-/// Returns a duration of which it is unknown when it was measured, and so how much of it was starved.
+/// Returns a reading for a duration without a timestamp. We can't tell how much starvation it
+/// included, so the lower bound assumes the worst case.
 fn untimed(run: &Facts<'_>, time: Option<Micros>) -> Option<Reading> {
     let at_least = time? - run.starvation().at_most_in(time?);
     Some(Reading::time(Interval { at_least, at_most: time }))
 }
 
-/// The upper bound assumes that the store would have served while it was starved.
+/// Measures availability. The upper bound assumes that the store would have served requests during
+/// the time it was starved.
 fn availability(run: &Facts<'_>) -> Option<Reading> {
     let load = run.planned_load();
     let counts = availability::over_load(run.history, load, run.shed);
@@ -94,7 +102,8 @@ fn leader_changes(run: &Facts<'_>) -> Measured {
     Ok(from_zero_if_starved(run, Reading::count(changes)))
 }
 
-/// Widens a reading from which starved time cannot be subtracted.
+/// Drops a reading's lower bound to zero if the run was starved. For readings where we can't just
+/// subtract the starved time.
 fn from_zero_if_starved(run: &Facts<'_>, reading: Reading) -> Reading {
     if run.starvation().at_most_in(Micros(1_000_000)) < ELECTION_TIMEOUT {
         return reading;
@@ -112,7 +121,8 @@ fn convergence(run: &Facts<'_>) -> Measured {
         }
     };
 
-    // The comparisons begin only after TCP's backoff, which the store may not have needed.
+    // We only start comparing replicas after TCP's backoff, and the store may have converged before
+    // then.
     let is_last_step =
         |event: &Event| matches!(event, Event::LoadEnded { .. } | Event::FaultEnded(_));
     let quiet = run.events.iter().rfind(|record| record.us <= from && is_last_step(&record.event));

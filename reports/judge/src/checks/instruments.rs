@@ -1,10 +1,15 @@
-//! The part of a run that can count against the store: what was observed before one of our instruments failed.
+//! Cuts a run off at the point where one of our own instruments failed. Only what we observed
+//! before then can count against the store.
+//!
+//! For example, if an instrument dies at 5 s, we drop the operations sent after 5 s, and treat the
+//! operations still in flight as having an unknown outcome.
 
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_history::{History, Micros, Operations};
 use splitbrain_record::{Event, EventRecord, units};
 
-/// Returns the run as if the first failure of an instrument had aborted it; `None` if none failed.
+/// Returns the run as if the first instrument failure had aborted it, or `None` if no instrument
+/// failed.
 pub(crate) fn before_failure(
     events: &[EventRecord],
     history: &History,
@@ -16,7 +21,7 @@ pub(crate) fn before_failure(
         _ => None,
     })?;
 
-    // The faults are recorded only at the end of the load.
+    // Keep the fault records, which aren't written until the load ends.
     let is_kept = |record: &&EventRecord| {
         record.us <= end
             || matches!(record.event, Event::Setup(_) | Event::FaultEnded(_) | Event::Panicked(_))

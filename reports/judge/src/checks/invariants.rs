@@ -1,6 +1,8 @@
-//! The gates for the [`Invariant`]s of the nodes' status.
+//! The gates that check each [`Invariant`] against the status that the nodes report.
 //!
-//! Polls see only some of a node's states, so a gate that held says only that none of them saw a violation.
+//! For example, if n1 reports that it leads epoch 4, and n2 later reports that it leads epoch 4
+//! too, election safety is broken. Polling only samples a node's states, so a gate that held just
+//! means that no poll saw a violation.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +15,12 @@ use splitbrain_record::{
 
 use crate::facts::Facts;
 
-/// A violation of an invariant. Ordered by time.
+/// An invariant violation. Violations sort by time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Violation {
-    /// The time at which it was seen.
+    /// When we saw the violation.
     at: Micros,
-    /// Its description.
+    /// What we saw, in words.
     what: String,
 }
 
@@ -47,7 +49,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     gates
 }
 
-/// Returns the time of the request and the id of the first fault that may destroy synced data.
+/// Returns the request time and ID of the first fault that may destroy synced data.
 fn first_destructive_fault(faults: &[FaultRecord]) -> Option<(Micros, FaultId)> {
     let destructive =
         faults.iter().filter(|fault| fault.on_data.is_some_and(OnData::is_destructive));
@@ -59,7 +61,7 @@ fn events_before(events: &[EventRecord], end: Micros) -> &[EventRecord] {
     &events[..count]
 }
 
-/// Returns the rule of an invariant's gate, for people.
+/// Returns an invariant's rule in human-readable form.
 fn rule(invariant: Invariant) -> &'static str {
     match invariant {
         Invariant::ElectionSafety => "no epoch has two leaders",
@@ -102,7 +104,7 @@ fn leaderships(events: &[EventRecord]) -> impl Iterator<Item = (Micros, Leadersh
     })
 }
 
-/// Returns the times at which the process of a node exited or was started.
+/// Returns the times when a node's process started or exited.
 fn restarts(events: &[EventRecord], of: NodeId) -> impl Iterator<Item = (Micros, &ProcessChange)> {
     events.iter().filter_map(move |record| match &record.event {
         Event::Process { change: ProcessChange::Stopped | ProcessChange::Continued, .. } => None,
@@ -111,7 +113,7 @@ fn restarts(events: &[EventRecord], of: NodeId) -> impl Iterator<Item = (Micros,
     })
 }
 
-/// Finds the nodes that led an epoch of a group which another node had led first.
+/// Finds nodes that led a group in an epoch that another node had already led.
 fn two_leaders(events: &[EventRecord]) -> Vec<Violation> {
     let mut first_leaders = BTreeMap::new();
     let mut violations = Vec::new();
@@ -132,8 +134,8 @@ fn two_leaders(events: &[EventRecord]) -> Vec<Violation> {
     violations
 }
 
-/// Finds the numbers that fell within one process. A restart may lower both: the commit index is
-/// volatile, and a node can report an epoch before it has stored it.
+/// Finds epochs or commit positions that decreased while a process kept running. A restart may
+/// lower both: the commit index is volatile, and a node can report an epoch before storing it.
 fn decreases(
     events: &[EventRecord],
     faults: &[FaultRecord],
@@ -159,8 +161,8 @@ fn decreases(
     violations
 }
 
-/// Returns whether a node was seen to exit or start between two times, or was then under a fault that
-/// may restart it.
+/// Returns whether, between `from` and `to`, we saw a node exit or start, or it was under a fault
+/// that may restart it.
 fn may_have_restarted(
     node: NodeId,
     from: Micros,
@@ -177,18 +179,19 @@ fn may_have_restarted(
     is_under_fault || restarts(events, node).any(|(at, _)| from <= at && at <= to)
 }
 
-/// Finds the leaders of an epoch that was already over when their process started. A majority stores
-/// an epoch before it has a leader, so no earlier one can be won from then on. An older process can
-/// still get late votes.
+/// Finds nodes that led an epoch that was already over when their process started. A majority
+/// stores an epoch before it gets a leader, so from then on no earlier epoch can be won. Processes
+/// that started earlier are exempt, since they can still receive late votes.
 fn old_epochs(events: &[EventRecord]) -> Vec<Violation> {
     leaderships(events).filter_map(|(at, leadership)| old_epoch(events, at, leadership)).collect()
 }
 
-/// Checks one leadership, which was seen at `at`, for [`old_epochs`].
+/// Helper for [`old_epochs`]: checks one leadership claim, seen at `at`.
 fn old_epoch(events: &[EventRecord], at: Micros, leadership: Leadership) -> Option<Violation> {
     let Leadership { node, group, epoch } = leadership;
 
-    // The answer can be recorded after its process has exited, so it may be from the one before.
+    // A status response can be recorded after the process exited, so it may come from the previous
+    // process.
     let (started_at, change) = restarts(events, node).take_while(|(time, _)| *time <= at).last()?;
     if *change != ProcessChange::Started {
         return None;
@@ -211,7 +214,7 @@ fn old_epoch(events: &[EventRecord], at: Micros, leadership: Leadership) -> Opti
     Some(Violation { at, what })
 }
 
-/// Names the fault that began last before a violation.
+/// Names the last fault to start before a violation.
 fn last_fault(faults: &[FaultRecord], at: Micros) -> String {
     let earlier = faults.iter().filter(|fault| fault.requested.is_some_and(|began| began <= at));
     match earlier.max_by_key(|fault| fault.requested) {

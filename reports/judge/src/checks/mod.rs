@@ -1,4 +1,9 @@
-//! The checks of a run. Each is held, broken, unknown or not applicable, and nothing edits it afterwards.
+//! The checks that decide a run's result. A check's outcome is held, broken, unknown or not
+//! applicable, and never changes once it is set.
+//!
+//! For example, `no-crash` holds if no node crashed, is broken if n2 panicked, and is not
+//! applicable if Splitbrain didn't start the nodes. Each module here creates checks from the run's
+//! facts, and `fold.rs` combines them into the result.
 
 pub(crate) mod assertions;
 pub(crate) mod audit;

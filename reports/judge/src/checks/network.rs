@@ -1,4 +1,7 @@
-//! The check `network`: our network carried the nodes' traffic, and none of it evaded a fault.
+//! The `network` check: our network carried the nodes' traffic, and no traffic bypassed a fault.
+//!
+//! For example, if n1 connects straight to n2 instead of through our proxy, cutting the proxied
+//! link doesn't partition them, so the run is undecided.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
@@ -6,16 +9,16 @@ use splitbrain_record::{
     Outcome, Party, RunSetup,
 };
 
-/// The number of findings that a message lists. They usually have one cause.
+/// The maximum number of findings to list in a message. They usually share one cause.
 const LISTED_MAX: usize = 2;
 
-/// How the network of a run differed from a real one.
+/// How a run's network differed from a real network.
 #[derive(Default)]
 pub(crate) struct Network<'a> {
     findings: Vec<NetworkFinding>,
-    /// The traffic past the proxies that matters to this run.
+    /// Traffic that bypassed the proxies, where that matters to this run.
     bypasses: Vec<&'a Bypass>,
-    /// The links of all faults.
+    /// The links that any fault affected.
     faulty_links: Vec<Link>,
 }
 
@@ -26,7 +29,7 @@ impl<'a> Network<'a> {
         let mut has_regions = false;
         for record in events {
             match &record.event {
-                // Only the switch gives nodes addresses that a store might not admit.
+                // Only the switch gives nodes addresses that a store might reject.
                 Event::Network(NetworkFinding::NoReplication) if !is_on_switch => {}
                 Event::Network(finding) => network.findings.push(*finding),
                 Event::Bypass(bypass) => network.bypasses.push(bypass),
@@ -36,7 +39,7 @@ impl<'a> Network<'a> {
             }
         }
 
-        // A bypass between two members shows that the description is wrong for every link between nodes.
+        // A bypass between two members shows that the target gets every link between nodes wrong.
         let links = &network.faulty_links;
         let uses_peer_links = has_regions || links.iter().any(Link::is_between_nodes);
         let members = setup.target.nodes + setup.spares;
@@ -51,7 +54,7 @@ impl<'a> Network<'a> {
 
     /// Returns the check, or `None` if the network behaved like a real one.
     pub(crate) fn check(&self) -> Option<Check> {
-        // A store may do without other lost traffic, for example by falling back from UDP to TCP.
+        // A store may cope with other lost traffic, for example by falling back from UDP to TCP.
         let misses_node = |finding: &_| matches!(finding, NetworkFinding::UnreachableNode { .. });
         let outcome = if self.findings.iter().any(misses_node) {
             Outcome::Unknown(Cause::Setup, self.lost_traffic()?)
@@ -63,19 +66,20 @@ impl<'a> Network<'a> {
         Some(Check::new(CheckName::Network, "no traffic bypasses a fault", outcome))
     }
 
-    /// Describes the traffic that our network dropped and a real one would have carried, with advice.
+    /// Describes traffic that our network dropped but a real network would have carried, with a
+    /// hint.
     pub(crate) fn lost_traffic(&self) -> Option<String> {
         let lost: Vec<_> =
             self.findings.iter().filter(|finding| finding.remedy().is_some()).collect();
         Some(format!("{}\n  = help: {}", list(&lost)?, lost[0].remedy()?))
     }
 
-    /// Describes the traffic that bypassed the proxies, with advice.
+    /// Describes traffic that bypassed the proxies, with a hint.
     pub(crate) fn bypassed(&self) -> Option<String> {
         Some(format!("{}\n  = help: {}", list(&self.bypasses)?, self.bypasses[0].help()))
     }
 
-    /// Describes the traffic that evaded a fault on these links.
+    /// Describes traffic that bypassed a fault on these links.
     pub(crate) fn evading(&self, links: &[Link]) -> Option<String> {
         list(&Vec::from_iter(self.bypasses.iter().filter(|bypass| bypass.evades(links))))
     }
@@ -100,7 +104,8 @@ impl<'a> Network<'a> {
     }
 }
 
-/// Joins at most [`LISTED_MAX`] findings, and counts the others. Returns `None` if there are none.
+/// Joins up to [`LISTED_MAX`] findings, and counts the rest. Returns `None` if there are no
+/// findings.
 fn list(findings: &[impl ToString]) -> Option<String> {
     let mut listed: Vec<_> = findings.iter().take(LISTED_MAX).map(ToString::to_string).collect();
     if findings.len() > LISTED_MAX {

@@ -1,4 +1,4 @@
-//! The check that a canary's anomaly has the predicted cause.
+//! Checks that a canary's anomaly has the predicted cause.
 
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{Micros, Operation};
@@ -7,10 +7,10 @@ use splitbrain_record::{Check, CheckName, Expect, FaultRecord, Outcome};
 use crate::facts::Facts;
 use crate::measure;
 
-/// Requires that an anomaly which a fault was to cause occurred after one. Returns `None` if there is no
-/// such anomaly, or no fault.
+/// If the canary expects a fault to cause an anomaly, requires that the anomaly occurred after a
+/// fault. Returns `None` if there is no such anomaly, or no fault.
 pub(crate) fn caused_by_fault(run: &Facts<'_>, judgements: &[Judgement]) -> Option<Check> {
-    // A fault can lose a write that was sent before it.
+    // Lost writes are exempt, since a fault can lose a write that was sent before it.
     let kind = match run.setup.expectation {
         Expect::Fail(kind) if kind != AnomalyKind::LostWrite => kind,
         _ => return None,
@@ -29,7 +29,8 @@ pub(crate) fn caused_by_fault(run: &Facts<'_>, judgements: &[Judgement]) -> Opti
     Some(Check::new(CheckName::CausedByFault, format!("{kind} follows a fault"), outcome))
 }
 
-/// A watch that was opened before a fault can get its events after it.
+/// Returns when an anomaly occurred. For a watch we use the completion time, since a watch opened
+/// before a fault can receive its events afterwards.
 fn anomaly_time(culprit: &Operation) -> Micros {
     match culprit.completed {
         Some(completed) if !culprit.op.wait().is_zero() => completed.at,

@@ -1,7 +1,10 @@
-//! The gate `progress`: a majority that is up and connected must accept writes within a bound. With many
-//! leaders that holds for every node, and in a sharded store for every group.
+//! The `progress` gate: a majority that is up and connected must accept writes within a time limit.
+//! In a multi-leader store this applies to every node, and in a sharded store to every group.
 //!
-//! [`progress`] defines when a majority must serve. The gate applies if the description guarantees
+//! For example, if n1 is killed in a three-node cluster with a limit of 5 s, n2 and n3 must
+//! acknowledge a write within 5 s, even though n1 is still down.
+//!
+//! [`progress`] defines when a majority must serve. The gate applies if the target guarantees
 //! progress or the suite sets `liveness`.
 
 use splitbrain_history::Micros;
@@ -15,9 +18,11 @@ use crate::facts::Facts;
 use crate::measure::progress::{self, MajorityWindow};
 use crate::measure::{END, Window};
 
-/// The smallest default bound on a wait: several elections, at the usual timeout of one second.
+/// The lowest default limit on a wait. Allows for several elections at the usual one-second
+/// timeout.
 const BOUND_MIN: Micros = Micros(5_000_000);
-/// The same for many leaders, which hold no elections. A client's timeout can raise it.
+/// The default limit for multi-leader stores, which hold no elections. A long client timeout raises
+/// it.
 const BOUND_OF_EACH: Micros = Micros(3_000_000);
 
 /// Evaluates the gate, if it applies.
@@ -49,13 +54,14 @@ fn default_bound(run: &Facts<'_>) -> Micros {
     if run.setup.leaders == Leaders::Many {
         return BOUND_OF_EACH.max(run.setup.timeout + run.setup.timeout);
     }
-    // At most half of the load, so that a short run can break the gate too.
+    // Use at most half the load's duration, so that even a short run can break the gate.
     Micros(run.planned_load().length().0 / 2).max(BOUND_MIN).min(run.setup.settle_bound)
 }
 
-/// Returns the longest wait for an acknowledgement, or `None` if the limit was not put to the test.
+/// Returns the longest wait for an acknowledgement, or `None` if the run never tested the limit.
 fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
-    // Backoff and faults that block nothing may be harmless, so a wait during them counts for the upper bound.
+    // TCP backoff and non-blocking faults may be harmless, so waits during them count toward the
+    // upper bound.
     let blocking = run.faults.iter().filter(|fault| fault.is_blocking());
     let blocking =
         Vec::from_iter(blocking.map(|fault| FaultRecord { backoff: None, ..fault.clone() }));

@@ -1,4 +1,4 @@
-//! Compares the bounds of a measured value with a limit.
+//! Compares a measured value, known only as a lower and an upper bound, with a gate's limit.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
@@ -8,7 +8,7 @@ use splitbrain_record::{
 use crate::facts::Facts;
 use crate::measure::gaps::OUTAGE_MIN;
 
-/// The bounds of a measured value, in microseconds, in percent or as a count.
+/// The bounds on a measured value, in microseconds, in percent or as a count.
 pub(crate) struct Reading {
     pub at_least: f64,
     /// Infinite if there is no upper bound.
@@ -39,7 +39,8 @@ impl Reading {
         Reading { text: format!("{}; {note}", self.text), ..self }
     }
 
-    /// Returns a gate that holds if every value between the bounds meets the limit, and is broken if none does.
+    /// Returns a gate that holds if every value between the bounds meets the limit, is broken if no
+    /// value does, and is unknown otherwise.
     pub(crate) fn gate(
         self,
         run: &Facts<'_>,
@@ -67,7 +68,8 @@ impl Reading {
     }
 }
 
-/// Names the doubts that the list of faults does not show, each after a semicolon.
+/// Lists the sources of doubt that the fault list doesn't show: starvation and TCP backoff. Each
+/// starts with a semicolon.
 fn hidden_doubts(run: &Facts<'_>) -> String {
     let mut text = String::new();
     let starved = run.starvation().within(run.load());
@@ -99,7 +101,7 @@ impl Limit {
     }
 }
 
-/// Converts hundredths of a percent.
+/// Converts basis points to a percentage, e.g. 9990 to 99.9.
 pub(crate) fn percent(hundredths: u16) -> f64 {
     f64::from(hundredths) / 100.0
 }

@@ -1,7 +1,7 @@
-//! Decides whether the recovery from a crash image was examined well enough to pass.
+//! Decides whether we examined the recovery from a crash image well enough to pass.
 //!
-//! An image may be cut before the first write, so we require nothing of the load. The store must return all that
-//! it has, and accept a new write.
+//! An image may be taken before the first write, so we don't require anything from the load. The
+//! store must return all the data it has, and accept a new write.
 
 use splitbrain_history::Operation;
 use splitbrain_history::verdict::Judgement;

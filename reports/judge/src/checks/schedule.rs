@@ -1,8 +1,8 @@
-//! The evidence that a run followed its schedule: every listed fault began, took effect, and ended at
-//! the moment that the suite describes.
+//! Checks that a run followed its fault schedule: every listed fault started, took effect, and
+//! ended when the suite says it should.
 //!
-//! Faults that were drawn at random may be impossible in the state that the previous ones leave, so
-//! they need not begin or reach their `until`. `require` makes them mandatory.
+//! A randomly drawn fault may be impossible in the state that earlier faults left behind, so it
+//! doesn't have to start or reach its `until`. Use `require` to make such faults mandatory.
 
 use splitbrain_record::{Cause, Check, CheckName, Effect, FaultRecord, Outcome};
 

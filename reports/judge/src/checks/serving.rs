@@ -1,11 +1,11 @@
-//! The gate `serving`: what worked before the faults works afterwards.
+//! The `serving` gate: whatever worked before the faults must work after them.
 
 use splitbrain_record::{Cause, Check, CheckName, Outcome, units};
 
 use crate::facts::Facts;
 use crate::measure::serving::{self, Deadline, Service};
 
-/// Evaluates the gate `serving`.
+/// Evaluates the `serving` gate.
 pub(crate) fn gate(run: &Facts<'_>) -> Check {
     let nodes =
         run.setup.has_load_after_heal().then(|| serving::judge_nodes(run.events, run.history));

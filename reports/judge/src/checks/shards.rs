@@ -1,4 +1,4 @@
-//! Describes where in a sharded store some anomalous operations happened.
+//! Describes where anomalous operations happened in a sharded store.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +11,13 @@ use crate::measure::cluster::ClusterHistory;
 use crate::measure::groups::Move;
 use crate::wording;
 
-/// The number of groups or moves that a sentence names.
+/// The maximum number of groups or moves to name in a sentence.
 pub(crate) const NAMED_MAX: usize = 3;
 
-/// A move further than this from an operation is not mentioned with it.
+/// We only mention a move if it happened within this time of an operation.
 const NEAR: Micros = Micros(2_000_000);
 
-/// Returns the operations by the owner of their first key, the largest group first.
+/// Groups the operations by the group that owns their first key, largest group first.
 pub(crate) fn by_group<'h>(
     operations: &[&'h Operation],
     cluster: &ClusterHistory,
@@ -33,8 +33,8 @@ pub(crate) fn by_group<'h>(
     by_group
 }
 
-/// Counts the operations of each group: `40 in group g1 (led by n2), 2 in group g3 (led by n1)`. The
-/// leaders are those at the invocations. `None` if no owner is known.
+/// Counts the operations per group: `40 in group g1 (led by n2), 2 in group g3 (led by n1)`.
+/// Leaders are given as of each invocation. Returns `None` if no owner is known.
 pub fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Option<String> {
     let mut phrases = Vec::new();
     for (group, own) in by_group(operations, cluster) {
@@ -54,9 +54,9 @@ pub fn counts(operations: &[&Operation], cluster: &ClusterHistory) -> Option<Str
     shortened(phrases, |more| format!("the rest in {}", units::counted(more, "other group")))
 }
 
-/// Describes the moves of the operations' keys around their invocations: `r3 moved from g1 to g2 (first
-/// seen at 2.310 s)`. The next move after a write counts however late it is seen, because it can lose the
-/// write, and the owner of a key is not asked for while no client uses it.
+/// Describes how the operations' keys moved around the time they were invoked: `r3 moved from g1 to
+/// g2 (first seen at 2.310 s)`. We always include the next move after a write, however late we saw
+/// it: that move can lose the write, and we don't poll a key's owner while no client uses the key.
 pub fn moves(operations: &[&Operation], cluster: &ClusterHistory) -> Option<String> {
     let mut phrases = Vec::new();
     for MovedKeys { first, keys } in moved_keys(operations, cluster) {
@@ -77,11 +77,11 @@ pub fn moves(operations: &[&Operation], cluster: &ClusterHistory) -> Option<Stri
 struct MovedKeys<'h> {
     /// The move that was seen first.
     first: Move,
-    /// The keys of all these moves.
+    /// All keys that moved between the two groups.
     keys: BTreeSet<&'h Key>,
 }
 
-/// Collects the moves that [`moves`] describes by their pair of groups, the earliest first.
+/// Collects the moves for [`moves`], grouped by source and destination, earliest first.
 fn moved_keys<'h>(operations: &[&'h Operation], cluster: &ClusterHistory) -> Vec<MovedKeys<'h>> {
     let mut by_groups = BTreeMap::<(GroupId, GroupId), MovedKeys<'h>>::new();
     for &operation in operations {
@@ -106,7 +106,7 @@ fn moved_keys<'h>(operations: &[&'h Operation], cluster: &ClusterHistory) -> Vec
     moved
 }
 
-/// Joins at most [`NAMED_MAX`] phrases, and one for the number of the others.
+/// Joins up to [`NAMED_MAX`] phrases, plus a phrase that counts the rest.
 fn shortened(mut phrases: Vec<String>, others: impl Fn(u64) -> String) -> Option<String> {
     if phrases.len() > NAMED_MAX {
         let more = phrases.split_off(NAMED_MAX).len();

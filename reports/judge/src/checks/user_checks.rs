@@ -5,7 +5,7 @@ use splitbrain_record::{Cause, Check, CheckEnd, CheckName, Outcome, UserCheckRec
 use super::commands::could_not_run;
 use crate::facts::Facts;
 
-/// Returns the planned check with this name.
+/// Returns the check for the planned script with this name.
 pub(crate) fn check(name: &str, run: &Facts<'_>) -> Check {
     let executed = run.user_checks.iter().find(|check| check.name == name);
     let outcome = executed.map_or_else(Facts::not_reached, outcome);

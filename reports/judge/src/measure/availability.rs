@@ -1,9 +1,12 @@
-//! Availability: successful operations as a share of all requested ones.
+//! Availability: the share of requested operations that succeeded.
 //!
-//! Requested operations are those invoked during the load, and arrivals that were dropped because
-//! no client became free (`shed`). A compare-and-set that did not match and a read of an absent key
-//! are successes; a failed, unknown or pending operation is not. Clients are pinned to nodes, so a
-//! node that serves no client lowers the availability even while the others serve.
+//! Requested operations include everything invoked during the load, plus arrivals that were dropped
+//! because no client was free (`shed`). A compare-and-set mismatch and a read that finds no key are
+//! successes; a failed, unknown or pending operation is not. For example, 90 successes, 5 timeouts
+//! and 5 shed arrivals give 90 %.
+//!
+//! Clients are pinned to nodes, so one node that serves no requests lowers the availability even
+//! while the others keep serving.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +26,12 @@ pub struct Availability {
 }
 
 impl Availability {
-    /// Returns the share between 0 and 1, or `None` if no operation was requested.
+    /// Returns the availability from 0 to 1, or `None` if no operation was requested.
     pub fn share(self) -> Option<f64> {
         (self.asked > 0).then(|| self.ok as f64 / self.asked as f64)
     }
 
-    /// Counts an operation, unless the target does not offer it, so that it was never sent.
+    /// Counts an operation, unless it was never sent because the target doesn't support it.
     fn count(&mut self, operation: &Operation) {
         if operation.outcome.is_not_offered() {
             return;
@@ -50,9 +53,9 @@ pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
     availability
 }
 
-/// Returns the percentage of successes, rounded down, among the operations of the load that were invoked
-/// while no fault was active; `None` if there are none. The recovery after a heal counts. Shed arrivals
-/// have no time, and are left out.
+/// Returns the success percentage, rounded down, for load operations invoked while no fault was
+/// active, or `None` if there were none. This includes the recovery after a heal. Shed arrivals are
+/// left out, since they have no timestamp.
 pub fn percent_outside_faults(
     history: &History,
     load: Window,
@@ -70,7 +73,7 @@ pub fn percent_outside_faults(
     (100 * outside.ok).checked_div(outside.asked).map(|percent| percent as u8)
 }
 
-/// Measures the availability of each node. Shed arrivals belong to no node, and are left out.
+/// Measures each node's availability. Shed arrivals are left out, since they belong to no node.
 pub fn by_node(history: &History) -> BTreeMap<NodeId, Availability> {
     let mut nodes = BTreeMap::<NodeId, Availability>::new();
     for operation in history.operations.iter().filter(|operation| !operation.is_final) {

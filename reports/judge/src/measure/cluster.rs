@@ -1,9 +1,12 @@
-//! The state of each node over time, reconstructed from the events.
+//! Each node's state over time, reconstructed from the events.
 //!
-//! `Process` events say whether a node runs, `Role` events give its role, and the fault records say
-//! when its links were cut. Roles are sampled, so they may lag by one polling interval.
+//! `Process` events say whether a node is running, `Role` events give its role, and the fault
+//! records say when its links were cut. For example, a leader that is partitioned at 3 s and steps
+//! down at 4 s goes from `Leader` to `CutOffLeader` to `CutOff`. Roles are sampled, so they may lag
+//! by one polling interval.
 //!
-//! In a sharded store a node leads if it leads any group, and each group has a history of its own.
+//! In a sharded store, a node counts as a leader if it leads any group, and each group also has its
+//! own history.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +17,7 @@ use splitbrain_record::{Event, EventRecord, FaultRecord, GroupId, OnLinks, Proce
 use super::Window;
 use super::groups::{Groups, role_in};
 
-/// The state of a node at one time.
+/// A node's state at a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeState {
     /// There is no event for the node yet.
@@ -23,9 +26,9 @@ pub enum NodeState {
     Down,
     /// The process is stopped by SIGSTOP.
     Paused,
-    /// The process runs but does not answer status requests.
+    /// The process is running, but not responding to status requests.
     Silent,
-    /// The node answers but reports no role.
+    /// The node responds, but reports no role.
     Up,
     /// The node reports that it is a follower.
     Follower,
@@ -33,9 +36,9 @@ pub enum NodeState {
     Candidate,
     /// The node reports that it is the leader.
     Leader,
-    /// Links of the node are cut, and it is not a leader.
+    /// The node has cut links, and is not a leader.
     CutOff,
-    /// Links of the node are cut, and it still reports that it is the leader.
+    /// The node has cut links, but still reports that it is the leader.
     CutOffLeader,
 }
 
@@ -49,15 +52,15 @@ impl NodeState {
 /// The states of all nodes over time.
 #[derive(Clone, Debug)]
 pub struct ClusterHistory {
-    /// The state changes of each node, ordered by time.
+    /// Each node's state changes, ordered by time.
     changes: BTreeMap<NodeId, Vec<(Micros, NodeState)>>,
     split_brains: Vec<Window>,
-    /// The groups of a sharded store.
+    /// The groups, if the store is sharded.
     pub groups: Groups,
     by_group: BTreeMap<GroupId, ClusterHistory>,
 }
 
-/// The history of a group about which nothing is known.
+/// An empty history, for a group that we know nothing about.
 static UNKNOWN: ClusterHistory = ClusterHistory {
     changes: BTreeMap::new(),
     split_brains: Vec::new(),
@@ -66,7 +69,7 @@ static UNKNOWN: ClusterHistory = ClusterHistory {
 };
 
 impl ClusterHistory {
-    /// Reconstructs the states of `nodes` nodes from the events and faults of a run.
+    /// Reconstructs the states of `nodes` nodes from a run's events and faults.
     pub fn reconstruct(
         nodes: u16,
         events: &[EventRecord],
@@ -98,8 +101,8 @@ impl ClusterHistory {
         cluster
     }
 
-    /// Returns the history of the nodes of one group, with their roles in it; an empty one if the group
-    /// is unknown. A store that is not sharded has only its own history.
+    /// Returns the history for one group's nodes, with their roles in that group, or an empty
+    /// history if the group is unknown. If the store is not sharded, returns `self`.
     pub fn in_group(&self, group: Option<GroupId>) -> &ClusterHistory {
         if !self.groups.is_sharded() {
             return self;
@@ -107,7 +110,7 @@ impl ClusterHistory {
         group.and_then(|group| self.by_group.get(&group)).unwrap_or(&UNKNOWN)
     }
 
-    /// Returns the group that owned the first key of an operation.
+    /// Returns the group that owned an operation's first key.
     pub fn group_of(&self, operation: &Operation) -> Option<GroupId> {
         self.groups.owner(operation.op.key(), operation.invoked.at)
     }
@@ -122,7 +125,7 @@ impl ClusterHistory {
         self.changes.keys().copied()
     }
 
-    /// Returns the state changes of a node, ordered by time; none if the node is unknown.
+    /// Returns a node's state changes, ordered by time. Empty if the node is unknown.
     fn changes_of(&self, node: NodeId) -> &[(Micros, NodeState)] {
         self.changes.get(&node).map_or(&[][..], Vec::as_slice)
     }
@@ -134,12 +137,12 @@ impl ClusterHistory {
         before.checked_sub(1).map_or(NodeState::Unknown, |last| changes[last].1)
     }
 
-    /// Returns the nodes that reported to be the leader at time `at`.
+    /// Returns the nodes that claimed to be the leader at time `at`.
     pub fn leaders(&self, at: Micros) -> Vec<NodeId> {
         self.nodes().filter(|node| self.at(*node, at).leads()).collect()
     }
 
-    /// Returns the split-brain intervals, in which several nodes reported to be the leader.
+    /// Returns the split-brain intervals, when several nodes claimed to be the leader.
     pub fn split_brains(&self) -> &[Window] {
         &self.split_brains
     }
@@ -164,14 +167,14 @@ impl ClusterHistory {
         split_brains
     }
 
-    /// Returns every interval in which a node reported to be the leader, ordered by start.
+    /// Returns every interval in which a node claimed to be the leader, ordered by start time.
     pub fn terms(&self) -> Vec<(NodeId, Window)> {
         let all = Window { from: Micros(0), to: Micros(u64::MAX) };
         let mut terms: Vec<(NodeId, Window)> = Vec::new();
         for node in self.nodes() {
             for (led, _) in self.led_in(node, all) {
                 match terms.last_mut() {
-                    // A cut of its links does not end a leader's interval.
+                    // Cutting a leader's links doesn't end its interval.
                     Some((leader, before)) if *leader == node && before.to == led.from => {
                         before.to = led.to;
                     }
@@ -203,7 +206,7 @@ impl ClusterHistory {
         next.min_by_key(|(_, moment)| *moment)
     }
 
-    /// Whether a node led at any moment up to `at`.
+    /// Whether a node was a leader at any time up to `at`.
     pub fn led_before(&self, node: NodeId, at: Micros) -> bool {
         let changes = self.changes_of(node);
         changes.iter().take_while(|(moment, _)| *moment <= at).any(|(_, state)| state.leads())
@@ -254,7 +257,7 @@ impl ClusterHistory {
     }
 }
 
-/// The facts that determine a node's state, while the events are replayed.
+/// The facts that determine a node's state, tracked as we replay the events.
 #[derive(Default)]
 struct NodeFacts {
     /// Whether its process exists; `None` before its first start or exit.
@@ -280,7 +283,7 @@ impl NodeFacts {
         }
     }
 
-    /// Notes a start or an exit. A restarted node has no role until it reports one.
+    /// Records a start or an exit. A restarted node has no role until it reports one.
     fn reset_process(&mut self, is_up: bool) {
         self.up = Some(is_up);
         self.stopped = false;
@@ -311,7 +314,7 @@ enum Change<'a> {
     CutEnds,
 }
 
-/// Returns each new state of a node in a group, ordered by time.
+/// Returns a node's state changes in a group, ordered by time.
 fn replay_states(
     node: NodeId,
     group: GroupId,
@@ -329,7 +332,7 @@ fn replay_states(
     states
 }
 
-/// Collects the changes of a node's process, of its role in a group, and of its links, ordered by time.
+/// Collects the changes to a node's process, its role in a group, and its links, ordered by time.
 fn collect_changes<'e>(
     node: NodeId,
     group: GroupId,
@@ -352,7 +355,7 @@ fn collect_changes<'e>(
     for fault in faults.iter().filter(|fault| cuts_links_of(fault, node)) {
         if let Some(from) = fault.in_force {
             changes.push((from, Change::CutBegins));
-            // A cut that was never healed lasts to the end of the run.
+            // A cut that was never healed lasts until the run ends.
             changes.extend(fault.healed.map(|to| (to, Change::CutEnds)));
         }
     }
@@ -361,7 +364,8 @@ fn collect_changes<'e>(
     changes
 }
 
-/// Returns whether a fault cut links of its victim `node`. Cuts without evidence of an effect are ignored.
+/// Returns whether `node` is a fault's victim and had its links cut. Ignores cuts with no evidence
+/// that they took effect.
 fn cuts_links_of(fault: &FaultRecord, node: NodeId) -> bool {
     let is_cut =
         !fault.links.is_empty() && matches!(fault.on_links, OnLinks::Cut | OnLinks::CutByTurns);

@@ -1,37 +1,40 @@
-//! Convergence: how long the nodes took to hold the same data, after the load had ended and the last
+//! Convergence: how long the nodes took to reach the same data, after the load ended and the last
 //! fault was healed.
 //!
-//! The harness compares the nodes in rounds. A round is not a snapshot, and nodes that keep exchanging
-//! values can be equal for a moment. So an agreement counts only if no answer changes for [`QUIET_MIN`],
-//! or for the longest pause between two earlier changes, which is how slowly the store is known to
-//! replicate. The nodes converged between the last round that differed and the first that did not, so
-//! the result is an interval.
+//! The harness compares the nodes in rounds. A round is not a snapshot, and nodes that keep
+//! exchanging values can be equal for a moment. So an agreement only counts once no response has
+//! changed for [`QUIET_MIN`]. If the store previously paused for longer between two changes, we
+//! know it can replicate that slowly, so we wait that long instead.
+//!
+//! The result is an interval, since the nodes converged at some point between two rounds. For
+//! example, if the round that starts 0.5 s after the heal finds a difference, and all rounds agree
+//! from the one that ends at 1.1 s, convergence took between 0.5 s and 1.1 s.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{Convergence, Event, EventRecord, Phase, ReplicaComparison};
 
 use super::Window;
 
-/// The shortest time for which an agreement must last.
+/// The minimum time that an agreement must last.
 pub const QUIET_MIN: Micros = Micros(1_000_000);
 
-/// An agreement of all nodes that held in the latest round.
+/// An agreement between all nodes that still held in the latest round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Agreement {
-    /// The end of the first round that showed it.
+    /// When the first round that showed the agreement ended.
     pub since: Micros,
-    /// Whether it has lasted long enough to count.
+    /// Whether the agreement lasted long enough to count.
     pub is_stable: bool,
 }
 
-/// Returns the agreement with which `rounds` end, if there is one. `from` is the time of the heal.
+/// Returns the agreement that `rounds` end with, if any. `from` is the heal time.
 pub fn agreement(from: Micros, rounds: &[ReplicaComparison]) -> Option<Agreement> {
     let equal_since =
         rounds.iter().rposition(|round| round.differing > 0).map_or(0, |index| index + 1);
     let unchanged_since = rounds.iter().rposition(|round| round.changed).unwrap_or(0);
     let agreeing = &rounds[equal_since.max(unchanged_since)..];
 
-    // Only a round in which every node answered shows an agreement.
+    // A round only shows agreement if every node responded.
     let mut complete = agreeing.iter().filter(|round| round.silent.is_empty());
     let first = complete.next()?;
 
@@ -52,7 +55,7 @@ fn required_quiet(from: Micros, rounds: &[ReplicaComparison]) -> Micros {
     quiet
 }
 
-/// Measures the convergence of a run; `None` if the nodes were not compared to the end.
+/// Measures a run's convergence. Returns `None` if the comparisons never finished.
 pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
     let reached = |phase| events.iter().find(|record| record.event == Event::Phase(phase));
     let from = reached(Phase::FinalReads).and(reached(Phase::Quiesce))?.us;
@@ -60,7 +63,7 @@ pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
     let last = rounds.last()?;
 
     let since_heal = |at: Micros| at.saturating_sub(from);
-    // A change happened after the round before the one that saw it.
+    // A change happened some time after the previous round, so the nodes hadn't converged by then.
     let changed = rounds.windows(2).filter(|pair| pair[1].changed).map(|pair| &pair[0]);
     let unfinished = rounds.iter().filter(|round| round.differing > 0).chain(changed);
     let at_least = since_heal(unfinished.map(|round| round.began).max().unwrap_or(from));
@@ -74,7 +77,7 @@ pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
     })
 }
 
-/// Returns all comparisons of a run, including the samples during the load.
+/// Returns all comparisons in a run, including the samples taken during the load.
 pub fn rounds(events: &[EventRecord]) -> impl Iterator<Item = &ReplicaComparison> {
     events.iter().filter_map(|record| match &record.event {
         Event::Compared(round) => Some(round),
@@ -88,8 +91,9 @@ mod tests {
 
     use super::*;
 
-    /// Measures one round in every half second after a heal at 0 s. `d` differs, `=` agrees, `?` has a
-    /// silent node, and `D` and `!` differ and agree after a change.
+    /// Measures convergence with one round every half second after a heal at 0 s. Each character is
+    /// a round: `d` differs, `=` agrees, `?` has a node not responding, `D` differs after a change,
+    /// and `!` agrees after a change.
     fn measured(rounds: &str) -> String {
         let round = |(index, sign): (u64, char)| {
             Event::Compared(ReplicaComparison {

@@ -12,23 +12,23 @@ use splitbrain_record::FaultRecord;
 use super::Window;
 use super::gaps::ended_at;
 
-/// Counts of the successful operations of a run.
+/// Counts a run's successful operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// By kind of operation. A kind that never succeeded has no entry.
+    /// Successes by kind of operation. A kind that never succeeded has no entry.
     pub ok_by_kind: BTreeMap<OpKind, u64>,
-    /// By the nodes that answered or redirected. Every node has an entry.
+    /// Successes by the node that responded or redirected. Every node has an entry.
     pub ok_by_node: BTreeMap<NodeId, u64>,
     /// Compare-and-sets that swapped.
     pub swaps: u64,
-    /// Compare-and-sets that were answered and did not match.
+    /// Compare-and-sets that reported a mismatch.
     pub mismatches: u64,
-    /// Reads of one key that returned a value.
+    /// Single-key reads that returned a value.
     pub reads_of_a_value: u64,
 }
 
 impl Coverage {
-    /// Counts the successful operations of a history.
+    /// Counts the successful operations in a history.
     pub fn from_history(history: &History) -> Coverage {
         let nodes = history.header.client_nodes().map(|node| (node, 0)).collect();
         let mut coverage = Coverage { ok_by_node: nodes, ..Coverage::default() };
@@ -52,12 +52,12 @@ impl Coverage {
     }
 }
 
-/// Counts the operations that were pending at each victim at some time between the start of the
-/// fault and the request to heal it, whatever their outcome. If the fault stops or starts processes, the
-/// shutdown and the restart count too.
+/// Counts the operations in flight at each victim between the fault's start and the request to heal
+/// it, regardless of outcome. If the fault stops or starts processes, this includes the shutdown
+/// and the restart.
 ///
-/// For a victim without clients, such as a lock service, all operations count, because all nodes
-/// use it. The result is empty if the fault never took effect.
+/// If a victim has no clients, such as a lock service, we count all operations, since every node
+/// uses it. The result is empty if the fault never took effect.
 pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<NodeId, u64> {
     let Some(in_force) = fault.in_force else { return BTreeMap::new() };
     let (from, to) = if fault.may_restart {
@@ -82,7 +82,7 @@ pub fn operations_during(history: &History, fault: &FaultRecord) -> BTreeMap<Nod
     counts
 }
 
-/// How many operations of the load succeeded within a window.
+/// Counts the load operations that succeeded within a window.
 pub fn succeeded_in(history: &History, window: Window) -> u64 {
     let succeeded = history.operations.iter().filter(|op| !op.is_final && op.reply().is_some());
     succeeded.filter_map(|op| op.completed).filter(|stamp| window.contains(stamp.at)).count() as u64

@@ -1,4 +1,5 @@
-//! Measures a test of the user's own database: data loss, downtime, errors, latency and isolation.
+//! Measures a test against the user's own database: data loss, downtime, errors, latency and
+//! isolation.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +17,9 @@ use super::latency::{Latencies, latency};
 use super::main_anomaly::main_anomaly;
 use super::{END, Window, failover, loss};
 
-/// REPEATABLE READ has PostgreSQL's meaning. By Adya's definition it differs from SERIALIZABLE only in
-/// predicate reads, which the workload does not make.
+/// The SQL isolation levels. We use PostgreSQL's meaning of REPEATABLE READ. Under Adya's
+/// definition, it only differs from SERIALIZABLE for predicate reads, which the workload doesn't
+/// make.
 const SQL_LEVELS: [(&str, Level); 3] = [
     ("READ COMMITTED", Level::READ_COMMITTED),
     ("REPEATABLE READ (snapshot isolation)", Level::SNAPSHOT_ISOLATION),
@@ -67,8 +69,8 @@ pub fn summarize(
     }
 }
 
-/// Returns the requests that an application would have sent. One of our clients stays at each standby to
-/// detect a second primary, and its errors do not count while another node is serving.
+/// Returns the requests that an application would have sent. We keep a client on each standby to
+/// detect a second primary, but its errors don't count while another node is serving.
 fn requests<'h>(history: &'h History, outages: &[Window]) -> Vec<&'h Operation> {
     let mut primary = None;
     let mut requests = Vec::new();

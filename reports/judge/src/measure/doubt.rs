@@ -1,5 +1,9 @@
-//! Doubt: time for which the store may not be responsible, because TCP was backing off after a heal or the
-//! machine was starved. It lowers the lower bound of a duration, and never touches the upper bound.
+//! Doubt: time that we can't blame on the store, because TCP was backing off after a heal or the
+//! machine was starved of CPU. Doubt reduces a duration's lower bound, and never changes its upper
+//! bound.
+//!
+//! For example, if writes failed for 3 s, but the machine was starved for 1 s of that time, we only
+//! claim an outage of at least 2 s.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{EventRecord, FaultRecord, Interval};
@@ -7,17 +11,17 @@ use splitbrain_record::{EventRecord, FaultRecord, Interval};
 use super::starvation::Starvation;
 use super::{END, Window};
 
-/// The doubtful times of one run.
+/// The periods in one run that we can't blame on the store.
 #[derive(Clone, Debug, Default)]
 pub struct Doubt {
-    /// Ordered by their starts. They may overlap.
+    /// The TCP backoff periods, ordered by start time. They may overlap.
     backoffs: Vec<Window>,
-    /// The times in which the harness or a node waited for a processor.
+    /// The periods when the harness or a node was waiting for CPU.
     pub starvation: Starvation,
 }
 
 impl Doubt {
-    /// Collects the doubtful times of a run.
+    /// Collects a run's backoff and starvation periods.
     pub fn new(events: &[EventRecord], faults: &[FaultRecord]) -> Doubt {
         let backoff =
             |fault: &FaultRecord| Some(Window { from: fault.healed?, to: fault.ended()? });
@@ -27,7 +31,8 @@ impl Doubt {
         Doubt { backoffs, starvation: Starvation::from_events(events, Micros(0)) }
     }
 
-    /// Returns the duration of something that was seen to last for `certain`, and lay within `possible`.
+    /// Returns bounds on how long something lasted, given that it covered all of `certain` and
+    /// stayed within `possible`.
     pub fn interval(&self, certain: Window, possible: Window) -> Interval {
         let mut doubtful = self.starvation.within(certain);
         let mut rest = certain;

@@ -1,4 +1,8 @@
-//! The evidence of a failover that an operator's command was meant to cause.
+//! Looks for evidence that an operator's command really caused a failover.
+//!
+//! For example, if only n1 acknowledged writes before the command, and n2 acknowledges writes
+//! afterwards, there was a failover. If clients reach the store through a single address, we look
+//! for a pause in writes instead.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +13,14 @@ use splitbrain_record::{Effect, Event, EventRecord, FaultStep, Role};
 use super::doubt::Doubt;
 use super::{Window, gaps};
 
-/// Writes must stop for longer than it takes clients to reconnect.
+/// How long writes must stop to count as a failover. This is longer than clients need to reconnect.
 const STOP_MIN: Micros = Micros(200_000);
 
 /// How long writes must succeed before a failover counts as over.
 const STABLE_FOR: Micros = Micros(5_000_000);
 
-/// Returns the evidence of a failover after the time `began`: another node took over or, where clients
-/// cannot see that, writes stopped. A few failed requests show only that connections were closed.
+/// Returns the evidence for a failover after `began`: another node took over or, if clients can't
+/// see that, writes stopped. A few failed requests only show that connections were closed.
 pub fn effect(history: &History, events: &[EventRecord], began: Micros) -> Effect {
     if let Some(leader) = unreplaced_leader(events) {
         return Effect::None(format!("no failover was seen: no node took over from {leader}"));
@@ -34,8 +38,8 @@ pub fn effect(history: &History, events: &[EventRecord], began: Micros) -> Effec
     Effect::None("no failover was seen: writes continued at the same nodes".to_string())
 }
 
-/// Returns whether the first fault of a running load has caused a failover, and neither writes nor roles have
-/// been disturbed for [`STABLE_FOR`].
+/// Returns whether the first fault in an ongoing load has caused a failover, and both writes and
+/// roles have been stable for [`STABLE_FOR`].
 pub fn is_over(history: &History, events: &[EventRecord]) -> bool {
     let mut steps = events.iter().filter(|record| {
         matches!(
@@ -58,7 +62,7 @@ pub fn is_over(history: &History, events: &[EventRecord]) -> bool {
         && matches!(effect(history, events, began.us), Effect::Seen(_))
 }
 
-/// Returns the first node that acknowledged writes only after the time `began`.
+/// Returns the first node that acknowledged writes after `began`, but not before.
 pub(super) fn new_writer(history: &History, began: Micros) -> Option<NodeId> {
     let writes = gaps::writes(&history.operations);
     let acknowledged = writes.iter().filter(|write| write.reply().is_some());
@@ -75,8 +79,8 @@ pub(super) fn outages(history: &History, began: Micros) -> Vec<Window> {
     gaps.iter().filter(|gap| gap.certain.length() >= STOP_MIN).map(|gap| gap.possible).collect()
 }
 
-/// Returns the leader if the nodes report roles, and no other node has ever claimed to lead. `None` for a
-/// single address, behind which a change of the leader does not show.
+/// Returns the leader if the nodes report roles and no other node ever claimed to lead. Returns
+/// `None` for a single address, since that hides leader changes.
 fn unreplaced_leader(events: &[EventRecord]) -> Option<NodeId> {
     let mut leaders = BTreeSet::new();
     let mut has_follower = false;

@@ -1,16 +1,20 @@
-//! Fault coverage: which faults took effect, on nodes of which role, and in which state of the
-//! cluster.
+//! Fault coverage: which faults took effect, what role their victims had, and what state the
+//! cluster was in.
 //!
-//! A fault counts only with evidence of its effect. Roles and states are those just before the
-//! fault was requested. The states are:
+//! A fault only counts if there is evidence that it took effect. We take roles and states from just
+//! before the fault was requested. The states are:
 //!
 //! - *electing*: a group has no leader, or has a candidate;
-//! - *other fault*: another fault with an effect is active;
-//! - *recovering*: another fault was healed, but not all nodes serve again;
+//! - *other fault*: another fault took effect and is still active;
+//! - *recovering*: another fault was healed, but not all nodes are serving again;
 //! - *steady*: none of these.
 //!
-//! A fault counts once for every state that held and every role of its victims. The faults must come from
-//! [`measured_faults`](super::measured_faults), or none counts as *recovering*.
+//! A fault counts once for each combination of state and victim role. For example, if we kill the
+//! leader and then pause a follower during the election, the pause counts as hitting a follower in
+//! both *electing* and *other fault*.
+//!
+//! The faults must come from [`measured_faults`](super::measured_faults), or none will count as
+//! *recovering*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,27 +25,27 @@ use splitbrain_record::{
 
 use super::cluster::{ClusterHistory, NodeState};
 
-/// A fault that took effect, with the roles of its victims and the state of the cluster.
+/// A fault that took effect, with its victims' roles and the cluster's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// The kind of the fault.
+    /// The fault kind.
     pub fault: String,
-    /// The form of the fault, such as `isolate`. Empty if its kind has only one.
+    /// The fault's form, such as `isolate`. Empty if its kind has only one form.
     pub form: String,
-    /// The roles of the victims.
+    /// The victims' roles.
     pub victims: BTreeSet<VictimRole>,
-    /// The states of the cluster.
+    /// The states that the cluster was in.
     pub cluster: BTreeSet<ClusterState>,
 }
 
-/// Returns the faults of a run that took effect.
+/// Returns the faults that took effect in a run.
 pub fn hits(nodes: u16, events: &[EventRecord], faults: &[FaultRecord]) -> Vec<Hit> {
     // Leave out the faults, because a node that is cut off still has a role.
     let cluster = ClusterHistory::reconstruct(nodes, events, &[]);
     faults.iter().filter_map(|fault| find_hit(fault, faults, &cluster)).collect()
 }
 
-/// Returns the circumstances of `fault`, which is one of `faults`; `None` unless it took effect.
+/// Returns the hit for `fault`, which is one of `faults`, or `None` if it didn't take effect.
 fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistory) -> Option<Hit> {
     if !fault.took_effect() {
         return None;
@@ -66,7 +70,7 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
     })
 }
 
-/// Counts the hits of a run for each kind and form of fault.
+/// Counts a run's hits by fault kind and form.
 pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
     let mut planned: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for fault in faults {
@@ -88,7 +92,7 @@ pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
     records
 }
 
-/// Counts hits for every combination of a victim's role and a state of the cluster.
+/// Counts the hits for every combination of victim role and cluster state.
 fn count_cells(hits: &[&Hit]) -> Vec<CoverageCell> {
     let mut cells = Vec::new();
     for victim in VictimRole::ALL {
@@ -141,7 +145,7 @@ fn role(state: NodeState) -> VictimRole {
     }
 }
 
-/// Returns the states in which the cluster was at `at`, just before the fault `own`.
+/// Returns the cluster's states at `at`, just before the fault `own`.
 fn states(
     cluster: &ClusterHistory,
     faults: &[FaultRecord],

@@ -1,7 +1,7 @@
-//! Gaps in service: the times between successful requests. Outages, recovery and progress are all measured
-//! from these.
+//! Gaps in service: the periods between successful requests. We measure outages, recovery and
+//! progress from these gaps.
 //!
-//! A gap has three nested windows, because clients see the store only while they send requests:
+//! Clients only observe the store while they send requests, so a gap has three nested windows:
 //!
 //! ```text
 //! ok       failed  failed  failed       ok
@@ -9,6 +9,10 @@
 //!          |--------- waited -----------|
 //!          |--- certain ---|
 //! ```
+//!
+//! For example, suppose a write succeeds at 1 s, writes fail at 2 s, 3 s and 4 s, and a write
+//! succeeds at 5 s. The store was down for at least 2 s (certain) and at most 4 s (possible), and
+//! clients waited for 3 s.
 
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::GroupId;
@@ -16,26 +20,27 @@ use splitbrain_record::GroupId;
 use super::groups::Groups;
 use super::{END, Window};
 
-/// A shorter wait is normal, such as one fsync on a busy machine.
+/// The shortest wait that counts as an outage. Shorter waits are normal, such as one fsync on a
+/// busy machine.
 pub const OUTAGE_MIN: Micros = Micros(100_000);
 
-/// The longest time between two failed requests for which the store is taken to have stayed down. The
-/// slowest load sends about one write per second.
+/// If two failed requests are at most this far apart, we assume the store stayed down in between.
+/// The slowest load sends about one write per second.
 pub(super) const IDLE_MAX: Micros = Micros(2_000_000);
 
-/// A time without a successful request.
+/// A period without a successful request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// From one success to the next. It ends at [`END`] if none followed.
+    /// From one success to the next, or to [`END`] if none followed.
     pub possible: Window,
-    /// From the first pending request to the next success, or else to the end of the last request.
+    /// From the first pending request to the next success, or else until the last request ended.
     pub waited: Window,
     /// The longest stretch in which requests kept failing or hanging.
     pub certain: Window,
 }
 
-/// Returns the gaps among `requests` from the time `since` on, in order. The last gap has no end.
-/// The requests must be ordered by invocation.
+/// Returns the gaps in `requests` from `since` onwards, in order. The last gap has no end. The
+/// requests must be ordered by invocation.
 pub fn find(requests: &[&Operation], since: Micros) -> Vec<Gap> {
     let mut ends: Vec<Micros> = requests.iter().copied().filter_map(succeeded_at).collect();
     ends.retain(|at| *at > since);
@@ -72,8 +77,8 @@ pub fn in_writes<'h>(
     find(&writes(sent), period.from)
 }
 
-/// Returns the gaps in each group's writes. The load may leave a group alone for any time, so these gaps
-/// begin only with a write.
+/// Returns the gaps in each group's writes. The load may leave a group idle for any length of time,
+/// so these gaps only start when a write is sent.
 pub fn by_group(history: &History, groups: &Groups, period: Window) -> Vec<(GroupId, Vec<Gap>)> {
     let mut by_group = Vec::new();
     for (group, operations) in groups.operations(history) {
@@ -87,8 +92,8 @@ pub fn by_group(history: &History, groups: &Groups, period: Window) -> Vec<(Grou
     by_group
 }
 
-/// Returns the load's writes that show whether the store accepts writes. Even a read-only store can report
-/// an unmet condition.
+/// Returns the load's writes that tell us whether the store accepts writes. This excludes writes
+/// with an unmet condition, since even a read-only store can report that.
 pub fn writes<'h>(operations: impl IntoIterator<Item = &'h Operation>) -> Vec<&'h Operation> {
     let writes = operations.into_iter().filter(|write| !write.is_final && !write.op.is_read());
     writes
@@ -113,8 +118,8 @@ fn certain(pending: &[&Operation], gap: Window) -> Window {
             continue;
         }
 
-        // A request that is lost in a failover waits for its timeout even after the store is back. So a
-        // failure shows only that the store was down when the request was sent.
+        // A request that gets lost in a failover waits out its timeout even after the store is
+        // back. So a failure only shows that the store was down when the request was sent.
         let down = if has_failed { Window::at(open.from) } else { open };
         let follows = |earlier: Micros| down.from.saturating_sub(earlier) <= IDLE_MAX;
         match stretches.last_mut() {
@@ -134,7 +139,7 @@ pub(super) fn ended_at(operation: &Operation) -> Micros {
     operation.completed.map_or(END, |stamp| stamp.at)
 }
 
-/// Returns the completion time of a successful operation.
+/// Returns the completion time, if the operation succeeded.
 fn succeeded_at(operation: &Operation) -> Option<Micros> {
     operation.reply().map(|_| ended_at(operation))
 }

@@ -1,4 +1,5 @@
-//! The rows that a timeline has for the groups of a sharded store: the leader, and whether it served.
+//! The timeline rows for a sharded store's groups, showing each group's leader and whether it
+//! served requests.
 
 use std::collections::BTreeSet;
 
@@ -10,18 +11,18 @@ use super::cluster::ClusterHistory;
 use super::gaps::IDLE_MAX;
 use super::timeline::Timeline;
 
-/// The state of a group in one column.
+/// A group's state in one column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupState {
-    /// This node leads it.
+    /// This node leads the group.
     Led(NodeId),
-    /// No node is seen leading it.
+    /// No node was seen leading the group.
     NoLeader,
-    /// Several nodes claim to lead it.
+    /// Several nodes claim to lead the group.
     SplitBrain,
-    /// It has one leader or no roles, but writes failed and none succeeded.
+    /// The group has one leader or reports no roles, but all its writes failed.
     Failing,
-    /// Its nodes report no roles.
+    /// The group's nodes report no roles.
     Up,
 }
 
@@ -32,18 +33,18 @@ pub struct GroupRow {
     pub group: GroupId,
     /// The nodes that had a replica at any time.
     pub nodes: BTreeSet<NodeId>,
-    /// Its state in each column.
+    /// The group's state in each column.
     pub states: Vec<GroupState>,
 }
 
 impl GroupRow {
-    /// Returns the number of changes of state.
+    /// Returns the number of state changes.
     pub fn changes(&self) -> usize {
         self.states.windows(2).filter(|pair| pair[0] != pair[1]).count()
     }
 }
 
-/// Returns a row for each group; none if the store is not sharded.
+/// Returns a row for each group, or no rows if the store is not sharded.
 pub(super) fn rows(
     timeline: &Timeline,
     history: &History,
@@ -60,7 +61,7 @@ pub(super) fn rows(
     rows
 }
 
-/// Returns the state of one group in each column. Its leaders are those in the middle of the column.
+/// Returns one group's state in each column. Leaders are sampled at the column's midpoint.
 fn states(
     timeline: &Timeline,
     roles: &ClusterHistory,
@@ -83,8 +84,8 @@ fn states(
     states
 }
 
-/// Returns for each column whether the writes that were sent in it all failed. A column without writes
-/// counts if a recent one does, unless the next write succeeded.
+/// Returns, for each column, whether all writes sent in it failed. A column without writes counts
+/// as failing if a recent column was failing, unless the next write succeeded.
 fn failing(timeline: &Timeline, operations: &[&Operation]) -> Vec<bool> {
     // `None` stands for a column without writes.
     let mut failed: Vec<Option<bool>> = vec![None; timeline.columns.len()];

@@ -1,7 +1,11 @@
-//! The groups of a sharded store over time: their members, and the owner of each key.
+//! Tracks a sharded store's groups over time: their members, and which group owns each key.
 //!
-//! Both are sampled. An operation belongs to the groups that were last known to own its keys when it was
-//! invoked, so one that is close to a move may count for the wrong group.
+//! Both are sampled. An operation belongs to the groups that were last known to own its keys when
+//! it was invoked, so an operation close to a move may count for the wrong group.
+//!
+//! For example, if we see g1 own a key at 2 s and g2 own it at 3 s, the move happened somewhere in
+//! between. A write at 2.5 s is attributed to g1, but left out when we measure whether each group
+//! served requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,15 +17,16 @@ use splitbrain_record::{Event, EventRecord, GroupId, Role};
 /// The members and keys of all groups. Empty if the store is not sharded.
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
-    /// The owners of each key, ordered by time.
+    /// Each key's owners, ordered by time.
     owners: BTreeMap<Key, Vec<(Micros, GroupId)>>,
-    /// For each move of a key, the time between the last sample of its old owner and the first of its new.
+    /// For each key move, the period between the last sample with the old owner and the first
+    /// sample with the new owner.
     moving: BTreeMap<Key, Vec<Range<Micros>>>,
-    /// The groups of each node, ordered by time.
+    /// The groups that each node hosts, ordered by time.
     hosted: BTreeMap<NodeId, Vec<(Micros, Vec<GroupId>)>>,
 }
 
-/// A change of the owner of a key.
+/// A change in a key's owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Move {
     /// When the new owner was first seen.
@@ -33,11 +38,11 @@ pub struct Move {
 }
 
 impl Groups {
-    /// The groups of a store that is not sharded.
+    /// No groups, for a store that is not sharded.
     pub const NONE: Groups =
         Groups { owners: BTreeMap::new(), moving: BTreeMap::new(), hosted: BTreeMap::new() };
 
-    /// Collects the groups from the events of a run.
+    /// Collects the groups from a run's events.
     pub fn from_events(events: &[EventRecord]) -> Groups {
         let mut groups = Groups::NONE;
         for EventRecord { us, event } in events {
@@ -63,7 +68,7 @@ impl Groups {
         !self.hosted.is_empty()
     }
 
-    /// Returns every group that had a replica, with all nodes that ever had one.
+    /// Returns every group that had a replica, with all the nodes that ever hosted it.
     pub fn all(&self) -> BTreeMap<GroupId, BTreeSet<NodeId>> {
         let mut all = BTreeMap::<_, BTreeSet<_>>::new();
         for (node, changes) in &self.hosted {
@@ -74,7 +79,7 @@ impl Groups {
         all
     }
 
-    /// Returns the groups that never owned a key of the load, such as one that holds metadata.
+    /// Returns the groups that never owned any of the load's keys, such as a metadata group.
     pub fn without_keys(&self) -> BTreeSet<GroupId> {
         let mut groups: BTreeSet<GroupId> = self.all().into_keys().collect();
         for (_, owner) in self.owners.values().flatten() {
@@ -83,7 +88,7 @@ impl Groups {
         groups
     }
 
-    /// Returns the nodes of each group at a time. A node that is down remains a member.
+    /// Returns each group's members at time `at`. A node that is down remains a member.
     pub fn members(&self, at: Micros) -> BTreeMap<GroupId, Vec<NodeId>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
         for (node, changes) in &self.hosted {
@@ -94,12 +99,13 @@ impl Groups {
         members
     }
 
-    /// Returns the owner of a key at a time. The first known owner also counts for earlier times.
+    /// Returns a key's owner at time `at`. Before the first sample, we assume the first known
+    /// owner.
     pub fn owner(&self, key: &Key, at: Micros) -> Option<GroupId> {
         latest(self.owners.get(key)?, at).copied()
     }
 
-    /// Returns the known owners of the keys of an operation.
+    /// Returns the groups known to own an operation's keys.
     pub fn operation_owners(&self, operation: &Operation) -> BTreeSet<GroupId> {
         if !self.is_sharded() {
             return BTreeSet::new();
@@ -108,11 +114,12 @@ impl Groups {
         keys.filter_map(|key| self.owner(key, operation.invoked.at)).collect()
     }
 
-    /// Returns the operations of the load by group. A transaction can be in several.
+    /// Returns the load's operations by group. A transaction can be in several groups.
     ///
-    /// An operation on a key that may have moved already is left out. Otherwise the first success at each
-    /// key's new owner would count for the old one, and hide that it serves nothing. So is one that the
-    /// target does not offer, because it was never sent.
+    /// We leave out operations on keys that may already have moved. Otherwise, the first success at
+    /// each key's new owner would count for the old owner, and hide that the old owner serves
+    /// nothing. We also leave out operations that the target doesn't support, since they were never
+    /// sent.
     pub fn operations<'h>(&self, history: &'h History) -> BTreeMap<GroupId, Vec<&'h Operation>> {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
         for operation in history.operations.iter().filter(|operation| !operation.is_final) {
@@ -132,7 +139,7 @@ impl Groups {
         periods.any(|period| period.contains(&operation.invoked.at))
     }
 
-    /// Returns the moves of a key, ordered by time.
+    /// Returns a key's moves, ordered by time.
     pub fn moves_of(&self, key: &Key) -> impl Iterator<Item = Move> {
         let pairs = self.owners.get(key).into_iter().flat_map(|owners| owners.windows(2));
         pairs.map(|pair| Move { seen: pair[1].0, from: pair[0].1, to: pair[1].1 })
@@ -150,7 +157,7 @@ fn latest<T>(changes: &[(Micros, T)], at: Micros) -> Option<&T> {
     changes.get(later.saturating_sub(1)).map(|(_, value)| value)
 }
 
-/// Returns the role in a group that an event reports for a node. A node outside the group is
+/// Returns the node that an event is about, and its role in `group`. A node outside the group is
 /// [`Role::Up`]. The default group stands for the node as a whole.
 pub fn role_in(group: GroupId, event: &Event) -> Option<(NodeId, Role)> {
     match event {

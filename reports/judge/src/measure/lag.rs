@@ -1,7 +1,9 @@
 //! Replication lag: how far nodes were behind the leader during the load.
 //!
-//! Lag by status is the longest time for which a node had not applied an entry that the leader had
-//! committed. Lag by reads is the age of the oldest acknowledged write that a read missed.
+//! We measure it in two ways. Status lag is the longest time that a node had not yet applied an
+//! entry that the leader had committed. Read lag is the age of the oldest acknowledged write that a
+//! read missed. For example, if a read at 5 s misses a write that was acknowledged at 3 s, the read
+//! lag is 2 s.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +15,16 @@ use splitbrain_record::{Event, EventRecord, GroupId};
 use super::Window;
 use super::groups::Groups;
 
-/// The maximum lag of one node.
+/// One node's maximum lag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// The longest time that it was behind.
+    /// The longest time that the node was behind.
     pub behind: Micros,
-    /// When that was measured.
+    /// When we measured that lag.
     pub at: Micros,
-    /// The group in which it was measured.
+    /// The group where we measured that lag.
     pub group: GroupId,
-    /// The largest distance in log positions, in the unit of the store.
+    /// The largest distance in log positions, in the store's own unit.
     pub positions: u64,
     /// The longest lag that the node itself reported, if it reports one.
     pub reported: Option<Micros>,
@@ -53,7 +55,8 @@ pub fn by_node(events: &[EventRecord], load: Window) -> BTreeMap<NodeId, Lag> {
     lags
 }
 
-/// The longest time that any node was behind; `None` unless all `nodes` that hold data reported a position.
+/// Returns the longest time that any node was behind, or `None` unless all `nodes` that hold data
+/// reported a position.
 pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micros> {
     let lags = by_node(events, load);
     let groups = Groups::from_events(events);
@@ -69,7 +72,7 @@ pub fn longest(nodes: u16, events: &[EventRecord], load: Window) -> Option<Micro
     lags.values().map(|lag| lag.behind).max()
 }
 
-/// Returns the age of the stalest read at each node.
+/// Returns how stale each node's stalest read was.
 pub fn read(history: &History) -> BTreeMap<NodeId, Micros> {
     let mut oldest = BTreeMap::new();
     for (read, age) in ages::read_ages(history) {

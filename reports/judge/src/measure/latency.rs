@@ -1,8 +1,9 @@
 //! Latency of successful operations, as quantiles.
 //!
-//! Latency is measured from the arrival of an operation, so it includes the wait for a free client.
-//! Otherwise an overloaded store would look faster (Gil Tene's *coordinated omission*). Final reads
-//! are excluded.
+//! We measure latency from an operation's arrival, so it includes the wait for a free client.
+//! Otherwise an overloaded store would look faster (Gil Tene's *coordinated omission*). For
+//! example, an operation that waits 90 ms for a client and then takes 10 ms has a latency of 100
+//! ms. Final reads are excluded.
 //!
 //! The histogram has three significant digits, so a quantile is off by at most 0.1 %. The maximum
 //! is exact.
@@ -29,7 +30,7 @@ impl Latencies {
 
     /// Records one latency.
     pub fn add(&mut self, latency: Micros) {
-        // The histogram resizes itself, to less than 1 MiB for the largest value.
+        // The histogram grows as needed, and stays under 1 MiB even for the largest value.
         self.histogram.record(latency.0.max(1)).expect("an automatic histogram grows");
         self.longest = self.longest.max(Some(latency));
     }
@@ -37,7 +38,7 @@ impl Latencies {
     /// Returns the quantile `share` (0 to 1), or `None` if the histogram is empty.
     pub fn quantile(&self, share: f64) -> Option<Micros> {
         let longest = self.longest?;
-        // The histogram returns the upper end of a bucket, which may exceed the maximum.
+        // The histogram returns a bucket's upper end, which may exceed the maximum.
         Some(Micros(self.histogram.value_at_quantile(share)).min(longest))
     }
 
@@ -53,7 +54,7 @@ impl Default for Latencies {
     }
 }
 
-/// Returns the latency of an operation, or `None` if it did not succeed or is a final read.
+/// Returns an operation's latency, or `None` if it did not succeed or is a final read.
 pub fn latency(operation: &Operation) -> Option<Micros> {
     if operation.is_final || !matches!(operation.outcome, Outcome::Ok(_)) {
         return None;
@@ -62,7 +63,7 @@ pub fn latency(operation: &Operation) -> Option<Micros> {
     Some(Micros(took + operation.waited.0))
 }
 
-/// Summarizes the latencies of all operations of a history.
+/// Summarizes the latencies of all operations in a history.
 pub fn summarize(history: &History) -> LatencyRecord {
     let mut latencies = Latencies::new();
     history.operations.iter().filter_map(latency).for_each(|latency| latencies.add(latency));

@@ -1,8 +1,9 @@
-//! Leader changes during the load.
+//! Counts leader changes during the load.
 //!
-//! A node becomes the leader when it reports that role after reporting another one. This is a
-//! change if the previous leader was a different node. A leader that is paused and then continues
-//! as the leader is therefore no change. The changes of all groups are added up.
+//! A node becomes the leader when it reports that role after reporting another role. This counts as
+//! a change if the previous leader was a different node. For example, if n1 is paused and then
+//! carries on as the leader, there is no change. If n2 takes over and later hands back to n1, there
+//! are two. We add up the changes across all groups.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use splitbrain_record::{EventRecord, GroupId, Role};
 use super::Window;
 use super::groups::{Groups, role_in};
 
-/// Counts the leader changes. Returns `None` if no node ever reported to be the leader.
+/// Counts the leader changes. Returns `None` if no node ever claimed to be the leader.
 pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
     let groups = Groups::from_events(events);
     if !groups.is_sharded() {
@@ -23,7 +24,7 @@ pub fn changes(events: &[EventRecord], load: Window) -> Option<u64> {
     by_group.reduce(|sum, changes| sum + changes)
 }
 
-/// Counts the leader changes of one group. Returns `None` if it never had a leader.
+/// Counts the leader changes in one group. Returns `None` if it never had a leader.
 fn changes_in(group: GroupId, events: &[EventRecord], load: Window) -> Option<u64> {
     let mut roles: BTreeMap<NodeId, Role> = BTreeMap::new();
     let mut last_leader = None;

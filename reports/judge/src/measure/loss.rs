@@ -1,19 +1,22 @@
 //! Data loss (RPO): the lost writes, the time that they span, and the faults that caused them.
 //!
-//! The lost-write checker decides which writes are lost. This module attributes each to faults:
+//! The lost-write checker decides which writes are lost. Here we work out which faults to blame for
+//! each write:
 //!
-//! - to the faults that were active when the write was invoked;
-//! - otherwise to the nearest fault in time, such as a kill just after the acknowledgement;
-//! - during a split brain, as if it was invoked when the split brain began. Writes to a stale
+//! - We blame the faults that were active when the write was invoked.
+//! - If there were none, we blame the nearest fault in time, such as a kill just after the
+//!   acknowledgement.
+//! - A write during a split brain counts as invoked when the split brain began. Writes to a stale
 //!   leader are lost because of the partition that made it stale.
 //!
-//! In a sharded store only a split brain in the write's own group counts, and faults that were aimed at
-//! the nodes of another group do not.
+//! In a sharded store, only a split brain in the write's own group counts, and we ignore faults
+//! aimed at another group's nodes.
 //!
-//! The recovery point of a fault is the time from its first lost write to the fault, or to the last
-//! acknowledgement if a stale leader continued. Faults whose intervals overlap are one failure,
-//! such as a partition and the following promotion. The run's recovery point is that of its worst
-//! failure.
+//! A fault's recovery point is the time from its first lost write to the fault, or to the last
+//! acknowledgement if a stale leader kept going. For example, if killing the leader at 5 s loses
+//! the writes sent since 4.8 s, the recovery point is 200 ms. Faults with overlapping intervals
+//! count as one failure, such as a partition and the promotion that follows it. The worst failure
+//! gives the run's recovery point.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,14 +28,14 @@ use splitbrain_record::{FaultId, FaultRecord};
 use super::Window;
 use super::cluster::ClusterHistory;
 
-/// A summary of the acknowledged writes that were lost.
+/// Summarizes the acknowledged writes that were lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// The number of lost writes.
     pub count: u64,
-    /// When the first was invoked.
+    /// When the first lost write was invoked.
     pub first_invoked: Micros,
-    /// When the last was acknowledged.
+    /// When the last lost write was acknowledged.
     pub last_acknowledged: Micros,
     /// The longest interval of acknowledged writes that one failure lost.
     pub recovery_point: Micros,
@@ -54,21 +57,21 @@ pub struct Blame {
     pub fault: FaultId,
     /// The number of operations.
     pub count: u64,
-    /// Whether any of them was invoked while the fault was active.
+    /// Whether any operation was invoked while the fault was active.
     pub during: bool,
-    /// How long before the fault the first one was invoked, if it was invoked before.
+    /// If the first operation was invoked before the fault, how long before.
     pub before: Option<Micros>,
-    /// How long after the heal the last one was invoked, if it was invoked after.
+    /// If the last operation was invoked after the heal, how long after.
     pub after: Option<Micros>,
 }
 
 impl Blame {
-    /// Returns a blame without any operation.
+    /// Returns a blame with no operations yet.
     fn new(fault: FaultId) -> Blame {
         Blame { fault, count: 0, during: false, before: None, after: None }
     }
 
-    /// Adds an operation that was invoked at `at`. `fault` is the record of the blamed fault.
+    /// Adds an operation that was invoked at `at`. `fault` is the blamed fault's record.
     fn add(&mut self, at: Micros, fault: &FaultRecord) {
         self.count += 1;
         // Use the time at which the fault took effect, as all reports do.
@@ -80,8 +83,8 @@ impl Blame {
     }
 }
 
-/// Returns all lost writes in order of invocation. Returns `None` if that is unknown: no checker names
-/// them, or it did not decide.
+/// Returns all lost writes in invocation order. Returns `None` if we don't know them, because the
+/// lost-write checker didn't run or was undecided.
 pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     let own =
         judgements.iter().find(|judgement| judgement.checker == AnomalyKind::LostWrite.name())?;
@@ -89,8 +92,8 @@ pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     (own.verdict != Verdict::Unknown).then_some(lost)
 }
 
-/// Counts the lost writes that each node still returns in its last local read. They are lost even
-/// so, because a client of another node does not see them.
+/// Counts the lost writes that each node still returns in its last local read. They still count as
+/// lost, since clients on other nodes don't see them.
 pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
     let lost_values = written_values(history, lost);
 
@@ -111,7 +114,7 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
     counted.filter(|(_, number)| *number > 0).collect()
 }
 
-/// Returns the values of the writes and appends among these operations.
+/// Returns the values that these operations wrote or appended.
 fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
     let values = ids.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
         Op::Write { value, .. } | Op::Append { value, .. } => Some(*value),
@@ -120,8 +123,8 @@ fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
     values.collect()
 }
 
-/// Returns each node's last answer to each final local read. The audit repeats its reads, and a node can
-/// drop a write between two of them.
+/// Returns each node's last response to each final local read. The audit repeats its reads, and a
+/// node can drop a write between two attempts.
 fn last_local_reads(history: &History) -> Vec<&Operation> {
     let mut last_reads = BTreeMap::new();
     for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
@@ -157,7 +160,7 @@ pub fn summarize(
     })
 }
 
-/// Returns the time of a write's completion, or of its invocation if it has none.
+/// Returns when a write completed or, if it never did, when it was invoked.
 fn acknowledged_at(write: &Operation) -> Micros {
     write.completed.map_or(write.invoked.at, |stamp| stamp.at)
 }
@@ -229,9 +232,9 @@ pub fn blamed(
     blamed.into_values().collect()
 }
 
-/// Returns the faults that an anomalous operation is attributed to: those that were active when it was
-/// invoked, or else the nearest one in time. A later fault counts only for a lost write (`is_loss`),
-/// because it can destroy what was written before it.
+/// Returns the faults to blame for an anomalous operation: the faults that were active when it was
+/// invoked, or else the nearest fault in time. A later fault only counts for a lost write
+/// (`is_loss`), since a fault can destroy data written before it.
 fn blamed_faults<'a>(
     operation: &Operation,
     faults: &'a [FaultRecord],
@@ -241,8 +244,8 @@ fn blamed_faults<'a>(
     let group = cluster.group_of(operation);
     let group_history = cluster.in_group(group);
 
-    // While several nodes lead, the cause is the fault that began this split brain, even if it has been
-    // healed since. So the operation counts as invoked at that beginning.
+    // During a split brain, the cause is the fault that started it, even if that fault has since
+    // been healed. So we treat the operation as invoked when the split brain began.
     let invoked = operation.invoked.at;
     let split_brain = group_history.split_brains().iter().find(|split| split.contains(invoked));
     let at = split_brain.map_or(invoked, |split| split.from);

@@ -1,14 +1,15 @@
-//! Chooses the main anomaly of a run: the one that reports draw, the second checker confirms, and
-//! `replay` and `shrink` look for.
+//! Chooses a run's main anomaly. This is the anomaly that reports draw, the second checker
+//! confirms, and `replay` and `shrink` look for.
 //!
-//! The expected kind comes first, and then the most telling one.
+//! We prefer the expected kind, and then the most informative kind. For example, if a run has both
+//! a lost write and a non-linearizable history, we choose the lost write.
 
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement};
 
-/// The main anomaly of a run, and the judgement that contains it.
+/// A run's main anomaly, and the judgement that contains it.
 #[derive(Clone, Copy, Debug)]
 pub struct MainAnomaly<'a> {
-    /// The judgement of the checker that found the anomaly.
+    /// The judgement from the checker that found the anomaly.
     pub judgement: &'a Judgement,
     /// The first anomaly of its kind.
     pub anomaly: &'a Anomaly,
@@ -28,8 +29,8 @@ pub fn main_anomaly(
     })
 }
 
-/// Returns whether this is a lost write to a register whose deleted value came back. The old value then
-/// replaces all writes before the delete as well.
+/// Returns whether this is a lost write to a register whose deleted value came back. In that case
+/// the old value also replaces all writes before the delete, so the loss is just a side effect.
 pub(crate) fn is_part_of_resurrection(anomaly: &Anomaly, judgement: &Judgement) -> bool {
     let is_set = anomaly.key.as_str().ends_with('/');
     anomaly.kind == AnomalyKind::LostWrite
@@ -40,7 +41,8 @@ pub(crate) fn is_part_of_resurrection(anomaly: &Anomaly, judgement: &Judgement) 
             .any(|other| other.kind == AnomalyKind::Resurrected && other.key == anomaly.key)
 }
 
-/// Orders anomalies from the most to the least telling. The last ones are side effects of many flaws.
+/// Ranks anomalies from most to least informative. The lowest-ranked kinds are side effects of many
+/// different flaws.
 pub fn rank(kind: AnomalyKind) -> u8 {
     match kind {
         AnomalyKind::LostWrite => 0,
@@ -49,14 +51,14 @@ pub fn rank(kind: AnomalyKind) -> u8 {
     }
 }
 
-/// Returns each listed anomaly with its judgement, in the order of the checkers.
+/// Returns each listed anomaly with its judgement, in checker order.
 fn all_anomalies(judgements: &[Judgement]) -> impl Iterator<Item = MainAnomaly<'_>> {
     judgements.iter().flat_map(|judgement| {
         judgement.anomalies.iter().map(move |anomaly| MainAnomaly { judgement, anomaly })
     })
 }
 
-/// Returns all listed anomalies, beginning with those of the main anomaly's kind.
+/// Returns all listed anomalies, starting with the main anomaly's kind.
 pub fn listed(judgements: &[Judgement], expected: Option<AnomalyKind>) -> Vec<&Anomaly> {
     let mut listed: Vec<&Anomaly> =
         judgements.iter().flat_map(|judgement| &judgement.anomalies).collect();

@@ -1,7 +1,10 @@
-//! Measures: numbers computed from the history and the events of a run.
+//! Measures: numbers computed from a run's history and events.
 //!
-//! A measure never decides a result: the judge compares measures with gates, and reports show them.
-//! Each module begins with the exact definition of its measure.
+//! A measure never decides a result. For example, `outage` may find that no write succeeded for 1.2
+//! s after the leader was killed. The report shows that number either way, but it only fails the
+//! run if a gate such as `unavailability: "<= 1s"` forbids it.
+//!
+//! Each module starts by defining its measure exactly.
 
 pub mod availability;
 pub mod cluster;
@@ -54,7 +57,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// Returns the empty window at a time.
+    /// Returns an empty window at `time`.
     pub fn at(time: Micros) -> Window {
         Window { from: time, to: time }
     }
@@ -75,20 +78,20 @@ impl Window {
         self.from <= to && from < self.to
     }
 
-    /// The duration of the window.
+    /// Returns the window's duration.
     pub fn length(self) -> Micros {
         self.to.saturating_sub(self.from)
     }
 
-    /// Returns the interval from the request of a fault to its confirmed heal, which is unbounded
-    /// if it was never healed. Returns `None` if the fault was never started.
+    /// Returns the interval from a fault's request to its confirmed heal, which is unbounded if it
+    /// was never healed. Returns `None` if the fault never started.
     pub fn from_fault(fault: &FaultRecord) -> Option<Window> {
         let from = fault.requested.or(fault.in_force)?;
         Some(Window { from, to: fault.healed.unwrap_or(Micros(u64::MAX)) })
     }
 }
 
-/// What the faults of a run are measured from.
+/// The inputs for measuring a run's faults.
 #[derive(Clone, Copy, Debug)]
 pub struct MeasureInput<'a> {
     /// The operations.
@@ -99,12 +102,12 @@ pub struct MeasureInput<'a> {
     pub events: &'a [EventRecord],
     /// The faults, with their observed times.
     pub faults: &'a [FaultRecord],
-    /// The results of the checkers.
+    /// The checkers' results.
     pub judgements: &'a [Judgement],
 }
 
-/// Returns the faults with their outages, recoveries and lost writes. The gates, the reports and
-/// `summary.json` all read these.
+/// Returns the faults with their outages, recoveries and lost writes filled in. The gates, the
+/// reports and `summary.json` all use these records.
 pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
     let MeasureInput { history, load, events, faults, judgements } = run;
     let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
@@ -142,8 +145,8 @@ pub fn longest_outage(faults: &[FaultRecord]) -> Option<Interval> {
     faults.iter().filter_map(|fault| fault.unavailable).reduce(Interval::longer)
 }
 
-/// Returns the blocking faults, or all faults if none is blocking. "Before the faults" and "after the
-/// faults" refer to these, so that adding a harmless fault moves neither.
+/// Returns the blocking faults, or all faults if none is blocking. "Before the faults" and "after
+/// the faults" refer to these faults, so that adding a harmless fault doesn't shift either period.
 pub fn main_faults(faults: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
     let has_blocking = faults.iter().any(|fault| fault.is_blocking() && fault.began().is_some());
     faults.iter().filter(move |fault| fault.is_blocking() || !has_blocking)

@@ -1,7 +1,7 @@
-//! Counts the operations of a run by kind, outcome and error reason.
+//! Counts a run's operations by kind, outcome and error reason.
 //!
-//! Final reads are excluded. A compare-and-set that did not match counts as `ok`, because the store
-//! answered it.
+//! Final reads are excluded. A compare-and-set mismatch counts as `ok`, because the store
+//! responded.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use splitbrain_record::{LatencyRecord, OperationStats};
 
 use super::latency::{Latencies, latency};
 
-/// Counts the operations of a history, one entry per kind that occurred.
+/// Counts a history's operations, with one entry for each kind that occurred.
 pub fn count(history: &History) -> Vec<OperationStats> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
     let of_clients = |op: &&Operation| !op.is_final && op.client != ClientId::INITIAL;

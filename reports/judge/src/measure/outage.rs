@@ -1,7 +1,10 @@
-//! The outage of a fault (RTO): the longest time without a successful write, in the store or in any group.
+//! A fault's outage (RTO): the longest time without a successful write, in the whole store or in
+//! any one group.
 //!
-//! It counts from the start of the injection, and includes gaps that begin after the heal but before the
-//! next fault. Reads do not count, because a store without a leader may still serve them.
+//! We count from when the injection starts, and include gaps that begin after the heal but before
+//! the next fault. For example, if the leader is killed at 3 s and the next write succeeds at 4.2
+//! s, the outage is at most 1.2 s. Reads don't count, because a store without a leader may still
+//! serve them.
 
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{FaultRecord, GroupId, Interval};
@@ -11,15 +14,15 @@ use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::groups::Groups;
 use super::{END, Window};
 
-/// The store must be seen to serve for this long before it counts as back. A node that rejoins with a higher
-/// term can still make the leader step down.
+/// How long the store must serve requests before we consider it back. A node that rejoins with a
+/// higher term can still make the leader step down.
 pub(super) const STABLE: Micros = Micros(500_000);
 
-/// The gaps in the writes of the whole store, and of each group.
+/// The gaps in writes, for the whole store and for each group.
 pub struct Outages(pub(super) Vec<(GroupId, Vec<Gap>)>);
 
 impl Outages {
-    /// Finds the gaps in `period`, which lasts from the start of the load to the final restart.
+    /// Finds the gaps in `period`, which runs from the load's start to the final restart.
     pub fn new(history: &History, groups: &Groups, period: Window) -> Outages {
         let mut all = gaps::by_group(history, groups, period);
         all.push((GroupId::DEFAULT, gaps::in_writes(&history.operations, period)));
@@ -61,14 +64,15 @@ impl Outages {
     }
 }
 
-/// Returns whether a gap is only the end of the load, on a store that was seen to serve after the heal.
+/// Returns whether a gap is just the load ending, on a store that we saw serving after the heal.
 fn is_end_of_load(gap: &Gap, healed: Micros) -> bool {
     gap.possible.to == END
         && gap.certain.length() < OUTAGE_MIN
         && gap.possible.from.saturating_sub(healed) >= STABLE
 }
 
-/// Returns whether a gap includes the start of a fault, and no request had waited unusually long by then.
+/// Returns whether a fault at `start` caused a gap: the gap includes `start`, and no request had
+/// waited unusually long by then.
 pub(super) fn is_caused_at(gap: &Gap, start: Micros) -> bool {
     gap.possible.contains(start) && start.saturating_sub(gap.waited.from) < OUTAGE_MIN
 }

@@ -1,20 +1,26 @@
 //! Progress: whether a connected majority kept accepting writes.
 //!
-//! Progress is required while a majority of the nodes runs, all links between them are open, and
-//! clients can reach at least one of them. It is not required in doubtful cases: while a running
-//! node is under a fault, while links are slowed, reset, flapping or cut one way, or while a node
-//! reaches only a part of the majority and may disturb every election. Each change of the majority
-//! starts a new window. Nor is it required while a service or a sidecar is under a fault.
+//! We require progress while a majority of nodes are running, all links between them are open, and
+//! clients can reach at least one of them. For example, if n1 is cut off from n2 and n3 between 3 s
+//! and 8 s, then n2 and n3 must accept writes in that window. Each change to the majority starts a
+//! new window.
 //!
-//! With many leaders, each node is a group of its own: it must accept writes while it runs and is under
-//! no fault other than one of its links to other nodes.
+//! We don't require progress in doubtful cases:
 //!
-//! In a sharded store each group must accept writes to its keys while a majority of its nodes is in the
-//! connected majority. Groups can depend on each other and on nodes without data, so progress is required
-//! only while those nodes are in the majority too, and most groups have a majority; all groups, if any
-//! transaction spans several.
+//! - A running node, a service or a sidecar is under a fault.
+//! - Links are slowed, reset, flapping or cut one way.
+//! - A node reaches only part of the majority, and so may disrupt every election.
 //!
-//! Within a window, a *wait* lasts from the first write after an acknowledgement until the next one.
+//! In a multi-leader store, each node is its own group. It must accept writes whenever it is
+//! running and under no fault, other than faults on its links to other nodes.
+//!
+//! In a sharded store, a group must accept writes to its keys while most of its nodes are in the
+//! connected majority. Groups can depend on each other, and on nodes without data. So we only
+//! require progress while those nodes are in the majority too, and most groups have a majority. If
+//! any transaction spans several groups, all groups must have a majority.
+//!
+//! Within a window, a *wait* lasts from the first write after an acknowledgement until the next
+//! acknowledgement.
 
 use std::collections::BTreeSet;
 
@@ -29,17 +35,17 @@ use super::groups::Groups;
 /// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MajorityWindow {
-    /// The group whose keys must be written.
+    /// The group that must accept writes to its keys.
     pub group: GroupId,
-    /// The majority.
+    /// The nodes in the majority.
     pub nodes: Vec<NodeId>,
-    /// The nodes of the majority that clients can reach.
+    /// The majority's nodes that clients can reach.
     pub reachable: Vec<NodeId>,
     /// The interval.
     pub window: Window,
 }
 
-/// Returns the intervals of the load in which a connected majority of `nodes` existed.
+/// Returns the intervals during the load when `nodes` had a connected majority.
 pub fn demanded(
     nodes: u16,
     load: Window,
@@ -49,11 +55,11 @@ pub fn demanded(
     windows(load, events, faults, |at| servers(nodes, at, events, faults))
 }
 
-/// Returns the intervals of the load in which each group of a sharded store had to accept writes. They are
-/// those in which the cluster had a connected majority, with a majority of that group in it.
+/// Returns the intervals during the load when each group in a sharded store had to accept writes:
+/// the cluster had a connected majority, and it included most of that group's nodes.
 ///
-/// A group may depend on other groups, and on nodes without data. So nothing is demanded while too few
-/// groups can serve, or while such a node is outside the majority.
+/// A group may depend on other groups, and on nodes without data. So we require nothing while too
+/// few groups can serve, or while a node without data is outside the majority.
 pub fn demanded_of_groups(
     history: &History,
     groups: &Groups,
@@ -71,8 +77,8 @@ pub fn demanded_of_groups(
             .iter()
             .filter_map(|(group, replicas)| majority_of_group(*group, replicas, &majority))
             .collect();
-        // An operation that spans groups may need any of them. Otherwise it is unknown which groups depend
-        // on which, and more than half of them must be able to serve.
+        // An operation that spans groups may need any of them. Otherwise we don't know which groups
+        // depend on which, so we require that more than half can serve.
         let groups_needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
 
         let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
@@ -86,8 +92,8 @@ pub fn demanded_of_groups(
     all
 }
 
-/// Narrows a window of the whole cluster to one group. Returns `None` unless most of its `replicas` are
-/// in the majority of the cluster, and clients can reach all of those.
+/// Narrows a cluster-wide window to one group. Returns `None` unless most of its `replicas` are in
+/// the cluster's majority, and clients can reach each replica in that majority.
 fn majority_of_group(
     group: GroupId,
     replicas: &[NodeId],
@@ -96,13 +102,14 @@ fn majority_of_group(
     let nodes: Vec<NodeId> =
         replicas.iter().copied().filter(|node| cluster.nodes.contains(node)).collect();
     let is_majority = nodes.len() * 2 > replicas.len();
-    // A client may have to reach the leader itself.
+    // A client may need to reach the leader directly.
     let is_reachable = nodes.iter().all(|node| cluster.reachable.contains(node));
 
     (is_majority && is_reachable).then(|| MajorityWindow { group, nodes, ..cluster.clone() })
 }
 
-/// Returns the intervals of the load in which a node of a multi-leader store had to accept writes.
+/// Returns the intervals during the load when each node in a multi-leader store had to accept
+/// writes.
 pub fn demanded_of_each_node(
     nodes: u16,
     load: Window,
@@ -120,7 +127,8 @@ pub fn demanded_of_each_node(
     all
 }
 
-/// Returns whether a fault may keep a node of a multi-leader store with `nodes` nodes from serving.
+/// Returns whether a fault may keep `node` from serving, in a multi-leader store with `nodes`
+/// nodes.
 fn disturbs(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
     if fault.links.is_empty() {
         // The victim may be a sidecar or a service, which any node may need.
@@ -133,7 +141,7 @@ fn disturbs(fault: &FaultRecord, node: NodeId, nodes: u16) -> bool {
 struct Servers {
     /// The connected majority.
     nodes: Vec<NodeId>,
-    /// The nodes of the majority that clients can reach.
+    /// The majority's nodes that clients can reach.
     reachable: Vec<NodeId>,
 }
 
@@ -144,16 +152,17 @@ fn active(faults: &[FaultRecord], at: Micros) -> impl Iterator<Item = &FaultReco
     })
 }
 
-/// Cuts the load into the longest intervals in which the same nodes must accept writes. `servers` returns
-/// those nodes at a moment, and which of them clients can reach. Times for which it returns `None` are left
-/// out. Every interval gets the default group, which a caller replaces for a sharded store.
+/// Splits the load into maximal intervals in which the same nodes must accept writes. `servers`
+/// returns those nodes at a given time, and which of them clients can reach. We skip times for
+/// which it returns `None`. Every interval gets the default group; for a sharded store, the caller
+/// replaces it.
 fn windows(
     load: Window,
     events: &[EventRecord],
     faults: &[FaultRecord],
     servers: impl Fn(Micros) -> Option<Servers>,
 ) -> Vec<MajorityWindow> {
-    // The servers can change only when a process does, or when a fault begins or ends.
+    // The servers can only change when a process changes state, or when a fault starts or ends.
     let mut moments = BTreeSet::from([load.from, load.to]);
     moments.extend(events.iter().filter(|record| is_process(record)).map(|record| record.us));
     for fault in faults {
@@ -216,8 +225,8 @@ fn is_process(record: &EventRecord) -> bool {
     matches!(record.event, Event::Process { .. })
 }
 
-/// Returns the connected majority at time `at`, and those of its nodes that clients can reach.
-/// Returns `None` if progress is not required.
+/// Returns the connected majority at time `at`, and which of its nodes clients can reach. Returns
+/// `None` if progress is not required.
 fn servers(
     nodes: u16,
     at: Micros,
@@ -235,8 +244,8 @@ fn servers(
     (!reachable.is_empty()).then_some(Servers { nodes: majority, reachable })
 }
 
-/// Returns the links that `faults` cut. Returns `None` if one of them makes it doubtful whether the
-/// nodes that are `up` can serve.
+/// Returns the links that `faults` cut. Returns `None` if any fault makes it doubtful that the
+/// running nodes (`up`) can serve.
 fn cut_links<'f>(
     nodes: u16,
     up: &[NodeId],
@@ -244,7 +253,7 @@ fn cut_links<'f>(
 ) -> Option<BTreeSet<Link>> {
     let mut cut: BTreeSet<Link> = BTreeSet::new();
     for fault in faults {
-        // Any node may need a service or a sidecar. They are numbered after the nodes.
+        // Any node may depend on a service or a sidecar. Their IDs come after the nodes' IDs.
         let hits_service = fault.victims.iter().any(|victim| victim.0 > nodes);
         let is_doubtful = if fault.links.is_empty() {
             fault.victims.iter().any(|victim| up.contains(victim))
@@ -282,7 +291,7 @@ fn connected_majority(nodes: u16, up: &[NodeId], cut: &BTreeSet<Link>) -> Option
     is_fully_connected.then_some(majority)
 }
 
-/// The nodes whose processes run at a moment, in order.
+/// Returns the nodes that are running at time `at`, in order.
 fn running(nodes: u16, at: Micros, events: &[EventRecord]) -> Vec<NodeId> {
     let mut up = BTreeSet::new();
     for record in events.iter().filter(|record| record.us <= at) {
@@ -305,7 +314,7 @@ mod tests {
     const LOAD: Window = Window { from: Micros(0), to: Micros(10 * SECOND) };
     const BOUND: Micros = Micros(2 * SECOND);
 
-    /// Returns the majorities that certainly kept a write waiting for longer than `BOUND`.
+    /// Returns the majorities that definitely kept a write waiting for longer than `BOUND`.
     fn stalled(history: &History, demanded: &[MajorityWindow]) -> Vec<Vec<NodeId>> {
         let mut waits = waits(history, &Groups::NONE, demanded);
         waits.retain(|(gap, _)| gap.certain.length() > BOUND);
@@ -337,7 +346,8 @@ mod tests {
         demanded.iter().map(row).collect()
     }
 
-    /// A write at every node each 100 ms; those invoked while `stuck` holds end unknown.
+    /// Sends a write to every node every 100 ms. Writes invoked while `stuck` is true get an
+    /// unknown outcome.
     fn writes(stuck: impl Fn(u16, u64) -> bool) -> History {
         let mut builder = HistoryBuilder::new("register", 3);
         for tick in 0..100 {

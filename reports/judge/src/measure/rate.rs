@@ -2,7 +2,9 @@
 //! interval.
 //!
 //! A run reproduces a failure if it finds the same kind of anomaly or breaks the same gate. A run
-//! that was undecided or aborted counts neither as a hit nor as a miss.
+//! that was undecided or aborted counts as neither a hit nor a miss. For example, if 7 of 52 runs
+//! lose a write and 2 others are undecided, we report 7 of 50: 14 %, with a 95 % interval of 7-26
+//! %.
 
 use std::fmt;
 
@@ -12,8 +14,8 @@ use splitbrain_record::{Check, CheckName, RunRecord, RunResult, Symptom};
 
 use super::main_anomaly::main_anomaly;
 
-/// Returns the symptom that identifies a recorded run. One that fails the run comes before an expected
-/// or known one, and an anomaly comes before a gate.
+/// Returns the symptom that identifies a recorded run. We prefer a symptom that fails the run over
+/// an expected or known symptom, and an anomaly over a gate.
 pub fn symptom_of(run: &RunRecord) -> Symptom {
     let anomaly = main_anomaly(&run.judgements, run.main_kind());
     let anomaly = anomaly.map(|shown| Symptom::Anomaly(shown.anomaly.kind));
@@ -23,14 +25,14 @@ pub fn symptom_of(run: &RunRecord) -> Symptom {
     new_anomaly.or(new_gate).or(anomaly).or(any_gate).unwrap_or(Symptom::Anything)
 }
 
-/// How many runs show the symptom, of those that decided.
+/// Counts how many of the decided runs show the symptom.
 pub fn share(symptom: &Symptom, runs: &[RunRecord]) -> HitRate {
     let mut share = HitRate::default();
     runs.iter().filter_map(|run| shows(symptom, run)).for_each(|shows| share.add(shows));
     share
 }
 
-/// Whether a run shows the symptom; `None` when the run did not decide.
+/// Returns whether a run shows the symptom, or `None` if the run was undecided.
 pub fn shows(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
     let was_observed = was_observed(symptom, run)?;
     if !was_observed && run.result == RunResult::Undecided {
@@ -39,8 +41,8 @@ pub fn shows(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
     Some(was_observed)
 }
 
-/// Whether the checkers or the gate saw the symptom, however little the run tested; `None` if they have no
-/// result.
+/// Returns whether the checkers or the gate saw the symptom, regardless of how little the run
+/// tested. Returns `None` if they reached no result.
 pub fn was_observed(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
     let answers =
         Vec::from_iter(run.workloads().map(|record| was_observed_by_workload(symptom, record)));
@@ -50,7 +52,7 @@ pub fn was_observed(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
     answers.contains(&Some(false)).then_some(false)
 }
 
-/// Like [`was_observed`], for the record of one workload.
+/// Like [`was_observed`], but for a single workload's record.
 fn was_observed_by_workload(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
     if is_in(symptom, run) {
         return Some(true);
@@ -58,27 +60,28 @@ fn was_observed_by_workload(symptom: &Symptom, run: &RunRecord) -> Option<bool> 
 
     let ended_by_others = matches!(run.result, RunResult::Environment | RunResult::HarnessBug);
     let is_undecided = match symptom {
-        // An assertion that is not reached has no check, and commands have no checkers.
+        // An assertion that is never reached has no check, and commands have no checkers.
         Symptom::Check(CheckName::Assertion(_)) | Symptom::Anything
             if run.result == RunResult::Pass =>
         {
             false
         }
         Symptom::Check(name) => !run.has_held(name),
-        // Another kind of anomaly decides, too: the checkers have seen all of the history.
+        // A different kind of anomaly also counts as decided, since the checkers saw the whole
+        // history.
         Symptom::Anomaly(_) | Symptom::Anything => run.verdict == Verdict::Unknown,
     };
     if ended_by_others || is_undecided { None } else { Some(false) }
 }
 
-/// Whether the record of one workload has this anomaly or broken gate.
+/// Returns whether a single workload's record has this anomaly or broken gate.
 fn is_in(symptom: &Symptom, run: &RunRecord) -> bool {
     let mut symptoms = run.checks.iter().flat_map(Check::symptoms);
     symptoms.any(|found| found == *symptom || *symptom == Symptom::Anything)
 }
 
-/// Returns the time from the start of the load to the first anomalous operation of this symptom.
-/// Returns `None` if there is none, and for a gate.
+/// Returns the time from the load's start to the first anomalous operation with this symptom.
+/// Returns `None` if there is none, or if the symptom is a gate.
 pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> Option<Micros> {
     let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
     let wanted = culprits.filter(|(kind, _)| match symptom {
@@ -93,7 +96,7 @@ pub fn first_anomaly(run: &RunRecord, history: &History, symptom: &Symptom) -> O
     Some(begins.saturating_sub(run.load_began))
 }
 
-/// A number of hits in a number of trials.
+/// How many trials were hits, out of how many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HitRate {
     /// The trials that were hits.
@@ -112,17 +115,17 @@ impl HitRate {
         self.of += 1;
     }
 
-    /// Returns the share between 0 and 1, or `None` without trials.
+    /// Returns the hit rate from 0 to 1, or `None` if there were no trials.
     pub fn fraction(self) -> Option<f64> {
         (self.of > 0).then(|| self.hits as f64 / self.of as f64)
     }
 
-    /// Returns the 95 % score interval of the true share. Without trials it is 0 to 1.
+    /// Returns the 95 % Wilson score interval for the true rate. With no trials, this is 0 to 1.
     ///
-    /// Wilson, "Probable inference, the law of succession, and statistical inference", JASA 22
-    /// (1927). It stays inside 0 and 1 and means something for few runs and for shares near either
-    /// end, where the usual interval does not (Brown, Cai, DasGupta, "Interval estimation for a
-    /// binomial proportion", Statistical Science 16, 2001).
+    /// See Wilson, "Probable inference, the law of succession, and statistical inference", JASA 22
+    /// (1927). Unlike the usual interval, it stays between 0 and 1, and remains meaningful with few
+    /// runs or a rate near either end (Brown, Cai, DasGupta, "Interval estimation for a binomial
+    /// proportion", Statistical Science 16, 2001).
     pub fn interval(self) -> (f64, f64) {
         let Some(share) = self.fraction() else { return (0.0, 1.0) };
         let n = self.of as f64;
@@ -134,7 +137,7 @@ impl HitRate {
 }
 
 impl fmt::Display for HitRate {
-    /// Such as `7 of 50 (14 %, 95 % interval 7-26 %)`.
+    /// Formats as e.g. `7 of 50 (14 %, 95 % interval 7-26 %)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(share) = self.fraction() else { return f.write_str("0 of 0") };
         let HitRate { hits, of } = self;
@@ -148,7 +151,7 @@ impl fmt::Display for HitRate {
     }
 }
 
-/// Returns the lower median, or `None` of an empty list.
+/// Returns the lower median, or `None` for an empty list.
 pub fn median(mut times: Vec<Micros>) -> Option<Micros> {
     times.sort();
     times.get(times.len().checked_sub(1)? / 2).copied()

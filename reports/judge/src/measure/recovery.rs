@@ -1,9 +1,12 @@
-//! Recovery: the time from a heal until the outage is over, at every node and in every group, and every node
-//! has applied what was committed at the heal.
+//! Recovery: the time from a heal until the outage is over at every node and in every group, and
+//! every node has applied everything that was committed at the heal.
 //!
-//! One response does not end an outage. A later gap continues it if that gap is unusually long, and longer
-//! than the service before it. If another fault begins first, the lower bound stops there, and the upper
-//! bound runs on.
+//! A single response doesn't end an outage. If a later gap is unusually long, and longer than the
+//! store had been serving before it, the outage continues. For example, if the store serves a write
+//! 1 s after the heal, but 100 ms later fails all writes for 2 s, recovery took about 3 s, not 1 s.
+//!
+//! If another fault starts before the store has recovered, the lower bound stops there, while the
+//! upper bound keeps growing.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +19,19 @@ use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::outage::{Outages, STABLE, is_caused_at};
 use super::{END, MeasureInput, Window};
 
-/// A longer wait may continue an outage, however badly the store did before the faults.
+/// Any longer wait may continue an outage, no matter how slow the store was before the faults.
 const USUAL_MAX: Micros = Micros(1_000_000);
 
-/// What the recovery from each fault of a run is measured with.
+/// Measures the recovery from each fault in a run.
 pub struct Recoveries<'a> {
     run: MeasureInput<'a>,
-    /// The gaps of the store, of each group, and of each node that serves clients.
+    /// The gaps for the whole store, for each group, and for each node that serves clients.
     services: Vec<Vec<Gap>>,
-    /// The time until which the store was healthy.
+    /// When the first fault started. The store was healthy until then.
     first_fault: Micros,
 }
 
-/// The bounds of the moment at which something had recovered. `latest` is [`END`] if that was never seen.
+/// Bounds on when something recovered. `latest` is [`END`] if we never saw it recover.
 #[derive(Clone, Copy)]
 struct Moment {
     earliest: Micros,
@@ -36,14 +39,15 @@ struct Moment {
 }
 
 impl<'a> Recoveries<'a> {
-    /// Finds the gaps of each node.
+    /// Finds each node's gaps.
     pub fn new(run: MeasureInput<'a>, outages: &Outages) -> Recoveries<'a> {
         let first_fault = super::main_faults(run.faults).filter_map(FaultRecord::began).min();
         let first_fault = first_fault.unwrap_or(END);
 
         let mut services: Vec<Vec<Gap>> = outages.0.iter().map(|(_, gaps)| gaps.clone()).collect();
 
-        // A node of a sharded store may serve only the groups that it leads, so the groups stand for it.
+        // In a sharded store, a node may only serve the groups it leads, so we look at groups
+        // instead of nodes.
         if outages.0.iter().all(|(group, _)| group.is_default()) {
             let nodes = served_by_every_node(run.history, first_fault);
             services.extend(nodes.iter().map(|requests| gaps::find(requests, run.load.from)));
@@ -71,8 +75,8 @@ impl<'a> Recoveries<'a> {
         intervals.reduce(Interval::longer)
     }
 
-    /// Returns when one service was back for good. A gap that begins while a later fault has `blocked` the
-    /// store belongs to that fault.
+    /// Returns when one service was back for good. If a gap starts while a later fault has
+    /// `blocked` the store, we blame that fault instead.
     fn end_of_outage(&self, gaps: &[Gap], healed: Micros, blocked: &[Window]) -> Moment {
         // A slow or rate-limited store keeps its clients waiting even when it is healthy.
         let healthy = gaps.iter().take_while(|gap| gap.possible.to < self.first_fault);
@@ -105,7 +109,7 @@ impl<'a> Recoveries<'a> {
         back
     }
 
-    /// Returns when each node had applied everything that was committed at the heal of `fault`.
+    /// Returns when each node had applied everything that was committed when `fault` was healed.
     fn catch_ups(&self, fault: &FaultRecord) -> Vec<Moment> {
         let MeasureInput { history, events, load, .. } = self.run;
         if !reports_positions(events) {
@@ -133,7 +137,7 @@ pub fn reports_positions(events: &[EventRecord]) -> bool {
     events.iter().any(|record| matches!(record.event, Event::Lag { .. } | Event::CaughtUp { .. }))
 }
 
-/// Returns each node's writes if healthy followers serve writes, and its reads if they serve those.
+/// Returns each node's writes if healthy followers serve writes, and likewise each node's reads.
 fn served_by_every_node(history: &History, first_fault: Micros) -> Vec<Vec<&Operation>> {
     // Lists are too rare to show when a node was back.
     let reads = history
@@ -154,7 +158,8 @@ fn served_by_every_node(history: &History, first_fault: Micros) -> Vec<Vec<&Oper
     served
 }
 
-/// Judges a node by its requests before the first fault or, if it got none, by all of them.
+/// Returns whether a node served any request before the first fault. If it got no requests by then,
+/// we consider all its requests.
 fn serves_when_healthy(requests: &[&Operation], first_fault: Micros) -> bool {
     let is_early = |request: &Operation| gaps::ended_at(request) < first_fault;
     let has_early = requests.iter().any(|request| is_early(request));

@@ -1,7 +1,11 @@
-//! Write latency by region, and its lower bound from the distances between regions.
+//! Write latency by region, and the lower bound that the distances between regions impose on it.
 //!
-//! Successful writes are grouped by the region of the leader at their completion and the region of
-//! the node that received them. Writes that complete without exactly one leader are left out.
+//! We group successful writes by the leader's region when they completed, and by the receiving
+//! node's region. Writes that complete without exactly one leader are left out.
+//!
+//! For example, if three nodes are in three regions, each 50 ms from the others, a write sent to
+//! the leader from its own region takes at least one 50 ms round trip. Sent through a follower, it
+//! takes at least 100 ms.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +19,13 @@ use super::latency::{Latencies, latency};
 /// The writes for one pair of leader region and receiving region.
 #[derive(Clone, Debug, Default)]
 pub struct Writes {
-    /// Their number.
+    /// The number of writes.
     pub count: u64,
-    /// Their latencies.
+    /// The writes' latencies.
     pub latencies: Latencies,
 }
 
-/// Groups the writes of a history by (region of the leader, region of the receiving node).
+/// Groups a history's writes by (leader's region, receiving node's region).
 pub fn writes<'r>(
     history: &History,
     cluster: &ClusterHistory,
@@ -58,7 +62,7 @@ fn round_trip(regions: &RegionsRecord, from: &str, to: &str) -> Micros {
     distance.map_or(Micros(0), |distance| distance.planned)
 }
 
-/// Returns the lower bound of a write's latency: the round trips from the client to the receiving
+/// Returns the lower bound on a write's latency: the round trips from the client to the receiving
 /// node, from there to the leader, and from the leader to the nearest majority.
 pub fn at_least(regions: &RegionsRecord, (leader, asked): (&str, &str), nodes: u16) -> Micros {
     let homes = NodeId::first(nodes).filter_map(|node| region_of(regions, node));

@@ -1,24 +1,27 @@
 //! Compares a suite with a baseline of earlier runs, to find performance regressions.
 //!
-//! Two runs of one build differ, so a difference counts only if Student's t-test finds it
-//! significant (W. Gosset, "The probable error of a mean", 1908). Noise is multiplicative, so
-//! logarithms are compared. Each test is compared with the tests of the same name and parameters in
-//! the baseline. All tests are also compared together, which detects smaller changes. Canaries and
-//! controls are left out.
+//! Even two runs on the same build differ, so a difference only counts if Student's t-test finds it
+//! significant (W. Gosset, "The probable error of a mean", 1908). Noise is multiplicative, so we
+//! compare logarithms. For example, if a test's outage was about 0.7 s in five baseline runs, a
+//! single run at 2.9 s may just be a failed election, but a run at 12 s is a regression.
 //!
-//! If the machine was much busier than in the baseline, latencies are not compared.
+//! We compare each test with the baseline tests that have the same name and parameters. We also
+//! compare all tests together, which detects smaller changes. Canaries and controls are left out,
+//! and so are latencies if the machine was much busier than in the baseline.
 //!
-//! The measures: *unserved* is the share of all arrivals that did not succeed; *recovery* and
-//! *unavailability* are the maxima over the faults of a run; *p50* and *p99* are over all
-//! operations.
+//! The measures are:
+//!
+//! - *unserved*: the share of arrivals that did not succeed;
+//! - *recovery* and *unavailability*: the maximum over a run's faults;
+//! - *p50* and *p99*: latency over all operations.
 
 use std::collections::BTreeMap;
 
 use splitbrain_history::Micros;
 use splitbrain_record::{Purpose, RunRecord, SuiteRecord, units};
 
-/// Critical values of the t-distribution for p = 0.0001, by degrees of freedom. A comparison makes
-/// about 30 tests, so one in 300 comparisons of equal builds is a false alarm.
+/// The t-distribution's critical values for p = 0.0001, by degrees of freedom. A comparison makes
+/// about 30 t-tests, so comparing identical builds gives a false alarm once in 300 times.
 const CRITICAL_VALUES: [(usize, f64); 16] = [
     (1, 3183.1),
     (2, 70.70),
@@ -38,35 +41,36 @@ const CRITICAL_VALUES: [(usize, f64); 16] = [
     (120, 3.84),
 ];
 
-/// The assumed minimum standard deviation of the logarithm. A few runs may happen to be alike, and
-/// a later one may still have a split vote.
+/// The minimum standard deviation that we assume for the logarithms. A few runs may happen to be
+/// alike, while a later run still hits a split vote.
 const DEVIATION_MIN: f64 = 0.14;
 
-/// How much larger the CPU share of other processes may be than in any run of the baseline.
+/// How far other processes' CPU share may exceed the highest share in the baseline.
 const BACKGROUND_TOLERANCE: f64 = 0.1;
 
-/// The factor by which a single run must be worse. One failed election costs a whole timeout, which
-/// made a run of ZooKeeper 3.3 times as slow.
+/// How much worse a single run must be to count as a regression. One failed election costs a whole
+/// timeout, which made one ZooKeeper run 3.3 times as slow.
 const SINGLE_RUN_FACTOR: f64 = 10.0;
 
-/// A measure counts as held only if a regression by this factor would have been detected.
+/// A measure only counts as held if we would have detected a regression by this factor.
 const DETECTABLE_MAX: f64 = SINGLE_RUN_FACTOR;
 
-/// A measure that is compared.
+/// A measure that we compare.
 #[derive(Clone, Copy)]
 struct Measure {
     name: &'static str,
-    /// Reads the value of one run.
+    /// Reads the measure's value from one run.
     read: fn(&RunRecord) -> Option<f64>,
-    /// Added before the logarithm is taken, so that changes far below it are ignored.
+    /// Added before taking the logarithm, so that changes far below this value are ignored.
     noise_floor: f64,
-    /// Whether other processes on the machine hardly affect the measure.
+    /// Whether the measure is mostly unaffected by other processes on the machine.
     is_load_independent: bool,
     /// Formats a value.
     show: fn(f64) -> String,
 }
 
-/// Times are in microseconds. Recovery is seen in sampled status, so it has a high noise floor.
+/// The measures to compare. Times are in microseconds. Recovery comes from polling the nodes'
+/// status, so it has a high noise floor.
 const MEASURES: [Measure; 5] = [
     Measure {
         name: "recovery",
@@ -82,7 +86,7 @@ const MEASURES: [Measure; 5] = [
         is_load_independent: true,
         show: time,
     },
-    // On a busy machine, scheduling delays alone are many times the median of a fast store.
+    // On a busy machine, scheduling delays alone are many times a fast store's median.
     Measure {
         name: "p50",
         read: p50,
@@ -118,12 +122,12 @@ pub enum Significance {
     NotMeasured,
 }
 
-/// The change of one measure, in one test or in all tests together.
+/// The change in one measure, for one test or for all tests together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MeasureChange {
-    /// The test; `None` for all together.
+    /// The test, or `None` for all tests together.
     pub test: Option<String>,
-    /// The name of the measure.
+    /// The measure's name.
     pub measure: &'static str,
     /// The typical value in the baseline, formatted. Empty for all tests together.
     pub before: String,
@@ -137,7 +141,7 @@ pub struct MeasureChange {
     pub significance: Significance,
 }
 
-/// The comparison of a suite with its baseline.
+/// The result of comparing a suite with its baseline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Comparison {
     /// Each measure for all tests together, then for each test.
@@ -146,8 +150,8 @@ pub struct Comparison {
     pub uncompared: Vec<(String, String)>,
     /// Tests that the baseline does not have.
     pub new: Vec<String>,
-    /// The CPU share of other processes, now and at most in the baseline. Set if latencies were not
-    /// compared for that reason.
+    /// Other processes' CPU share now, and its maximum in the baseline. Only set if the difference
+    /// kept us from comparing latencies.
     pub busier: Option<(f64, f64)>,
 }
 
@@ -157,7 +161,7 @@ impl Comparison {
         self.compared.iter().filter(|compared| compared.significance == Significance::Worse)
     }
 
-    /// Returns the measures that are too noisy to compare, even in all tests together.
+    /// Returns the measures that are too noisy to compare, even across all tests together.
     pub fn too_noisy(&self) -> Vec<&'static str> {
         let together = self.compared.iter().filter(|compared| compared.test.is_none());
         let unknown =
@@ -192,18 +196,18 @@ pub fn compare(now: &SuiteRecord, baseline: &[SuiteRecord], least: f64) -> Compa
     Comparison { compared: compare_measures(measures, &comparable, least), uncompared, new, busier }
 }
 
-/// The runs of a test that is in both the baseline and the new suite, with the same parameters.
+/// The runs for a test that is in both the baseline and the new suite, with the same parameters.
 struct TestRuns<'a> {
-    /// The name of the test.
+    /// The test's name.
     name: &'a str,
-    /// Its runs in the baseline.
+    /// The test's runs in the baseline.
     before: &'a [&'a RunRecord],
-    /// Its runs in the new suite.
+    /// The test's runs in the new suite.
     now: &'a [&'a RunRecord],
 }
 
-/// Returns the CPU share of other processes, now and in the baseline, if it rose beyond the tolerance in
-/// some test; of several such tests, those of the busiest.
+/// Returns other processes' CPU share, now and in the baseline, if it rose beyond the tolerance in
+/// any test. If it did in several tests, returns the shares for the busiest test.
 fn find_busier(tests: &[TestRuns<'_>]) -> Option<(f64, f64)> {
     let highest =
         |runs: &[&RunRecord]| runs.iter().filter_map(|run| run.background_cpu).reduce(f64::max);
@@ -214,7 +218,7 @@ fn find_busier(tests: &[TestRuns<'_>]) -> Option<(f64, f64)> {
         .max_by(|(left, _), (right, _)| left.total_cmp(right))
 }
 
-/// Returns the change of each measure for all tests together, followed by its change in each test.
+/// Returns each measure's change for all tests together, followed by the changes per test.
 fn compare_measures(
     measures: impl Iterator<Item = Measure>,
     tests: &[TestRuns<'_>],
@@ -238,8 +242,8 @@ fn compare_measures(
     together
 }
 
-/// Returns the runs of each test, by its name. `run --repeat` gives a test several runs, and each workload in
-/// `alongside` counts as a test of its own.
+/// Returns each test's runs, by test name. `run --repeat` gives a test several runs, and each
+/// workload in `alongside` counts as a separate test.
 fn tests<'s>(
     suites: impl IntoIterator<Item = &'s SuiteRecord>,
 ) -> BTreeMap<String, Vec<&'s RunRecord>> {
@@ -252,7 +256,8 @@ fn tests<'s>(
                 _ => run.name.as_str(),
             };
             for workload in run.workloads() {
-                // Commands have no measures, so the workloads beside them stand in for them.
+                // Commands have no measures, so we use the workloads that run alongside them
+                // instead.
                 if !workload.commands.is_empty() && !run.alongside.is_empty() {
                     continue;
                 }
@@ -267,7 +272,7 @@ fn tests<'s>(
     tests
 }
 
-/// Returns how the plans of two runs differ, if that makes them different tests.
+/// Describes how two runs' plans differ, if that makes them different tests.
 fn differs(now: &RunRecord, then: &RunRecord) -> Option<String> {
     if now.target.name != then.target.name || now.target.nodes != then.target.nodes {
         return Some("its target or number of nodes differs".to_string());
@@ -316,13 +321,13 @@ fn changed_setting(
     Some(format!("its setting {name} is {now}, was {then}"))
 }
 
-/// The logarithms of one measure in some runs of a test.
+/// The logarithms of one measure, over some of a test's runs.
 struct LogSample {
     /// The number of runs that have a value; never zero.
     runs: usize,
-    /// The mean of the logarithms.
+    /// The logarithms' mean.
     mean: f64,
-    /// The sum of their squared deviations from the mean.
+    /// The sum of squared deviations from the mean.
     squares: f64,
 }
 
@@ -346,13 +351,13 @@ impl LogSample {
     }
 }
 
-/// One measure of one test, in the baseline and now.
+/// One test's samples for one measure, in the baseline and now.
 struct TestSamples<'a> {
-    /// The name of the test.
+    /// The test's name.
     name: &'a str,
-    /// The sample of the baseline.
+    /// The baseline's sample.
     before: LogSample,
-    /// The sample of the new suite.
+    /// The new suite's sample.
     now: LogSample,
 }
 
@@ -374,13 +379,13 @@ impl<'a> TestSamples<'a> {
     }
 }
 
-/// The estimated difference between the mean logarithm now and that in the baseline.
+/// The estimated difference in the mean logarithm between now and the baseline.
 struct Estimate {
     /// The difference; positive if the measure got worse.
     difference: f64,
-    /// Its variance.
+    /// The difference's variance.
     variance: f64,
-    /// The variance that it would have if one run had variance 1.
+    /// The difference's variance if a single run had variance 1.
     unit_variance: f64,
     /// The number of current runs.
     runs_now: usize,
@@ -414,7 +419,7 @@ struct TTest {
     measure: Measure,
     /// The variance of one run, pooled over all tests.
     pooled_variance: f64,
-    /// The critical value of the t-distribution; `None` without any degree of freedom.
+    /// The t-distribution's critical value, or `None` with zero degrees of freedom.
     critical: Option<f64>,
     /// The smallest increase that counts as worse; 0.2 is 20 %.
     least: f64,
@@ -440,10 +445,10 @@ impl TTest {
         }
     }
 
-    /// Compares the measure in all tests together. There must be at least one.
+    /// Compares the measure across all tests together. `tests` must not be empty.
     fn compare_together(&self, tests: &[TestSamples<'_>]) -> MeasureChange {
         let mut estimates: Vec<Estimate> = tests.iter().map(|test| self.estimate(test)).collect();
-        // Drop the worst test, because one failed election can explain it.
+        // Drop the worst test, since a single failed election could explain it.
         if tests.len() > 1 && tests.iter().all(|test| test.now.runs == 1) {
             estimates.sort_by(|left, right| left.ratio().total_cmp(&right.ratio()));
             estimates.pop();
@@ -451,7 +456,8 @@ impl TTest {
         self.judge(&Estimate::average(&estimates))
     }
 
-    /// Estimates the difference in one test, with its own variance if that is larger than the pooled one.
+    /// Estimates the difference for one test. Uses the test's own variance if it exceeds the pooled
+    /// variance.
     fn estimate(&self, test: &TestSamples<'_>) -> Estimate {
         let own_variance = test.squares() / test.degrees_of_freedom().max(1) as f64;
         let unit_variance = 1.0 / test.before.runs as f64 + 1.0 / test.now.runs as f64;
@@ -463,7 +469,8 @@ impl TTest {
         }
     }
 
-    /// Decides whether a difference is significant. The result names no test and no values.
+    /// Decides whether a difference is significant. The caller fills in the test name and the
+    /// values.
     fn judge(&self, estimate: &Estimate) -> MeasureChange {
         let (seen_from, significance) = match self.threshold(estimate) {
             None => (f64::INFINITY, Significance::NotMeasured),

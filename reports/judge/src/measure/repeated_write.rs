@@ -1,15 +1,17 @@
-//! Explains lost register updates by a write that may have been applied twice.
+//! Detects when lost register updates may be explained by a write that was applied twice.
 //!
-//! Its second application undoes the updates in between, so the checkers report those as lost. A rolled-back log
-//! leaves the same value behind, but it also loses the other keys' writes from that period:
+//! Applying the write again undoes the updates in between, so the checkers report them as lost. A
+//! rolled-back log would leave the same value behind, but it would also lose the writes to other
+//! keys from that period. In this example, x returns to 1 while the write to y survives, so `write
+//! 1` was probably applied twice:
 //!
 //! ```text
 //! x:  write 1   write 2             write 3   final read: 1
 //! y:                      write 9             final read: 9
 //! ```
 //!
-//! A store that drops single writes can leave the same history, so this is only a hint. The anomaly keeps its
-//! name, because the lost update is all that the history proves.
+//! A store that drops individual writes can produce the same history, so this is only a hint. We
+//! don't rename the anomaly, because the lost update is all that the history proves.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +20,10 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{History, Micros, Operation, OperationId};
 use splitbrain_record::units;
 
-/// How close two writes must be to suggest that no failover lies between them.
+/// If two writes are this close together, we assume there was no failover between them.
 const SOON: Micros = Micros(1_000_000);
 
-/// One key's return to an overwritten value.
+/// A key that returned to an overwritten value.
 struct Reversal<'h> {
     write: &'h Operation,
     undone: Vec<&'h Operation>,
@@ -29,8 +31,8 @@ struct Reversal<'h> {
     survivors: Vec<&'h Operation>,
 }
 
-/// Describes a repeated write, if such writes explain all lost writes, lost updates and stale reads. The store
-/// must have a single log.
+/// Describes a repeated write, if repeated writes explain all lost writes, lost updates and stale
+/// reads. The store must have a single log.
 pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<String> {
     let culprits_of = |kind| {
         let lists = judgements.iter().filter_map(move |judgement| judgement.culprits.get(&kind));
@@ -46,7 +48,8 @@ pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<Str
     find(history, &culprits)
 }
 
-/// Describes the repeated write that undid the most updates, if the key of each of the `culprits` has one.
+/// Describes the repeated write that undid the most updates, provided that every culprit's key has
+/// a repeated write.
 fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
     let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
     let reversals: Vec<Reversal<'_>> = keys
@@ -54,7 +57,8 @@ fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
         .map(|key| reversal_on_key(history, key, culprits))
         .collect::<Option<_>>()?;
 
-    // A survivor that only follows an undone update fits a rolled-back log too. It must lie between two.
+    // A survivor that merely follows an undone update could also mean a rolled-back log. It must
+    // lie between two undone updates.
     let is_evident = reversals.iter().flat_map(|reversal| &reversal.survivors).any(|survivor| {
         let mut undone = reversals.iter().flat_map(|reversal| &reversal.undone);
         undone.any(|update| is_soon_after(survivor, update))
@@ -92,7 +96,8 @@ fn reversal_on_key<'h>(
             updates().filter(|update| precedes(write, update) && precedes(update, witness)),
         );
 
-        // A repeated write explains only the stale reads of its own value, after the last undone update.
+        // A repeated write only explains stale reads that return its own value, after the last
+        // undone update.
         let last = undone.last()?;
         if stale
             .iter()
@@ -116,7 +121,7 @@ fn current_value(operation: &Operation) -> Option<Value> {
     }
 }
 
-/// Returns a lasting write to another key that came soon after `update`.
+/// Returns a write to another key that came soon after `update` and survived.
 fn survivor_after<'h>(history: &'h History, update: &Operation) -> Option<&'h Operation> {
     let has_survived = |write: &&Operation| {
         let last_read = history

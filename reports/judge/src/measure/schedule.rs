@@ -1,8 +1,9 @@
-//! Schedule accuracy: how far from their planned times the faults began.
+//! Schedule accuracy: how far from their planned times the faults started.
 //!
-//! The *miss* of a fault is the distance between its planned time and the start of its injection,
-//! early or late. It includes any wait for a node with the selected role. Faults that begin on a
-//! condition and skipped faults have no miss.
+//! A fault's *miss* is the distance between its planned time and when its injection started,
+//! whether early or late. For example, a kill that is planned for 3 s and starts at 3.02 s has a
+//! miss of 20 ms. The miss includes any wait for a node with the selected role. Skipped faults, and
+//! faults that start on a condition, have no miss.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ pub struct ScheduleAccuracy {
     pub timed: u64,
     /// The number of timed faults that missed their planned time by at most [`ON_TIME`].
     pub on_time: u64,
-    /// The upper median of the misses.
+    /// The upper median miss.
     pub median: Micros,
     /// The largest miss.
     pub most: Micros,
@@ -29,7 +30,7 @@ pub struct ScheduleAccuracy {
     pub worst: FaultId,
 }
 
-/// Returns the miss of a fault, or `None` if it had no planned time or was not started.
+/// Returns a fault's miss, or `None` if it had no planned time or never started.
 pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
     let planned = load_began.0.saturating_add(fault.planned?.0);
     Some(Micros(fault.requested?.0.abs_diff(planned)))
@@ -51,21 +52,21 @@ pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAc
     })
 }
 
-/// The times and victims of a fault, from its events. Times count from the start of the load.
+/// A fault's times and victims, taken from its events. Times are relative to the load's start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultTiming {
-    /// When the nemesis began to inject it; `None` when it was skipped or the run ended first.
+    /// When we started injecting the fault, or `None` if it was skipped or the run ended first.
     pub requested: Option<Micros>,
-    /// When it was confirmed to be in force.
+    /// When the fault was confirmed to be active.
     pub in_force: Option<Micros>,
-    /// When the nemesis began to heal it.
+    /// When we started healing the fault.
     pub heal_requested: Option<Micros>,
-    /// The nodes that it was injected into.
+    /// The nodes that the fault was injected into.
     pub victims: Vec<NodeId>,
 }
 
 impl FaultTiming {
-    /// Returns how long the fault was in force before its heal began.
+    /// Returns how long the fault was active before we started healing it.
     pub fn lasted(&self) -> Option<Micros> {
         Some(self.heal_requested?.saturating_sub(self.in_force?))
     }

@@ -1,17 +1,19 @@
-//! Starvation: the time in which Splitbrain or a node wanted a processor and got none.
+//! Starvation: time when Splitbrain or a node needed a CPU and didn't get one.
 //!
-//! It lengthens latencies and outages through no fault of the store. A store that is stuck but idle
-//! wants no processor, so a busy machine does not excuse it.
+//! Starvation inflates latencies and outages through no fault of the store. For example, if a node
+//! misses a 10 s restart timeout, but spent 4 s of it waiting for a CPU, it may just have been
+//! late, so we don't fail the run. A store that is stuck but idle doesn't need a CPU, so a busy
+//! machine does not excuse it.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{Event, EventRecord};
 
 use super::Window;
 
-/// The share of a wait that must be starved to doubt that it would never have ended.
+/// If more than this share of a timed-out wait was starved, the store may just have been late.
 const RELEVANT_SHARE: f64 = 0.25;
 
-/// A period, and the starved time in it. That time counts as evenly spread.
+/// A period and how much of it was starved. We assume the starved time is evenly spread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Period {
     window: Window,
@@ -36,19 +38,19 @@ impl Period {
     }
 }
 
-/// The starved periods of one run.
+/// The starved periods in one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Starvation {
-    /// Ordered by their ends.
+    /// The periods, ordered by end time.
     periods: Vec<Period>,
-    /// The length of the longest.
+    /// The longest period's length.
     longest: Micros,
-    /// Whether a broken port-forward caused any of them.
+    /// Whether a broken port-forward caused any period.
     has_broken_forward: bool,
 }
 
 impl Starvation {
-    /// Says what held us up, as the start of a sentence that ends in "for 3 s".
+    /// Says what held us up, as a phrase that the caller completes with e.g. "for 3 s".
     pub fn cause(&self) -> &'static str {
         if self.has_broken_forward {
             "our port-forward was broken or the machine was overloaded"
@@ -67,14 +69,14 @@ impl Starvation {
         Starvation { periods, longest: longest.unwrap_or_default(), has_broken_forward }
     }
 
-    /// Returns the starved time within a wait that timed out, if it is enough that the store may have
-    /// been only late. The missed limit then decides nothing.
+    /// Returns the starved time within a wait that timed out, if it's enough that the store may
+    /// just have been late. In that case, missing the limit proves nothing.
     pub fn explains(&self, wait: Window) -> Option<Micros> {
         let starved = self.within(wait);
         (starved.as_secs_f64() > RELEVANT_SHARE * wait.length().as_secs_f64()).then_some(starved)
     }
 
-    /// The starved time within a window; at most its length.
+    /// Returns the starved time within a window, capped at the window's length.
     pub fn within(&self, window: Window) -> Micros {
         let latest_end = Micros(window.to.0.saturating_add(self.longest.0));
         let first = self.periods.partition_point(|period| period.window.to <= window.from);
@@ -83,7 +85,7 @@ impl Starvation {
         Micros(near.map(|period| period.starved_within(window)).sum()).min(window.length())
     }
 
-    /// The most starved time that any window of this length contains.
+    /// Returns the maximum starved time in any window of this length.
     pub fn at_most_in(&self, length: Micros) -> Micros {
         let starts = self.periods.iter().map(|period| period.window.from);
         let windows =

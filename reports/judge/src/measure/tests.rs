@@ -1,4 +1,4 @@
-//! Outages and recoveries of synthetic runs. All times are in milliseconds.
+//! Tests outages and recoveries on synthetic runs. All times are in milliseconds.
 
 use std::ops::Range;
 
@@ -14,7 +14,8 @@ fn ms(time: u64) -> Micros {
     Micros(time * 1_000)
 }
 
-/// Three nodes, each of which gets a write every 20 ms, to the keys `a` and `b` in turn.
+/// A run with three nodes. Each node gets a write every 20 ms, alternating between keys `a` and
+/// `b`.
 struct Run {
     history: History,
     events: Vec<EventRecord>,

@@ -1,7 +1,9 @@
-//! The data of a timeline: a run divided into columns of equal length. `text/timeline.rs` draws it.
+//! The data behind a timeline: a run divided into equally long columns. `text/timeline.rs` draws
+//! it.
 //!
-//! A column without any request has no data, which differs from a column in which every request
-//! failed.
+//! For example, a 20 s load with room for 50 columns gets 40 columns of 500 ms, each with its
+//! successes, latencies and node states. A column without any requests has no data, which is
+//! different from a column in which every request failed.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
@@ -32,52 +34,53 @@ const LENGTHS: [u64; 16] = [
     1_800_000_000,
 ];
 
-/// Throughput, latency, node states and faults of a run, by column.
+/// A run's throughput, latency, node states and faults, by column.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Timeline {
     /// The interval that the timeline covers.
     pub window: Window,
-    /// How long a column is; the last may reach beyond the window.
+    /// Each column's duration. The last column may extend past the window.
     pub column: Micros,
-    /// The client statistics of each column.
+    /// Each column's client statistics.
     pub columns: Vec<Column>,
-    /// The state of each node in each column.
+    /// Each node's state in each column.
     pub nodes: Vec<(NodeId, Vec<NodeState>)>,
-    /// The groups of a sharded store.
+    /// The groups, if the store is sharded.
     pub groups: Vec<GroupRow>,
-    /// The column in which each move of a key to another group was seen.
+    /// For each key move between groups, the column in which we saw it.
     pub moves: Vec<usize>,
-    /// How far the nodes were apart in each column; empty if they were never compared.
+    /// How much the nodes' data differed in each column. Empty if it was never compared.
     pub differences: Vec<Difference>,
     /// The faults that took effect.
     pub faults: Vec<Span>,
 }
 
-/// The client statistics of one column.
+/// One column's client statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Column {
     /// The number of operations that succeeded in the column; `None` if none was pending.
     pub ok: Option<u64>,
-    /// Median of their latency.
+    /// The median latency of successful operations.
     pub p50: Option<Micros>,
-    /// 99th percentile of the same.
+    /// The 99th percentile latency of successful operations.
     pub p99: Option<Micros>,
 }
 
-/// The result of comparing the nodes' data in one column, ordered by what is more important to show.
+/// The result of comparing the nodes' data in one column. Later variants are more important to
+/// show.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub enum Difference {
-    /// They were not compared.
+    /// The nodes were not compared.
     NotCompared,
     /// All nodes held the same data.
     None,
-    /// A node did not answer, and the others held the same data.
+    /// A node did not respond, and the others held the same data.
     Unknown,
-    /// They differed on this share of the compared keys, between 0 and 1.
+    /// The nodes differed on this share of compared keys, from 0 to 1.
     Share(f64),
 }
 
-/// The longest time for which a comparison is drawn until the next one.
+/// How long we keep drawing a comparison's result if no newer comparison follows.
 const COMPARISON_LASTS: Micros = Micros(1_000_000);
 
 /// The columns in which a fault was active.
@@ -85,18 +88,18 @@ const COMPARISON_LASTS: Micros = Micros(1_000_000);
 pub struct Span {
     /// The fault.
     pub fault: FaultId,
-    /// Its kind.
+    /// The fault's kind.
     pub kind: String,
-    /// The first column that it touches.
+    /// The first column that the fault touches.
     pub first: usize,
-    /// The last.
+    /// The last column that the fault touches.
     pub last: usize,
 }
 
 impl Timeline {
-    /// Cuts the window of a run into at most `columns_max` columns of a round length, such as 500 ms, and
-    /// notes what happened in each. `differences` says how far the nodes' data differed, and `moves` when
-    /// keys of a sharded store moved to another group.
+    /// Splits a run's window into at most `columns_max` columns with a round length, such as 500
+    /// ms, and records what happened in each. `differences` says how much the nodes' data differed,
+    /// and `moves` says when a sharded store moved keys to another group.
     pub fn new(
         history: &History,
         events: &[EventRecord],
@@ -137,7 +140,7 @@ impl Timeline {
         (column < self.columns.len()).then_some(column)
     }
 
-    /// Returns the interval of a column.
+    /// Returns a column's time interval.
     pub fn window_of(&self, column: usize) -> Window {
         let from = self.window.from.0 + column as u64 * self.column.0;
         Window { from: Micros(from), to: Micros(from + self.column.0) }
@@ -152,8 +155,8 @@ impl Timeline {
         states
     }
 
-    /// Shows a leadership that is too short to dominate any column, in the column that has most of
-    /// it. Otherwise a leader that is killed right after its election would be invisible.
+    /// If a node led too briefly to dominate any column, shows it as leader in the column where it
+    /// led longest. Otherwise a leader that is killed right after its election would be invisible.
     fn show_leading(&self, cluster: &ClusterHistory, node: NodeId, states: &mut [NodeState]) {
         for (led, state) in cluster.led_in(node, self.window) {
             let Some(first) = self.column_of(led.from) else { continue };
@@ -172,19 +175,19 @@ impl Timeline {
         }
     }
 
-    /// Fills each column, a slice of the run's time, with the number and the latencies of the operations
-    /// that succeeded in it.
+    /// Fills each column with the count and latencies of operations that succeeded in it.
     fn fill_columns(&mut self, operations: &[Operation]) {
         let mut latencies = vec![Latencies::new(); self.columns.len()];
         for operation in operations.iter().filter(|operation| !operation.is_final) {
-            // An operation that did not complete within the timeline has only the column of its invocation.
+            // If an operation didn't complete within the timeline, it only counts in the column
+            // where it was invoked.
             let from = operation.invoked.at;
             let to = operation.completed.map_or(from, |stamp| stamp.at);
             let Some(first) = self.column_of(from) else { continue };
             let last = self.column_of(to);
 
-            // A column in which an operation was pending has data, even if nothing succeeded in it, so
-            // its count of successes changes from `None` to zero.
+            // A column with a pending operation has data even if nothing succeeded, so change its
+            // success count from `None` to zero.
             let last_pending = last.unwrap_or(first).max(first);
             for column in &mut self.columns[first..=last_pending] {
                 column.ok.get_or_insert(0);
@@ -204,7 +207,8 @@ impl Timeline {
         }
     }
 
-    /// Gives each column the largest difference among its comparisons, or else that of the last one.
+    /// Gives each column the largest difference among its comparisons, or else the previous
+    /// comparison's difference.
     fn fill_differences(&mut self, events: &[EventRecord]) {
         let rounds: Vec<&ReplicaComparison> = convergence::rounds(events).collect();
         if rounds.is_empty() {
@@ -216,7 +220,7 @@ impl Timeline {
             columns.map(|column| difference_in(&rounds, self.window_of(column))).collect();
     }
 
-    /// Returns the columns of a fault; `None` if it was not active within the timeline.
+    /// Returns the columns that a fault spans, or `None` if it was not active within the timeline.
     fn span(&self, fault: &FaultRecord) -> Option<Span> {
         let from = fault.began()?;
         let last_column = self.columns.len().checked_sub(1)?;
@@ -234,16 +238,16 @@ impl Timeline {
     }
 }
 
-/// Returns the shortest round length with which `columns_max` columns cover `window`.
+/// Returns the shortest round length that lets `columns_max` columns cover `window`.
 fn column_length(window: Window, columns_max: usize) -> Micros {
     let length = window.length().0;
     let round = LENGTHS.into_iter().find(|column| length.div_ceil(*column) <= columns_max as u64);
-    // Beyond the longest round length the columns are as long as they have to be.
+    // If even the longest round length is too short, make the columns as long as necessary.
     Micros(round.unwrap_or(length.div_ceil(columns_max as u64)))
 }
 
-/// Returns the largest difference among the `rounds` that began in `window`. If none did, the last one
-/// before it counts for [`COMPARISON_LASTS`].
+/// Returns the largest difference among the `rounds` that started in `window`. If none did, we use
+/// the previous round, for up to [`COMPARISON_LASTS`].
 fn difference_in(rounds: &[&ReplicaComparison], window: Window) -> Difference {
     let first = rounds.partition_point(|round| round.began < window.from);
     let end = rounds.partition_point(|round| round.began < window.to);

@@ -1,4 +1,4 @@
-//! Variations of a recorded run of the user's own workload, which passes under a partition.
+//! Tests variations on a recorded run where the user's own workload passes under a partition.
 
 use splitbrain_history::Micros;
 use splitbrain_record::{CommandKind, Execution, FaultRecord, SuitePlan, SuiteRecord};
@@ -73,7 +73,8 @@ fn a_stuck_driver_leaves_the_decision_to_an_eventually_command() {
 
 #[test]
 fn commands_that_tested_nothing_do_not_pass() {
-    // Judges the case with only the requests at those times, relative to its fault, that `keeps` accepts.
+    // Judges the case with only some requests: `keeps` selects them by their time relative to the
+    // fault.
     let decide = |keeps: fn(Micros, &FaultRecord) -> bool| {
         let (mut events, history) = load_case(CASE, &[]);
         let fault = evaluate(&events, &history).unwrap().record.faults.remove(0);

@@ -16,7 +16,7 @@ use splitbrain_record::{Event, ExecutionEnd, json};
 
 use super::*;
 
-/// A replacement in `events.jsonl`.
+/// A text replacement to apply to `events.jsonl`.
 type Edit = (&'static str, &'static str);
 
 const CANARY_OF_LOSS: Edit = (r#""expectation":"pass""#, r#""expectation":{"fail":"lost-write"}"#);
@@ -50,7 +50,7 @@ fn load_case(case: &str, edits: &[Edit]) -> (Vec<EventRecord>, History) {
     )
 }
 
-/// Judges a case after applying `edits`, and with `added` events before the last one.
+/// Judges a case after applying `edits`, and inserting the `added` events before the last event.
 fn judge_case(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
     let (mut events, history) = load_case(case, edits);
     for event in added {
@@ -285,7 +285,8 @@ const INVARIANTS: Edit = (
     r#""invariants":["election-safety","monotonic-epoch","monotonic-commit"],"has_backup""#,
 );
 
-/// Returns the broken gates of the case `pass` with more events, which are a microsecond apart.
+/// Returns the broken gates in the `pass` case, after appending the `added` events a microsecond
+/// apart.
 fn broken_invariants(edits: &[Edit], added: &[&str]) -> Vec<String> {
     let (mut events, history) = load_case("pass", edits);
     for event in added {
@@ -363,7 +364,7 @@ fn a_canary_whose_check_held_fails_only_with_enough_evidence() {
 
 #[test]
 fn a_group_must_serve_only_the_keys_that_it_owns() {
-    // If g1 owns the key of the dead group, its other key shows that it serves.
+    // If we move the dead group's key to g1, then g1's other key shows that it is serving.
     let moved = (r#""key":"r2","group":"g3""#, r#""key":"r2","group":"g1""#);
     assert_eq!(judge_case("dead-group", &[moved], &[]).result, RunResult::Pass);
 }
@@ -466,7 +467,7 @@ fn only_what_precedes_the_failure_of_an_instrument_counts_against_the_store() {
     assert_eq!(judge_case("pass", &[], &[early]).result, RunResult::Pass);
 }
 
-/// Reads one of the summaries that the tests of the reports generate.
+/// Reads one of the summaries that the report tests generate.
 pub(crate) fn sample_suite(name: &str) -> splitbrain_record::SuiteRecord {
     let path = format!("{}/../samples/summary-{name}.json", env!("CARGO_MANIFEST_DIR"));
     splitbrain_record::json::read_suite(std::fs::File::open(path).unwrap()).unwrap()

@@ -1,4 +1,4 @@
-//! Properties of the judge, over every run in `tests/runs/`: doubt never produces a pass.
+//! Property tests over every run in `tests/runs/`: adding doubt never makes a run pass.
 
 use rand::{Rng, RngExt};
 use splitbrain_history::operation::{self, NodeId, Reason};
@@ -28,7 +28,8 @@ impl Run {
         self.events.insert(index, EventRecord { us: Micros(us), event });
     }
 
-    /// Returns the start and the end of a random part of the load, which often extends to one of its ends.
+    /// Returns the start and end of a random period within the load. It often extends to the load's
+    /// start or end.
     fn part_of_load(&self, random: &mut dyn Rng) -> (u64, u64) {
         let RunRecord { load_began, load, .. } = self.original;
         let mut draw = || {
@@ -47,7 +48,7 @@ impl Run {
     }
 }
 
-/// Asserts that no run that did not pass does so after a random `change`.
+/// Asserts that a random `change` never turns a non-passing run into a pass.
 fn never_passes(change: impl Fn(&mut Run, &mut dyn Rng)) {
     let mut tested = 0;
     for name in case_names() {
@@ -118,7 +119,7 @@ fn removing_evidence_never_produces_a_pass() {
     });
 }
 
-/// Returns whether an event is an observation that a pass needs, and not only the record of a failure.
+/// Returns whether an event is evidence that a pass needs, rather than just a failure report.
 fn is_evidence(event: &Event) -> bool {
     matches!(
         event,

@@ -1,4 +1,5 @@
-//! The result of a suite: the same for every subcommand, and never a pass on part of the evidence.
+//! Tests that a suite's result is the same for every subcommand, and never a pass on partial
+//! evidence.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ fn suite(plan: SuitePlan, runs: Vec<RunRecord>) -> SuiteRecord {
     SuiteRecord { plan, runs, ..sample_suite("release-gate") }
 }
 
-/// Returns a search that has discarded runs with these results, and has one goal for each list of them.
+/// Returns a search with one goal per list. Each goal has discarded runs with the listed results.
 fn search(goals: &[&[RunResult]]) -> SuiteRecord {
     let mut search = suite(SuitePlan::default(), Vec::new());
     for (number, results) in (1..).zip(goals) {
@@ -79,7 +80,7 @@ fn a_single_run_answers_for_the_assertions_that_its_suite_requires() {
     assert_eq!(result(Fail, true), Pass);
 }
 
-/// Draws the tests of a suite from the recorded cases. A few of them never started.
+/// Draws a suite's tests from the recorded cases. A few of them never started.
 fn draw_tests(cases: &[RunRecord], random: &mut Stream) -> Vec<(String, Option<RunRecord>)> {
     let passing = Vec::from_iter(cases.iter().filter(|run| run.result == Pass).cloned());
     let required = BTreeSet::from_iter(random.random_bool(0.5).then(|| REQUIRED.to_string()));

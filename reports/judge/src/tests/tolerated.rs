@@ -1,10 +1,10 @@
-//! Known bugs and damaged nodes: each removes only the observations that match it.
+//! Tests that known bugs and damaged nodes only excuse the observations that match them.
 
 use splitbrain_record::RunResult::{Fail, Pass, Undecided};
 
 use super::*;
 
-/// A crash of n2. The case `crash` has one of n3.
+/// A crash on n2. In the `crash` case, it is n3 that crashes.
 const OTHER_CRASH: &str = r#"{"crash-logged":{"node":"n2","line":"panic: bad snapshot"}}"#;
 const NEVER_SETTLED: &str = r#"{"settling":{"never":{"behind":["n1"],"why":"n1 has no leader"}}}"#;
 

@@ -1,7 +1,9 @@
-//! Generates EDN histories of a correct store under busy clients, for `scripts/bench/checker.sh`.
+//! Generates EDN histories for `scripts/bench/checker.sh`, by simulating a correct store with busy
+//! clients.
 //!
-//! Every operation takes effect between its two events. Some writes are never answered, and half of
-//! those never take effect. One read can be altered to make the history invalid.
+//! Every operation takes effect between its invocation and its completion. Some writes get no
+//! response, and half of those never take effect. To benchmark a failing check, we can corrupt one
+//! read, which makes the history invalid.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -12,7 +14,7 @@ use clap::{Args, ValueEnum};
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-/// The parameters of a generated history.
+/// What kind of history to generate.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Parameters {
     kind: Kind,
@@ -20,13 +22,13 @@ pub(crate) struct Parameters {
     ops: u64,
     #[arg(long, default_value_t = 10)]
     clients: u64,
-    /// The percentage of writes that are never answered.
+    /// The percentage of writes that get no response.
     #[arg(long, default_value_t = 0.0)]
     unanswered: f64,
-    /// The random seed. It also changes the names of the keys.
+    /// The random seed. It also changes the key names.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Alter one read in the last tenth.
+    /// Corrupt one read in the history's last tenth.
     #[arg(long)]
     altered: bool,
 }
@@ -35,7 +37,7 @@ pub(crate) struct Parameters {
 enum Kind {
     /// One register; each value is written once.
     Register,
-    /// One register of five values, with compare-and-sets.
+    /// One register with five possible values, and compare-and-set operations.
     Cas,
     /// Transfers between eight accounts.
     Bank,
@@ -43,11 +45,11 @@ enum Kind {
     Append,
     /// Transactions that write registers and read them.
     Wr,
-    /// One counter; each increment is by one.
+    /// One counter, incremented by one at a time.
     Counter,
 }
 
-/// Writes after which a transaction key is replaced by a new one.
+/// How many writes a transaction key gets before we replace it with a new key.
 const WRITES_OF_KEY: i64 = 32;
 /// How many keys transactions use at a time.
 const KEYS: usize = 10;
@@ -62,7 +64,7 @@ enum Ask {
     Transfer(usize, usize, i64),
 }
 
-/// A step of a transaction: a key, and the value that is written there.
+/// A transaction step: a key, and the value to write, or `None` for a read.
 type Step = (u64, Option<i64>);
 
 /// An operation in progress.
@@ -71,12 +73,12 @@ struct Open {
     function: &'static str,
     ask: Ask,
     steps: Vec<Step>,
-    /// The type and the value of its completion.
+    /// The completion event's type and value.
     answer: Option<(&'static str, String)>,
     is_answered: bool,
 }
 
-/// The state of the simulated store.
+/// The simulated store's state.
 #[derive(Default)]
 struct Store {
     value: Option<i64>,
@@ -89,7 +91,7 @@ struct Writer<W> {
     parameters: Parameters,
     random: Xoshiro256PlusPlus,
     store: Store,
-    /// The keys that transactions use, with the number of writes.
+    /// The keys that transactions currently use, each with its write count.
     keys: Vec<(u64, i64)>,
     next: i64,
     is_due: bool,
@@ -97,7 +99,7 @@ struct Writer<W> {
     out: W,
 }
 
-/// Writes a history.
+/// Generates a history and writes it to `out`.
 pub(crate) fn write(parameters: Parameters, out: impl Write) -> io::Result<()> {
     let mut writer = Writer {
         parameters,
@@ -109,7 +111,8 @@ pub(crate) fn write(parameters: Parameters, out: impl Write) -> io::Result<()> {
         index: 0,
         out,
     };
-    // Times, clients, and whether the operation begins, takes effect or ends.
+    // Each entry is (time, client, phase). Phase 0 invokes an operation, 1 applies it, and 2
+    // completes it.
     let mut queue: BinaryHeap<Reverse<(u64, u64, u8)>> = BinaryHeap::new();
     queue.extend((0..parameters.clients).map(|client| Reverse((client * 997, client, 0))));
     let mut processes: Vec<u64> = (0..parameters.clients).collect();
@@ -128,7 +131,8 @@ pub(crate) fn write(parameters: Parameters, out: impl Write) -> io::Result<()> {
             (_, slot) => {
                 let Some(done) = slot.take() else { continue };
                 writer.complete(&done, time)?;
-                // The client continues as a new process, because the old one is still waiting.
+                // Without a response, the old process waits forever, so the client continues as a
+                // new process.
                 processes[at] += if done.is_answered { 0 } else { parameters.clients };
             }
         }
@@ -186,7 +190,7 @@ impl<W: Write> Writer<W> {
         Ok(open)
     }
 
-    /// Formats the value of an invocation.
+    /// Formats an invocation's `:value`.
     fn asked(&self, open: &Open) -> String {
         match open.ask {
             _ if open.function == "txn" => self.steps(&open.steps, |_, _| "nil".to_string()),
@@ -200,13 +204,13 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    /// Formats the steps of a transaction, with the result of each read.
+    /// Formats a transaction's steps. `seen` supplies each read's result.
     fn steps(&self, steps: &[Step], mut seen: impl FnMut(usize, u64) -> String) -> String {
         let name = if self.parameters.kind == Kind::Wr { "w" } else { "append" };
         let mut text = String::from("[");
         for (index, (key, value)) in steps.iter().enumerate() {
             let space = if index == 0 { "" } else { " " };
-            // The names of keys are in another order for each seed.
+            // Permute the key names, so that they sort differently for each seed.
             let shown = key ^ (self.parameters.seed & 0xff);
             let _ = match value {
                 Some(value) => write!(text, "{space}[:{name} {shown} {value}]"),
@@ -217,7 +221,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn effect(&mut self, open: &mut Open) {
-        // Half of the unanswered operations never take effect.
+        // Half of the operations without a response never take effect.
         if !open.is_answered && self.below(2) == 0 {
             return;
         }
@@ -259,8 +263,7 @@ impl<W: Write> Writer<W> {
             }
             (Kind::Counter, Ask::Read) if is_altered => (store.total / 2).to_string(),
             (Kind::Counter, Ask::Read) => store.total.to_string(),
-            // The altered value is long overwritten in a register, and was never written with
-            // `Cas`.
+            // For `Register`, 1 was overwritten long ago. For `Cas`, 7 was never written.
             (Kind::Register, Ask::Read) if is_altered => "1".to_string(),
             (_, Ask::Read) if is_altered => "7".to_string(),
             (_, Ask::Read) => store.value.map_or("nil".to_string(), |value| value.to_string()),

@@ -1,9 +1,9 @@
-//! Generates in-memory histories of a correct register under many busy clients.
+//! Generates in-memory histories by simulating a correct register with many busy clients.
 //!
 //! Every operation takes effect between its invocation and its completion, so the history is
-//! linearizable. Half of the operations read, a tenth compare-and-set the value that their client
-//! read last, and the rest write. Some writes are never answered; half of those never take effect,
-//! and the others do so at any time.
+//! linearizable. Half of the operations are reads, a tenth are compare-and-sets that expect the
+//! value their client last read, and the rest are writes. Some writes get no response. Half of
+//! those never take effect, and the other half may do so at any time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -14,7 +14,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
 use splitbrain_history::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value};
 
-/// The parameters of a generated history.
+/// What kind of history to generate.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Parameters {
     /// The number of operations.
@@ -23,7 +23,7 @@ pub(crate) struct Parameters {
     /// The number of concurrent clients.
     #[arg(long, default_value_t = 20)]
     pub(crate) clients: u32,
-    /// The percentage of writes that are never answered.
+    /// The percentage of writes that get no response.
     #[arg(long, default_value_t = 1.0)]
     pub(crate) indeterminate: f64,
     /// Make one read in the last tenth return a stale value.
@@ -38,7 +38,7 @@ enum SimulationEvent {
     Return(u32),
 }
 
-/// The minimum latency of an operation, and the mean of its additional latency, in microseconds.
+/// An operation takes `SHORTEST` microseconds, plus a random delay that averages `BEYOND`.
 const SHORTEST: f64 = 200.0;
 const BEYOND: f64 = 1000.0;
 
@@ -55,7 +55,8 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
     // The value that each client read last.
     let mut last_read: Vec<Option<Value>> = vec![None; parameters.clients as usize];
     let (mut seq, mut started, mut client_count) = (0, 0, parameters.clients);
-    // The client number of each busy client, which changes after an unanswered operation.
+    // Each client's current number. A client gets a new number after an operation without a
+    // response.
     let mut number: Vec<u32> = (0..parameters.clients).collect();
     let mut is_stale_due = parameters.stale;
     for client in 0..parameters.clients {
@@ -119,7 +120,7 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                     }
                 } else {
                     open[slot as usize] = Some(Operation {
-                        // The real outcome is set when it takes effect.
+                        // A placeholder. We set the real outcome when the operation takes effect.
                         outcome: Outcome::Ok(Reply::Written),
                         ..operation
                     });

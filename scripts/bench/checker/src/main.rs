@@ -1,5 +1,8 @@
-//! Benchmarks of the checkers. Each command prints one line of numbers, which
-//! `scripts/bench/checker.sh` compares with its limits.
+//! Checker benchmarks. Each command prints one line of numbers, which `scripts/bench/checker.sh`
+//! compares with its limits.
+//!
+//! For example, `memory` generates a register history, checks it several times, and prints the best
+//! rate. If a change makes the checker slower than the script allows, the benchmark fails.
 
 mod events;
 mod generate;
@@ -44,8 +47,8 @@ enum Cli {
         #[command(flatten)]
         parameters: Parameters,
     },
-    /// Checks a JSON lines file. Prints the best milliseconds for that and for a bare typed parse,
-    /// and their ratio.
+    /// Checks a JSON lines file. Prints the best time in milliseconds for the check and for parsing
+    /// alone, and their ratio.
     File {
         #[command(flatten)]
         parameters: Parameters,
@@ -54,7 +57,7 @@ enum Cli {
         #[arg(long, default_value_t = 5)]
         rounds: u32,
     },
-    /// Runs all checkers on the history of a workload, in memory. Prints CPU seconds and the verdict.
+    /// Runs all checkers on a workload's history, in memory. Prints CPU seconds and the verdict.
     Workload {
         /// The workload as JSON, such as `{"siblings":{}}`.
         spec: String,
@@ -67,7 +70,7 @@ enum Cli {
     Porcupine {
         #[command(flatten)]
         parameters: Parameters,
-        /// Seconds after which it is stopped.
+        /// The port's time limit, in seconds.
         #[arg(long, default_value_t = 20)]
         limit: u64,
     },
@@ -88,12 +91,12 @@ enum Cli {
     /// parsing, and the verdict.
     PorcupineFile {
         path: PathBuf,
-        /// Seconds after which it is stopped.
+        /// The port's time limit, in seconds.
         #[arg(long, default_value_t = 20)]
         limit: u64,
     },
-    /// Checks recorded histories, best of three each. Prints their number, and the total and
-    /// longest milliseconds.
+    /// Checks recorded histories, best of three each. Prints how many there are, and the total and
+    /// longest time in milliseconds.
     Corpus {
         /// Files or directories of files.
         paths: Vec<PathBuf>,
@@ -156,14 +159,14 @@ fn stream(parameters: Parameters) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the user and system CPU time of this thread.
+/// Returns this thread's CPU time, both user and system.
 fn on_core() -> anyhow::Result<Duration> {
     let text = fs::read_to_string("/proc/thread-self/schedstat")?;
     let first = text.split_whitespace().next().context("an empty schedstat")?;
     Ok(Duration::from_nanos(first.parse()?))
 }
 
-/// Returns the peak resident memory of this process.
+/// Returns this process's peak resident memory.
 fn peak_mb() -> anyhow::Result<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -255,7 +258,8 @@ fn file_by_porcupine(path: &Path, limit: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Judges a history. A violation in a map of strings is not explained, which other tools do not do either.
+/// Checks a history. For a key-value model, we don't explain a violation, since the tools that we
+/// compare with don't either.
 fn decide(history: &ParsedHistory) {
     let budget = Budget::default();
     match history {

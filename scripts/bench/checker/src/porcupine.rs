@@ -1,4 +1,4 @@
-//! The same histories, judged by a port of Porcupine to Rust.
+//! Checks our histories with a Rust port of Porcupine, for comparison.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use splitbrain_history::History;
 use splitbrain_history::operation::{Op, Outcome, Reply, Value};
 
-/// A register that is absent at first.
+/// A register that starts out empty.
 #[derive(Clone)]
 struct Register;
 
@@ -42,8 +42,8 @@ impl Model for Register {
     }
 }
 
-/// Checks a history within a time limit. As Porcupine's authors recommend, unanswered operations
-/// complete at the end of time.
+/// Checks a history within a time limit. As Porcupine's authors recommend, operations without a
+/// response complete at the end of time.
 pub(crate) fn judge(history: &History, limit: Duration) -> &'static str {
     let operations: Vec<Operation<Register>> = history
         .operations

@@ -1,5 +1,6 @@
-//! Generates the history of a workload without one order, `siblings` or `counter: { sums: false }`,
-//! on a correct store. The operations of 20 clients overlap, and 1 % get no answer.
+//! Generates histories for the workloads that have no total order, `siblings` and `counter: { sums:
+//! false }`, by simulating a correct store. There are 20 concurrent clients, and 1 % of their
+//! operations get no response.
 
 use std::collections::{BTreeSet, HashMap};
 

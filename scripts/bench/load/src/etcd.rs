@@ -1,6 +1,8 @@
-//! etcd's gRPC, its best interface: HTTP/2 frames around two small protobuf messages, encoded by
-//! hand (etcdserverpb `PutRequest` and `RangeRequest`: field 1 is the key, field 2 of a put the
-//! value; a range is linearizable unless it says otherwise).
+//! A client for etcd's gRPC API, which is its fastest interface.
+//!
+//! We only need two small protobuf messages, etcdserverpb's `PutRequest` and `RangeRequest`, so we
+//! encode them by hand and send them over HTTP/2. Field 1 is the key, and a put's field 2 is the
+//! value. Range requests are linearizable by default.
 
 use std::net::SocketAddr;
 

@@ -1,8 +1,10 @@
-//! One failover trial: signals the leader and measures the time until the next acknowledged write.
+//! Runs one failover trial: signals the leader, and measures the time until the next acknowledged
+//! write.
 //!
-//! Each survivor has a client that writes in a loop. The clock starts before the signal is sent.
-//! Clients begin only when the kernel shows the victim stopped or dead, so that no answer can come
-//! from the victim. The first acknowledgement ends the trial. The output is:
+//! We start the clock just before we send the signal. Once the kernel shows the victim as stopped
+//! or dead, so that it can't respond anymore, one client per survivor starts to write in a loop.
+//! The first acknowledgement ends the trial. For example, if we kill n1 and n3 acknowledges a write
+//! 180 ms later, the result is 180 ms. The output is:
 //!
 //! ```text
 //! milliseconds, load of other programs in percent of the machine
@@ -25,35 +27,36 @@ use crate::{foreign, store};
 /// The pause after a rejected write.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// The client timeout. A survivor may be waiting for the victim to answer a forwarded write, so
-/// clients retry sooner than any failover target.
+/// The client timeout. A survivor may forward a write to the victim and wait in vain, so we keep
+/// this shorter than any failover time that we aim for.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// The time after which the failover counts as failed.
+/// How long we wait for a failover before we give up.
 const AT_MOST: Duration = Duration::from_secs(30);
 
-/// How long background load is measured before the signal. A failover alone is too short for that.
+/// How long we measure background load before sending the signal. The failover itself is too short
+/// to give a useful sample.
 const WATCH: Duration = Duration::from_millis(700);
 
 #[derive(Args)]
 pub struct Trial {
-    /// The process of the leader
+    /// The leader's PID
     #[arg(long)]
     victim: u32,
     /// The signal to send
     #[arg(long)]
     signal: FailoverSignal,
-    /// The client address of a survivor; once for each
+    /// A survivor's client address; repeat for each survivor
     #[arg(long = "survivor", required = true)]
     survivors: Vec<SocketAddr>,
-    /// The PID of a survivor, whose CPU time is not background load; once for each
+    /// A survivor's PID, to exclude it from background load; repeat for each survivor
     #[arg(long = "pid")]
     pids: Vec<u32>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum FailoverSignal {
-    /// SIGKILL: the kernel closes its connections.
+    /// SIGKILL: the kernel closes the leader's connections.
     Kill,
     /// SIGSTOP: the other nodes can detect it only by a timeout.
     Stop,
@@ -85,7 +88,7 @@ pub async fn run(trial: Trial) -> Result<()> {
         let sender = sender.clone();
         tokio::task::spawn_local(async move {
             write_until_acknowledged(address, connection).await;
-            // Only the first one is of interest.
+            // Only the first acknowledgement matters.
             let _ = sender.try_send(Instant::now());
         });
     }
@@ -97,7 +100,7 @@ pub async fn run(trial: Trial) -> Result<()> {
     Ok(())
 }
 
-/// Sends the signal and waits until the kernel shows its effect.
+/// Sends the signal, and waits until the kernel shows the process as dead or stopped.
 fn strike(victim: u32, strike: FailoverSignal) -> Result<()> {
     let (signal, states) = match strike {
         FailoverSignal::Kill => (Signal::SIGKILL, "ZX"),
@@ -117,7 +120,7 @@ fn strike(victim: u32, strike: FailoverSignal) -> Result<()> {
     }
 }
 
-/// Returns the state letter of proc_pid_stat(5); `None` if the process does not exist.
+/// Returns a process's state letter (see proc_pid_stat(5)), or `None` if it doesn't exist.
 fn state(pid: u32) -> Option<char> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.rsplit_once(')')?.1.trim_start().chars().next()
@@ -137,7 +140,7 @@ async fn write_until_acknowledged(address: SocketAddr, connection: Connection) {
         if let Ok(Ok(())) = timeout(PATIENCE, attempt).await {
             return;
         }
-        // Drop the connection too, because a late answer may still arrive.
+        // Drop the connection too, because a late response may still arrive on it.
         sleep(PAUSE).await;
     }
 }

@@ -1,5 +1,8 @@
-//! Measures the CPU load of other programs, from `/proc`, so that disturbed measurements can be
-//! discarded.
+//! Measures how much CPU other programs use, so that we can discard measurements taken on a busy
+//! machine. The numbers come from `/proc`.
+//!
+//! For example, if all cores together ran for 1,000 ticks, 600 of them busy, and our processes used
+//! 550, the background load is 5 %.
 
 use std::fs;
 
@@ -12,11 +15,11 @@ pub struct Sample {
     total: u64,
     /// The ticks that were not idle.
     busy: u64,
-    /// The ticks used by the processes of the benchmark.
+    /// The ticks used by the benchmark's own processes.
     ours: u64,
 }
 
-/// Samples the CPU time of the machine and of the given processes.
+/// Samples the CPU time used by the whole machine and by the given processes.
 pub fn sample(pids: &[u32]) -> Result<Sample> {
     let stat = fs::read_to_string("/proc/stat").context("cannot read /proc/stat")?;
     let first = stat.lines().next().unwrap_or_default();
@@ -30,21 +33,22 @@ pub fn sample(pids: &[u32]) -> Result<Sample> {
     Ok(Sample { total, busy, ours })
 }
 
-/// Returns the user and system time of a process; `None` if it has exited.
+/// Returns a process's user and system time, or `None` if it has exited.
 fn process(pid: u32) -> Option<u64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name may hold spaces; it ends with the last parenthesis.
+    // The process name may contain spaces, so skip to its closing parenthesis.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     Some(fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?)
 }
 
 impl Sample {
-    /// Returns the load of other programs since an earlier sample, in percent of all cores.
+    /// Returns the background load since an earlier sample, in percent of all cores.
     pub fn since(self, before: Sample) -> f64 {
         self.load_since(before).percent()
     }
 
-    /// Returns that load in a form that can be summed over intervals.
+    /// Returns the background load since an earlier sample, in a form that can be summed over
+    /// intervals.
     pub fn load_since(self, before: Sample) -> Load {
         let busy = self.busy - before.busy;
         let others = busy.saturating_sub(self.ours.saturating_sub(before.ours));
@@ -52,12 +56,13 @@ impl Sample {
     }
 }
 
-/// The load of other programs over some time. Interrupts count as theirs, although some are ours.
+/// The CPU load that other programs caused during an interval. This includes all interrupts,
+/// although some are ours.
 #[derive(Clone, Copy)]
 pub struct Load {
     /// The clock ticks that other programs used.
     others: u64,
-    /// All clock ticks of the interval.
+    /// The interval's total clock ticks.
     total: u64,
 }
 

@@ -1,4 +1,4 @@
-//! A client of etcd's JSON gateway. The gateway is slower than gRPC, but resembles the built-in
+//! A client for etcd's JSON gateway. The gateway is slower than gRPC, but resembles the built-in
 //! store's API.
 
 use anyhow::Result;

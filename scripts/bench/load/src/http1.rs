@@ -6,7 +6,7 @@ use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// One kept-alive connection.
+/// A keep-alive connection.
 pub struct Connection {
     stream: TcpStream,
     buffer: Vec<u8>,
@@ -40,7 +40,7 @@ impl Connection {
     }
 }
 
-/// Returns the length of the response, once its header has arrived.
+/// Returns the response's length, once its header has arrived.
 fn answer_end(bytes: &[u8]) -> Result<Option<usize>> {
     const NAME: &str = "content-length: ";
     let Some(head) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else { return Ok(None) };

@@ -1,8 +1,9 @@
-//! The load generator of the benchmarks. `load` measures throughput and latency, and [`failover`]
+//! The benchmarks' load generator. `load` measures throughput and latency, and [`failover`]
 //! measures one failover.
 //!
-//! Each client has its own connection and one request in flight. Any error ends the run, so that
-//! errors are not counted as throughput. `load` prints:
+//! Each client has its own connection and one request in flight. For example, 64 clients that each
+//! wait 2 ms for a response make 32,000 requests per second. Any error ends the run, so that errors
+//! can't count as throughput. `load` prints:
 //!
 //! ```text
 //! requests per second, p50 ms, p99 ms, load of other programs in percent of the machine
@@ -25,10 +26,11 @@ use clap::{Args, Parser, ValueEnum};
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
 
-/// How many keys clients write and read; all of them exist before anything is measured.
+/// How many keys the clients write and read. A read benchmark writes all of them before it starts
+/// to measure.
 const KEYS: u64 = 10_000;
 
-/// Bytes of a value.
+/// The size of each value, in bytes.
 const VALUE_BYTES: usize = 256;
 
 /// Measurements for the benchmarks in `scripts/`.
@@ -45,13 +47,13 @@ struct Arguments {
     /// The store and its protocol
     #[arg(long)]
     target: Target,
-    /// The client address of the leader; with more, clients are spread over all of them in turn
+    /// The leader's client address; given several addresses, clients are assigned round-robin
     #[arg(long = "address", required = true)]
     addresses: Vec<SocketAddr>,
     /// The operation to send
     #[arg(long)]
     operation: Operation,
-    /// How many clients, each with a connection
+    /// The number of clients, each with its own connection
     #[arg(long)]
     clients: u64,
     /// Perform this many writes, cycling through the keys, instead of measuring; prints nothing
@@ -63,18 +65,18 @@ struct Arguments {
     /// Seconds of measurement
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// Processes that belong to the measurement, besides this one
+    /// Other processes to exclude from background load
     #[arg(long = "pid")]
     pids: Vec<u32>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Target {
-    /// The built-in store, by HTTP/JSON.
+    /// The built-in store, via HTTP/JSON.
     Store,
-    /// etcd, by gRPC.
+    /// etcd, via gRPC.
     Etcd,
-    /// etcd, by its JSON gateway.
+    /// etcd, via its JSON gateway.
     EtcdJson,
 }
 
@@ -83,13 +85,13 @@ enum Target {
 enum Operation {
     /// A write of 256 bytes to one of 10 000 keys.
     Put,
-    /// A linearizable read of one of them.
+    /// A linearizable read of one key.
     Get,
-    /// A read of the node's local state; for the built-in store only.
+    /// A read from the node's local state; for the built-in store only.
     GetLocal,
-    /// A transaction that writes one of the keys and its neighbor; for the built-in store only.
+    /// A transaction that writes a key and its neighbor; for the built-in store only.
     TransactNear,
-    /// The same with a second key that begins with `t` instead of `k`.
+    /// A transaction that writes two distant keys, `KEY` and `tKEY`; for the built-in store only.
     TransactFar,
 }
 
@@ -156,7 +158,7 @@ async fn run(arguments: Arguments) -> Result<()> {
     }
     let begin = Instant::now() + Duration::from_secs_f64(warm);
     let end = begin + Duration::from_secs_f64(seconds);
-    // Microseconds, from 1 to a minute, with three digits.
+    // Latencies in microseconds, from 1 µs to one minute, with three significant digits.
     let latencies = Rc::new(RefCell::new(Histogram::<u64>::new_with_bounds(1, 60_000_000, 3)?));
     let mut tasks = Vec::new();
     for client in 0..clients {

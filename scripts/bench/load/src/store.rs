@@ -1,4 +1,4 @@
-//! The requests of the built-in store's HTTP API.
+//! Requests for the built-in store's HTTP API.
 
 use anyhow::Result;
 

@@ -1,18 +1,20 @@
-//! Finds a few calls that show why a history is not linearizable, for a model that gives no hints.
+//! Finds a few calls that show why a history is not linearizable, for a model that gives us no
+//! hints.
 //!
-//! The search has already proven the violation. Its first impossible answer is the *refused* call. Without
-//! that answer the history has an order, and the excerpt begins in that order just before the last state in
-//! which the answer would have been right:
+//! The search has already proven the violation. We call the first call with an impossible response
+//! the *refused* call. Without that response, the history has a legal order. We follow that order,
+//! and start the excerpt just before the last state in which the response would have been right:
 //!
 //! ```text
 //!   ... write 1, read 1, | write 2, read 2, write 3, read 3, write 4       refused: read 2
-//!                        '- the excerpt begins in the state 1, and shrinks to: write 2, write 4, read 2
+//!                        '- the excerpt starts in state 1, and shrinks to: write 2, write 4, read 2
 //! ```
 //!
-//! No order of the rest explains the refused call, or the whole history would have one. Calls are then
-//! removed while that stays so, and while they lead to the same state (A. Zeller and R. Hildebrandt, "Simplifying and isolating failure-inducing
-//! input", 2002). If too many remain, as between two sums of a counter, the excerpt begins at the last change
-//! of the state instead.
+//! No order of the remaining calls explains the refused call, or else the whole history would have
+//! a legal order. We then remove calls as long as that stays true and the calls still lead to the
+//! same state (A. Zeller and R. Hildebrandt, "Simplifying and isolating failure-inducing input",
+//! 2002). If too many calls remain, as they can between two reads of a counter, we start the
+//! excerpt at the last state change instead.
 
 use rustc_hash::FxHashSet;
 
@@ -22,17 +24,17 @@ use crate::search::{self, Budget, Decision};
 
 type Calls<M> = [Call<<M as NondeterministicModel>::Input, <M as NondeterministicModel>::Output>];
 
-/// The number of calls in all attempts to shrink an excerpt: about a second of work.
+/// Limits shrinking: the total number of calls over all attempts. This is about a second of work.
 const EFFORT_MAX: usize = 500_000;
 
-/// The number of calls above which an excerpt begins later.
+/// If an excerpt has more calls than this, we start it later.
 const CALLS_MAX: usize = 10;
 
-/// Calls that have no order from a state.
+/// A few calls that have no legal order when run from a given state.
 pub(super) struct Excerpt<S> {
-    /// The state before them; `None` for the initial state.
+    /// The state before the excerpt's calls; `None` for the initial state.
     pub(super) start: Option<Vec<S>>,
-    /// Their indices, sorted.
+    /// The calls' indices, sorted.
     pub(super) calls: Vec<usize>,
     pub(super) refused: usize,
     /// The state when the refused call begins, if an order is known.
@@ -40,8 +42,8 @@ pub(super) struct Excerpt<S> {
 }
 
 impl<S: Clone + PartialEq> Excerpt<S> {
-    /// Finds an excerpt of calls in which the search could not get past `stuck`. If the budget does not
-    /// suffice for that, the excerpt has only that call.
+    /// Finds an excerpt of a history in which the search could not get past the call `stuck`. If
+    /// the budget runs out, the excerpt contains only `stuck`.
     pub(super) fn find<M: NondeterministicModel<State = S>>(
         model: &StateSets<'_, M>,
         calls: &Calls<M>,
@@ -54,12 +56,13 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         }
     }
 
-    /// Finds the first answer that no order explains, the *refused* call, and a few calls that show
-    /// why. `stuck` is the call at which the check failed. Returns `None` if one of the searches gives
+    /// Finds the *refused* call (the first whose response no order explains), and a few calls that
+    /// show why. `stuck` is the call at which the check failed. Returns `None` if any search gives
     /// up.
     ///
-    /// For example, a read returns 2 after the writes of 1, 2, 3 and 4 have ended. That answer would last
-    /// have been right after the write of 2, so the excerpt begins with that write.
+    /// For example, suppose a read returns 2 after the writes of 1, 2, 3 and 4 have ended. The last
+    /// time that response would have been right was after the write of 2, so the excerpt starts
+    /// with that write.
     fn search<M: NondeterministicModel<State = S>>(
         model: &StateSets<'_, M>,
         calls: &Calls<M>,
@@ -67,17 +70,18 @@ impl<S: Clone + PartialEq> Excerpt<S> {
         budget: Budget<'_>,
     ) -> Option<Self> {
         let refused = first_impossible(model, calls, stuck, budget)?;
-        // Go on with the history as it was when the refused call ended.
+        // From here on, use the history as it was when the refused call ended.
         let calls = truncated::<M>(calls, calls[refused].ended?);
 
-        // Find an order that explains all other answers, by treating the refused call as unanswered.
+        // Find an order that explains all other responses, by pretending that the refused call got
+        // none.
         let mut without_answer = calls.clone();
         without_answer[refused].ended = None;
         let mut order = search::witness(model, &without_answer, budget).ok()?.concat();
         order.retain(|index| *index != refused);
 
-        // Replay that order up to the last call that ended before the refused one began. `states[n]` is
-        // the state after `n` calls.
+        // Replay that order up to the last call that ended before the refused call began.
+        // `states[n]` is the state after `n` calls.
         let precedes_refused =
             |index: &usize| calls[*index].ended.is_some_and(|ended| ended < calls[refused].began);
         let replayed = order.iter().rposition(precedes_refused).map_or(0, |last| last + 1);
@@ -86,7 +90,7 @@ impl<S: Clone + PartialEq> Excerpt<S> {
             states.push(step(model, &states[states.len() - 1], &calls[*index])?);
         }
 
-        // Prefer an excerpt from the last state in which the refused answer would have been right.
+        // Prefer to start at the last state in which the refused response would have been right.
         let legal_order =
             LegalOrder { model, calls: &calls, refused, order: &order, states: &states, budget };
         let allows_answer = |state: &Vec<S>| step(model, state, &calls[refused]).is_some();
@@ -97,26 +101,26 @@ impl<S: Clone + PartialEq> Excerpt<S> {
             }
         }
 
-        // There is no such state, or its excerpt is too long. Use the state in which the refused call
-        // began.
+        // Either there is no such state, or its excerpt is too long. Use the state in which the
+        // refused call began.
         Some(legal_order.excerpt_since(replayed))
     }
 }
 
-/// An order that explains all answers but that of the refused call.
+/// An order that explains every response except the refused call's.
 struct LegalOrder<'a, M: NondeterministicModel> {
     model: &'a StateSets<'a, M>,
     calls: &'a Calls<M>,
     refused: usize,
-    /// The indices of the other calls, in that order.
+    /// The indices of all calls except the refused call, in their legal order.
     order: &'a [usize],
-    /// The state before each position of the order, up to the one at which the refused call begins.
+    /// The state before each position in the order, up to where the refused call begins.
     states: &'a [Vec<M::State>],
     budget: Budget<'a>,
 }
 
 impl<M: NondeterministicModel> LegalOrder<'_, M> {
-    /// Returns a shrunk excerpt that begins with the call that led to the state at `position`.
+    /// Returns a minimized excerpt that starts with the call that led to the state at `position`.
     fn excerpt_since(&self, position: usize) -> Excerpt<M::State> {
         let LegalOrder { calls, refused, order, states, .. } = *self;
         let differs = |state: &Vec<M::State>| *state != states[position];
@@ -163,8 +167,8 @@ fn truncated<M: NondeterministicModel>(
         .collect()
 }
 
-/// Returns the call whose completion makes the history impossible. That is `stuck`, or a later one if the
-/// search has used the answers of calls that were still open.
+/// Returns the call whose completion first makes the history impossible. This is `stuck`, or a
+/// later call if the search relied on responses to calls that were still open.
 fn first_impossible<M: NondeterministicModel>(
     model: &StateSets<'_, M>,
     calls: &Calls<M>,
@@ -185,31 +189,31 @@ fn first_impossible<M: NondeterministicModel>(
     later.get(later.partition_point(is_possible_until)).copied()
 }
 
-/// Removes calls from an excerpt.
+/// Minimizes an excerpt by removing calls.
 struct Shrinker<'a, M: NondeterministicModel> {
     model: &'a StateSets<'a, M>,
     calls: &'a Calls<M>,
     refused: usize,
-    /// The calls that the order has before the refused one begins, and the state after them.
+    /// The calls that are ordered before the refused call begins. `before` is the state after them.
     earlier: FxHashSet<usize>,
     before: &'a Vec<M::State>,
     budget: Budget<'a>,
     effort: usize,
 }
 
-/// How the refused call is treated.
+/// How to treat the refused call in a trial search.
 #[derive(Clone, Copy)]
 enum Refused {
     AsRecorded,
     Unanswered,
-    /// As if it had begun before all others.
+    /// Pretend that the call began before all others.
     Early,
 }
 
 impl<M: NondeterministicModel> Shrinker<'_, M> {
-    /// Removes chunks of decreasing size from the calls beside the refused one.
+    /// Removes chunks of decreasing size from `kept`, the calls other than the refused call.
     fn shrink(&mut self, kept: &mut Vec<usize>) {
-        // A stale answer is one that would have been right earlier.
+        // A response is stale if it would have been right earlier.
         let is_stale = self.decide(kept, Refused::Early) == Decision::Possible;
         let mut size = kept.len();
 
@@ -232,8 +236,9 @@ impl<M: NondeterministicModel> Shrinker<'_, M> {
         }
     }
 
-    /// Returns whether the refused call, and only that, makes these calls impossible. A stale answer must stay
-    /// one: without the call that explains it, it would look like a value that was never written.
+    /// Returns whether these calls are impossible with the refused response, but possible without
+    /// it. A stale response must still look stale: if we dropped the call that explains it, it
+    /// would look like a value that was never written.
     fn shows_violation(&mut self, others: &[usize], is_stale: bool) -> bool {
         self.effort += others.len();
         let mut earlier = others.iter().filter(|index| self.earlier.contains(index));

@@ -1,4 +1,9 @@
-//! The interface for tests: a recorder, the specifications that its calls can be checked against, and a report.
+//! The API for other projects' tests: a recorder, specifications to check its calls against, and a
+//! report.
+//!
+//! For example, a test calls `recorder.invoke` before it sends a write, and `ok` when the response
+//! arrives. It then records a read in the same way. If the read misses the write, `check` at the
+//! linearizable level returns a failing report that shows both calls.
 
 mod excerpt;
 mod model;
@@ -24,17 +29,18 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 const TOO_SLOW: &str = "write each value only once, spread the calls over more keys, or use fewer clients; \
                         `check_while` can search for longer";
 
-/// What calls with the inputs `I` and the outputs `O` can be checked against: a [`Level`](crate::Level), a
+/// A specification for calls with input type `I` and output type `O`: a [`Level`](crate::Level), a
 /// [`Model`] or a [`NondeterministicModel`].
 pub trait Specification<I, O> {
     #[doc(hidden)]
     fn judge(&self, recorder: &Recorder<I, O>, budget: Budget<'_>) -> Report;
 }
 
-/// Checks the calls recorded so far. Those that are still open count as unknown.
+/// Checks the calls recorded so far. Calls that are still open count as having an unknown outcome.
 ///
-/// A search that takes more than five seconds ends undecided, with advice; [`check_while`] sets another limit.
-/// A history without an answered call is undecided too.
+/// If the search takes more than five seconds, the result is undecided and the report gives advice;
+/// use [`check_while`] to set a different limit. The result is also undecided if no call got a
+/// response.
 pub fn check<I, O>(specification: &impl Specification<I, O>, recorder: &Recorder<I, O>) -> Report {
     let deadline = Instant::now() + TIME_LIMIT;
     let report = check_while(specification, recorder, || Instant::now() < deadline);
@@ -44,7 +50,8 @@ pub fn check<I, O>(specification: &impl Specification<I, O>, recorder: &Recorder
     report
 }
 
-/// Like [`check`], but searches for as long as `may_continue` returns `true`. It is asked many times a second.
+/// Like [`check`], but searches for as long as `may_continue` returns `true`. The closure is called
+/// many times per second.
 pub fn check_while<I, O>(
     specification: &impl Specification<I, O>,
     recorder: &Recorder<I, O>,

@@ -1,4 +1,8 @@
-//! A user's own model, and its check by the general search.
+//! Lets users define their own model, and checks calls against it with the general search.
+//!
+//! For example, a ticket dispenser's state is the number of tickets taken, and each call must
+//! return the next number. If two calls both return 2, the search finds no legal order, and we
+//! report a few calls that show why.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -51,11 +55,11 @@ use crate::search::{self, Budget, DeadEnd, Decision};
 /// assert_eq!(check(&Tickets, &recorder).verdict(), Verdict::Fail);
 /// ```
 pub trait Model {
-    /// The state of the object.
+    /// The object's state.
     type State: Clone + Eq + Hash + Debug;
-    /// The request of a call.
+    /// A call's request.
     type Input: Clone + Eq + Hash + Debug;
-    /// The response of a call.
+    /// A call's response.
     type Output: Clone + Eq + Hash + Debug;
 
     /// Returns the state before the first call.
@@ -63,8 +67,8 @@ pub trait Model {
 
     /// Returns the state after a call, or `None` if the call cannot have this output in `state`.
     ///
-    /// `output` is `None` if the outcome is unknown. Return the state after the call has taken effect; the
-    /// checker also tries it without.
+    /// `output` is `None` if the outcome is unknown. In that case, return the state as if the call
+    /// took effect; the checker also tries leaving the call out.
     fn step(
         &self,
         state: &Self::State,
@@ -72,8 +76,9 @@ pub trait Model {
         output: Option<&Self::Output>,
     ) -> Option<Self::State>;
 
-    /// Returns the name of the independent part that a call uses, such as its key. Each part is checked by
-    /// itself from [`Model::initial`], which is much faster. Either all calls have a part, or none.
+    /// Returns the name of the independent partition that a call uses, such as its key. Each
+    /// partition is checked separately, starting from [`Model::initial`], which is much faster.
+    /// Either all calls must have a partition, or none.
     fn partition(&self, _input: &Self::Input) -> Option<String> {
         None
     }
@@ -81,14 +86,14 @@ pub trait Model {
 
 /// Like [`Model`], for an object in which a call can lead to one of several states.
 ///
-/// The check keeps all states that are still possible. If no output rules any out, their number can double with
-/// every call, and the check ends undecided.
+/// The check tracks all states that are still possible. If the outputs never rule any out, the
+/// number of states can double with every call, and the check ends undecided.
 pub trait NondeterministicModel {
-    /// The state of the object.
+    /// The object's state.
     type State: Clone + Eq + Hash + Debug;
-    /// The request of a call.
+    /// A call's request.
     type Input: Clone + Eq + Hash + Debug;
-    /// The response of a call.
+    /// A call's response.
     type Output: Clone + Eq + Hash + Debug;
 
     /// Returns the states that are possible before the first call.
@@ -131,22 +136,24 @@ impl<M: Model> NondeterministicModel for M {
     }
 }
 
-/// A user's model as the search needs it. Its state is the set of all possible states (M. Rabin and D. Scott,
-/// "Finite automata and their decision problems", 1959).
+/// Adapts a user's model for the search, which needs a deterministic model. The adapter's state is
+/// the set of all possible states (M. Rabin and D. Scott, "Finite automata and their decision
+/// problems", 1959).
 pub(super) struct StateSets<'m, M: NondeterministicModel> {
     pub(super) model: &'m M,
     pub(super) initial: Vec<M::State>,
     pub(super) limit: &'m SetLimit<'m>,
 }
 
-/// The number of configurations in memory. A user's states are often much larger than the built-in ones.
+/// The most configurations to keep in memory. A user's states are often much larger than our
+/// built-in states.
 const AT_ONCE: usize = 100_000;
 
-/// Charges large sets of states to the budget. The search counts each as one state.
+/// Charges large state sets to the budget, since the search counts each set as a single state.
 pub(super) struct SetLimit<'b> {
     budget: Budget<'b>,
     work: Cell<u64>,
-    /// Once this is set, no call is possible any more, so what a search then returns means nothing.
+    /// Once this is set, every call is rejected, so the search's result is meaningless.
     pub(super) is_exceeded: Cell<bool>,
 }
 
@@ -189,7 +196,8 @@ impl<M: NondeterministicModel> crate::search::model::Model for StateSets<'_, M> 
         let mut next: Self::State =
             states.iter().flat_map(|state| self.model.step(state, input, output)).collect();
 
-        // Equal sets should be equal lists. After a collision they may differ, which only costs time.
+        // Sort so that equal sets become equal lists. A hash collision can break this, but that
+        // only costs time.
         next.sort_by_cached_key(|state| FxBuildHasher.hash_one(state));
         next.dedup();
         (!next.is_empty()).then_some(next)
@@ -204,8 +212,9 @@ type Recorded<M> =
     RecordedCall<<M as NondeterministicModel>::Input, <M as NondeterministicModel>::Output>;
 
 impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
-    /// Checks that the recorded calls are linearizable under this model. Each partition, such as the calls
-    /// on one key, is checked by itself. A violation in one outweighs others that are undecided.
+    /// Checks that the recorded calls are linearizable under this model. Each partition, such as
+    /// the calls on one key, is checked separately. A violation in one partition fails the check
+    /// even if others are undecided.
     fn judge(&self, recorder: &Recorder<M::Input, M::Output>, budget: Budget<'_>) -> Report {
         let mut recorded = recorder.calls();
         // A failed call had no effect, so it needs no place in the order.
@@ -220,7 +229,7 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
             Err(why) => return Report::undecided(why),
         };
 
-        // Keep fewer states in memory than usual, because those of a user's model can be large.
+        // Keep fewer states in memory than usual, because a user's states can be large.
         let budget = budget.limited(AT_ONCE, budget.in_all);
         let mut undecided_reason = None;
         for (name, calls) in &parts {
@@ -238,10 +247,10 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
     }
 }
 
-/// The calls of each partition, by its name.
+/// Each partition's calls, by partition name.
 type Partitions<M> = BTreeMap<Option<String>, Vec<Recorded<M>>>;
 
-/// Groups calls by partition. Fails if only some of them have one.
+/// Groups calls by partition. Fails if some calls have a partition and others don't.
 fn split_by_partition<M: NondeterministicModel>(
     model: &M,
     recorded: Vec<Recorded<M>>,
@@ -267,16 +276,16 @@ enum PartitionResult {
     Violation(Report),
 }
 
-/// Decides whether the calls of one partition are linearizable, and explains a violation. `name` is `None`
-/// if the model has no partitions.
+/// Decides whether one partition's calls are linearizable, and explains any violation. `name` is
+/// `None` if the model has no partitions.
 fn judge_partition<M: NondeterministicModel>(
     model: &M,
     name: Option<&str>,
     recorded: &[Recorded<M>],
     budget: Budget<'_>,
 ) -> PartitionResult {
-    // A call may have several next states, so the search works on sets of possible states. Once these
-    // exceed their limit, every call is rejected, and the decision means nothing.
+    // A call may have several next states, so the search works on sets of possible states. Once the
+    // sets exceed their limit, every call is rejected, and the decision is meaningless.
     let calls: Vec<_> = recorded.iter().map(as_call).collect();
     let limit = SetLimit::new(budget);
     let state_sets = StateSets { model, initial: model.initial(), limit: &limit };
@@ -312,9 +321,9 @@ fn as_call<I: Clone, O: Clone>(call: &RecordedCall<I, O>) -> Call<I, O> {
     Call { client, input: call.input.clone(), output, began: call.began, ended: call.ended() }
 }
 
-/// Builds the counterexample for a search that failed at `dead_end`: an excerpt of a few calls, among them
-/// the *refused* one, whose answer no order explains. `calls[n]` is `recorded[n]` in the form of the
-/// search.
+/// Builds the counterexample for a search that failed at `dead_end`: an excerpt of a few calls,
+/// including the *refused* call, whose response no order explains. `calls[n]` is `recorded[n]`
+/// converted for the search.
 fn explain<'m, M: NondeterministicModel>(
     model: &StateSets<'m, M>,
     recorded: &[Recorded<M>],

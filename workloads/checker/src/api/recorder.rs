@@ -1,12 +1,12 @@
-//! Records invocations and completions in one order.
+//! Records all clients' invocations and completions in a single order.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Records calls with inputs of the type `I` and outputs of the type `O`. Clones share one history, and may
-/// be used from any thread or task.
+/// Records calls with input type `I` and output type `O`. Clones share one history, and may be used
+/// from any thread or task.
 ///
-/// Events are numbered in the order in which they are recorded. No clock is read, so calls are ordered even
-/// while simulated time stands still.
+/// Events are numbered in the order they are recorded. The recorder never reads a clock, so calls
+/// are ordered even while simulated time stands still.
 #[derive(Debug)]
 pub struct Recorder<I, O>(Arc<Mutex<Recording<I, O>>>);
 
@@ -16,7 +16,7 @@ struct Recording<I, O> {
     events: u64,
 }
 
-/// One call. Its positions are the numbers of its events, which count from 1.
+/// One call. Its start and end positions are event numbers, which count from 1.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedCall<I, O> {
     pub(super) client: u32,
@@ -34,7 +34,7 @@ pub(super) enum Completion<O> {
 }
 
 impl<I, O> RecordedCall<I, O> {
-    /// Returns the position of the completion; `None` if the outcome is unknown.
+    /// Returns the completion's event number, or `None` if the outcome is unknown.
     pub(super) fn ended(&self) -> Option<u64> {
         match self.completion {
             Completion::Ok(ended, _) | Completion::Fail(ended) => Some(ended),
@@ -49,20 +49,21 @@ impl<I, O> Recorder<I, O> {
         Recorder(Arc::new(Mutex::new(Recording { calls: Vec::new(), events: 0 })))
     }
 
-    /// Records that `client` is about to send a request. Call this before the request is sent, and complete
-    /// the returned guard after the response has arrived.
+    /// Records that `client` is about to send a request. Call this before sending the request, and
+    /// complete the returned guard after the response arrives.
     ///
-    /// The calls of one client form its session. If they overlap, a level that depends on sessions is
-    /// undecided. Do not retry within one call, unless a repetition cannot take effect twice.
+    /// A client's calls form its session. If they overlap, any level that depends on sessions is
+    /// undecided. Do not retry within one call, unless the request cannot take effect twice.
     pub fn invoke(&self, client: u32, input: I) -> Invocation<I, O> {
         self.push(client, input, false)
     }
 
-    /// Like [`Recorder::invoke`], for a read after all writes have ended and the cluster has recovered.
+    /// Like [`Recorder::invoke`], for a read after all writes have ended and the cluster has
+    /// recovered.
     ///
-    /// At every [`Level`](crate::Level), the last such read of each client and key must show all
-    /// writes that were acknowledged before it. Without one, a weak
-    /// level cannot tell a lost write from a late one. For a [`Model`](crate::Model) it is an ordinary call.
+    /// At every [`Level`](crate::Level), the last final read for each client and key must show all
+    /// writes that were acknowledged before it. Without a final read, a weak level cannot tell a
+    /// lost write from a late one. A [`Model`](crate::Model) treats it as an ordinary call.
     pub fn invoke_final(&self, client: u32, input: I) -> Invocation<I, O> {
         self.push(client, input, true)
     }
@@ -77,7 +78,8 @@ impl<I, O> Recorder<I, O> {
         Invocation { recorder: self.clone(), index: recording.calls.len() - 1 }
     }
 
-    /// A panic cannot leave the recording half changed, and the test that panicked may still want a report.
+    /// Ignores poisoning: a panic cannot leave the recording half changed, and the test that
+    /// panicked may still want a report.
     fn lock(&self) -> MutexGuard<'_, Recording<I, O>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,8 +104,8 @@ impl<I, O> Default for Recorder<I, O> {
     }
 }
 
-/// A call that has been invoked. If it is dropped, its outcome is unknown: it may take effect at any later
-/// time, or never. That is right for a timeout, a lost connection and a crashed client.
+/// A call in progress. If it is dropped, its outcome is unknown: the call may take effect at any
+/// later time, or never. Drop it after a timeout, a lost connection or a client crash.
 #[derive(Debug)]
 #[must_use = "dropping it records that the outcome of the call is unknown"]
 pub struct Invocation<I, O> {
@@ -117,7 +119,8 @@ impl<I, O> Invocation<I, O> {
         self.complete(|ended| Completion::Ok(ended, output));
     }
 
-    /// Records that the call did not take effect, and never will. If that is not certain, drop it instead.
+    /// Records that the call did not take effect, and never will. If you aren't sure, drop the
+    /// invocation instead.
     pub fn fail(self) {
         self.complete(Completion::Fail);
     }

@@ -1,4 +1,4 @@
-//! The result of a check, and its text.
+//! A check's result, and how it is printed.
 
 use std::fmt;
 
@@ -20,18 +20,18 @@ pub struct Report {
 #[derive(Clone, Debug)]
 pub(super) struct Counterexample {
     pub(super) kind: AnomalyKind,
-    /// In order of invocation.
+    /// The calls, in invocation order.
     pub(super) calls: Vec<ShownCall>,
     pub(super) sentences: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct ShownCall {
-    /// The numbers of its events: `12-15`.
+    /// The call's start and end event numbers, such as `12-15`.
     events: String,
     client: u32,
     text: String,
-    /// Whether this is the call at which the violation shows.
+    /// Whether this is the call that reveals the violation.
     is_culprit: bool,
 }
 
@@ -69,7 +69,7 @@ impl Report {
         self.verdict
     }
 
-    /// Returns the kind of the violation that the report shows, if there is one.
+    /// Returns the kind of anomaly that the report shows, if any.
     pub fn anomaly(&self) -> Option<AnomalyKind> {
         self.counterexample.as_ref().map(|counterexample| counterexample.kind)
     }
@@ -78,7 +78,7 @@ impl Report {
     ///
     /// # Panics
     ///
-    /// With the text of the report, after a violation and also if the check is undecided.
+    /// Panics with the report's text if there is a violation or the check is undecided.
     #[track_caller]
     pub fn assert_ok(&self) {
         assert!(self.verdict == Verdict::Pass, "{self}");

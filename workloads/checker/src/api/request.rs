@@ -1,4 +1,5 @@
-//! The built-in data types, and their check at a consistency level.
+//! Requests and responses for the built-in data types. We convert the recorded calls to a history,
+//! and check it at a consistency level.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,9 @@ use super::{Recorder, Report, Specification};
 use crate::check::{Options, check};
 use crate::search::Budget;
 
-/// A request on a built-in data type, for a check at a [`Level`]. One history has registers, or lists, or
-/// sets, or counters. Each is named by a key, and is absent, empty or 0 at first.
+/// A request on a built-in data type, to be checked at a [`Level`]. A history uses only one type:
+/// registers, lists, sets or counters. Each object is named by a key, and starts out absent, empty
+/// or 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants document their fields")]
 pub enum Request {
@@ -26,9 +28,9 @@ pub enum Request {
     Read { key: String },
     /// Writes a register. Returns [`Response::Done`].
     Write { key: String, value: i64 },
-    /// Writes a register if it holds `expect`. Returns the value that it held before, as [`Response::Value`].
+    /// Writes a register if it holds `expect`. Returns the previous value, as [`Response::Value`].
     CompareAndSet { key: String, expect: Option<i64>, value: i64 },
-    /// Makes a register absent. Returns [`Response::Done`].
+    /// Deletes a register's value. Returns [`Response::Done`].
     Delete { key: String },
     /// Appends to a list. Returns [`Response::Done`].
     Append { key: String, value: i64 },
@@ -72,15 +74,16 @@ impl Request {
 pub enum Response {
     /// The update took effect.
     Done,
-    /// The value of a register or a counter; `None` if it is absent.
+    /// A register's or counter's value; `None` if it is absent.
     Value(Option<i64>),
     /// The elements of a list or a set.
     Elements(Vec<i64>),
-    /// The response to each step of a transaction that committed.
+    /// The response to each step in a committed transaction.
     Transaction(Vec<Response>),
 }
 
-/// The first client number for calls that leave their session, so that they stand out in a report.
+/// Calls that leave their session get client numbers from here up, so that they stand out in a
+/// report.
 const FIRST_DETACHED: u32 = 1000;
 
 type Recorded = RecordedCall<Request, Response>;
@@ -111,7 +114,7 @@ impl Specification<Request, Response> for Level {
     }
 }
 
-/// Fails if the level needs an order that a recorder does not have.
+/// Fails if the level needs timing or ordering information that the recorder doesn't have.
 fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
     if level.needs_times() {
         return Err(format!("{level} needs times, and a recorder has no clock"));
@@ -152,8 +155,8 @@ fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
     Ok(History { header, operations, complete: true })
 }
 
-/// Gives each call of unknown outcome a client of its own, unless it is the last of its client. It may take
-/// effect after the later calls of its client, so it leaves the session.
+/// Moves each call with an unknown outcome to a new client, unless it is its client's last call.
+/// The call may take effect after its client's later calls, so it can't stay in the session.
 fn detach_unknown_calls(operations: &mut [Operation]) {
     let used: BTreeSet<u32> = operations.iter().map(|operation| operation.client.0).collect();
     let mut unused = (FIRST_DETACHED..).filter(|number| !used.contains(number));
@@ -167,7 +170,7 @@ fn detach_unknown_calls(operations: &mut [Operation]) {
     }
 }
 
-/// Returns the data type of all calls.
+/// Returns the data type that all the calls share.
 fn kind(calls: &[Recorded]) -> Result<Kind, String> {
     let mut requests: Vec<&Request> = Vec::new();
     let mut register_kind = Kind::Register;
@@ -192,7 +195,8 @@ fn kind(calls: &[Recorded]) -> Result<Kind, String> {
     }
 }
 
-/// Returns the data type of one request. A plain read belongs to counters if the history has any.
+/// Returns one request's data type. A plain read counts as a counter read if the history has any
+/// counters.
 fn request_kind(request: &Request, has_counters: bool, register_kind: &Kind) -> Kind {
     match request {
         Request::Append { .. } | Request::ReadList { .. } => Kind::Append,
@@ -203,7 +207,7 @@ fn request_kind(request: &Request, has_counters: bool, register_kind: &Kind) -> 
     }
 }
 
-/// Turns a plain read, write or delete into a transaction of one step.
+/// Turns a plain read, write or delete into a single-step transaction.
 fn as_transaction(call: &Recorded) -> Recorded {
     let mut call = call.clone();
     if step(&call.input).is_ok() {
@@ -215,8 +219,8 @@ fn as_transaction(call: &Recorded) -> Recorded {
     call
 }
 
-/// Translates a recorded call to an operation of a history. Its ID is a placeholder. Fails if the
-/// request cannot be translated, or the response does not fit it.
+/// Converts a recorded call to a history operation, with a placeholder ID. Fails if the request
+/// cannot be converted, or the response does not match it.
 fn to_operation(call: &Recorded) -> Result<Operation, String> {
     let at_event = |what: String| format!("the call at event {}: {what}", call.began);
     let op = to_op(&call.input).map_err(at_event)?;
@@ -251,12 +255,12 @@ fn to_operation(call: &Recorded) -> Result<Operation, String> {
     })
 }
 
-/// Translates a request of the public API to the operation that the checkers know. Fails for a transaction
-/// with a step other than a read, a write, a delete, an append or a read of a list.
+/// Converts a public API request to the operation type that the checkers use. Fails if a
+/// transaction has a step other than a read, write, delete, append or list read.
 fn to_op(request: &Request) -> Result<Op, String> {
     let consistency = Consistency::Linearizable;
-    // Each element of a set is stored as the key `SET/ELEMENT`. Slashes in the name are escaped, or the
-    // set `a` would contain the elements of the set `a/b`.
+    // Each set element is stored as the key `SET/ELEMENT`. We escape slashes in the name, or else
+    // the set `a` would contain the elements of set `a/b`.
     let prefix = |set: &str| format!("{}/", set.replace('%', "%25").replace('/', "%2F"));
 
     Ok(match request {
@@ -279,7 +283,7 @@ fn to_op(request: &Request) -> Result<Op, String> {
             value: Value::number(*value),
         },
         Request::ReadSet { key } => Op::List { prefix: Key::new(prefix(key)), consistency },
-        // Not `Op::Increment`, whose reply must have the new sum.
+        // We can't use `Op::Increment`, because its reply must include the new sum.
         Request::Increment { key } => Op::Add { key: Key::new(key), by: 1 },
         Request::Transaction(steps) => {
             Op::transaction(steps.iter().map(step).collect::<Result<_, _>>()?)
@@ -298,7 +302,7 @@ fn step(request: &Request) -> Result<Step, String> {
     })
 }
 
-/// Returns `None` if the response does not fit the operation.
+/// Converts a response to a reply. Returns `None` if the response does not match the operation.
 fn reply(op: &Op, response: &Response) -> Option<Reply> {
     let reply = match (op, response) {
         (Op::CompareAndSet { expect, .. }, Response::Value(held)) => {
@@ -348,7 +352,7 @@ fn show(calls: &[Recorded], anomaly: &Anomaly) -> Counterexample {
     Counterexample { kind: anomaly.kind, calls: shown, sentences }
 }
 
-/// The number of elements above which only the last ones of a read are shown.
+/// If a read returns more elements than this, we show only the last ones.
 const ELEMENTS_SHOWN: usize = 8;
 
 /// Describes a call: `read x -> 4`.
@@ -379,7 +383,7 @@ fn describe(request: &Request, response: Option<&Response>) -> String {
     }
 }
 
-/// Describes the steps of a transaction, each with its part of the response.
+/// Describes a transaction's steps, each with its own response.
 fn describe_steps(steps: &[Request], response: Option<&Response>) -> String {
     let responses = match response {
         Some(Response::Transaction(responses)) => &responses[..],

@@ -1,4 +1,4 @@
-//! Tests the interface as a user would, on small and on random histories.
+//! Tests the API the way a user would call it, on small histories and on random ones.
 
 use rand::RngExt;
 use splitbrain_history::seed::{Seed, Stream};
@@ -16,7 +16,7 @@ enum Input {
     Increment,
 }
 
-/// Every call returns the value after it.
+/// A register in which every call returns the resulting value.
 struct Register;
 
 impl Model for Register {
@@ -38,8 +38,8 @@ impl Model for Register {
     }
 }
 
-/// Records 200 calls of five clients, of which some are always open. The first read from the call `stale` on
-/// returns a value from long before it.
+/// Records 200 overlapping calls from five clients. The first read at or after call number `stale`
+/// returns a much older value.
 fn overlapping(stream: &mut Stream, update: fn(u32) -> Input, stale: u32) -> Recorder<Input, u32> {
     let recorder = Recorder::new();
     let mut open: [Option<(Invocation<Input, u32>, u32)>; 5] = Default::default();
@@ -170,7 +170,7 @@ fn a_dropped_call_may_take_effect_and_a_failed_one_may_not() {
     }
 }
 
-/// A register for each key, in which an increment may be applied twice.
+/// One register per key. An increment may be applied twice.
 struct AtLeastOnce;
 
 impl NondeterministicModel for AtLeastOnce {

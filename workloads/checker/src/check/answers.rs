@@ -1,9 +1,12 @@
-//! Checks that every answer that reported success is a valid reply.
+//! Checks that every response that reported success is a valid reply.
 //!
-//! A history cannot represent a value that is not an integer, or an answer that cannot be parsed.
-//! The client records such an operation as unknown and keeps the answer as the reason
-//! ([`Outcome::invalid`](splitbrain_history::operation::Outcome::invalid)). That keeps the other checkers sound,
-//! and this one reports the answer.
+//! A history cannot represent a non-integer value, or a response that cannot be parsed. The client
+//! records the operation's outcome as unknown, and keeps the response as the reason
+//! ([`Outcome::invalid`](splitbrain_history::operation::Outcome::invalid)). That keeps the other
+//! checkers sound, and leaves this checker to report the response.
+//!
+//! For example, if a read returns `"abc"`, we report a phantom, because clients only write
+//! integers.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +19,15 @@ use crate::support::findings::{Findings, Rank};
 
 pub(crate) const NAME: &str = "answers";
 
-/// Judges the invalid answers of a history, or returns `None` if it has none. A single invalid
-/// answer proves a violation, so the history need not be complete.
+/// Judges a history's invalid responses, or returns `None` if it has none. A single invalid
+/// response proves a violation, so the history need not be complete.
 ///
-/// If no answer to some kind of operation had the expected form, the target description or the
-/// driver is more likely wrong than the store. The verdict on those answers is `unknown`.
+/// If we couldn't parse any response to some kind of operation, the target description or the
+/// driver is more likely to be wrong than the store. The verdict on those responses is `unknown`.
 pub(crate) fn check(history: &History) -> Option<Judgement> {
     let operations = || history.operations.iter();
     let first = operations().find(|operation| operation.outcome.as_invalid().is_some())?;
-    // The kinds of operation that got at least one valid answer.
+    // The operation kinds that got at least one valid response.
     let understood: BTreeSet<OpKind> = operations()
         .filter(|operation| operation.reply().is_some())
         .map(|operation| operation.op.kind())
@@ -33,9 +36,9 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
     let mut findings = Findings::new();
     for operation in operations() {
         let kind = match operation.outcome.as_invalid() {
-            // The value is no integer, and clients write only integers.
+            // The value is not an integer, and clients only write integers.
             Some((InvalidAnswer::Value, _)) => AnomalyKind::Phantom,
-            // The answer could not be parsed, although others to this kind of operation could.
+            // We couldn't parse this response, but could parse others for the same operation kind.
             Some((InvalidAnswer::Form, _)) if understood.contains(&operation.op.kind()) => {
                 AnomalyKind::MalformedAnswer
             }
@@ -44,7 +47,7 @@ pub(crate) fn check(history: &History) -> Option<Judgement> {
         findings.add(kind, operation.id, Rank::operations(1), ());
     }
 
-    // The verdict is `unknown`, with this reason, only if the loop has found no anomaly.
+    // This `unknown` verdict and its reason only apply if the loop found no anomaly.
     let undecided = format!(
         "no response to `{}` was understood, such as {}; check the target or the driver",
         first.op.kind(),

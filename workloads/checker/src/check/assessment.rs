@@ -4,13 +4,13 @@ use splitbrain_history::verdict::{Anomaly, Judgement, Verdict};
 
 use super::LevelSummary;
 
-/// The name of a judgement on the history itself, which says why it cannot pass.
+/// The checker name for a judgement that explains why the history itself cannot pass.
 pub(super) const CAVEAT: &str = "history";
 
 /// The result of judging a history.
 #[derive(Clone, Debug)]
 pub struct Assessment {
-    /// The verdict over all checkers; `Unknown` if no checker applies.
+    /// The combined verdict from all checkers; `Unknown` if no checker applies.
     pub verdict: Verdict,
     /// The result of each checker.
     pub judgements: Vec<Judgement>,
@@ -34,7 +34,7 @@ impl Assessment {
         self.decisive().is_some_and(|judgement| judgement.checker == CAVEAT)
     }
 
-    /// Returns the first judgement that has the overall verdict.
+    /// Returns the first judgement whose verdict matches the overall verdict.
     pub fn decisive(&self) -> Option<&Judgement> {
         self.judgements.iter().find(|judgement| judgement.verdict == self.verdict)
     }

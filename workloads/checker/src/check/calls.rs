@@ -1,4 +1,7 @@
-//! Judges the calls of a sequential model by searching for a linearization.
+//! Checks calls against a sequential model by searching for a linearization.
+//!
+//! For example, if two clients acquire a mutex and nobody releases it, the search finds no legal
+//! order. We shrink the history to those two calls, and explain why the second is impossible.
 
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::Key;
@@ -16,7 +19,8 @@ use crate::search::{self, Budget, DeadEnd, Decision, UndecidedReason};
 use crate::types::counter::additions::{self, Contradiction};
 use crate::types::counter::convergence::{self, Objection};
 
-/// The model-specific parts of judging. The defaults use the generic search.
+/// Lets a model override how its histories are decided and explained. The defaults use the generic
+/// search.
 pub(super) trait Searchable: Model + Clone {
     fn decide(history: &Calls<Self>, budget: Budget<'_>) -> Decision {
         search::decide(&history.model, &history.calls, budget)
@@ -50,9 +54,9 @@ impl Searchable for Queue {
     }
 }
 
-/// Checks the level `eventual` of counters.
+/// Checks a counter history at the `eventual` level.
 pub(super) fn check_convergence(history: &Calls<Counter>) -> Judgement {
-    // A truncated file may lack the addition that explains a sum.
+    // A truncated file may be missing the addition that explains a sum.
     if let Some(why) = &history.no_pass_reason {
         return Judgement::unknown(Level::EVENTUAL.name(), why);
     }
@@ -127,7 +131,8 @@ fn failed<M: Model>(
     judgement
 }
 
-/// Returns why a linearization proves nothing: the file is incomplete, or no response observed the state.
+/// Returns the reason why finding a linearization would prove nothing, if any: the file is
+/// incomplete, or no response observed the state.
 fn no_pass_reason<M: Model>(history: &Calls<M>) -> Option<String> {
     let mut observed = ObservationCheck::default();
     for call in &history.calls {
@@ -139,7 +144,8 @@ fn no_pass_reason<M: Model>(history: &Calls<M>) -> Option<String> {
     history.no_pass_reason.clone().or_else(|| observed.vacuous_reason().map(str::to_string))
 }
 
-/// Names the lost element if a dequeue found the queue empty although no call can have removed the element.
+/// Returns the lost element, if a dequeue found the queue empty even though no call could have
+/// removed that element.
 fn lost_element(calls: &[CallOf<Queue>], refused: usize) -> Option<String> {
     let dequeue = &calls[refused];
     let queue::Input::Dequeue(wanted) = &dequeue.input else { return None };
@@ -159,12 +165,14 @@ fn lost_element(calls: &[CallOf<Queue>], refused: usize) -> Option<String> {
     ))
 }
 
-/// Returns whether a dequeue that names `wanted`, or no element, can remove `element`.
+/// Returns whether a dequeue can remove `element`. `wanted` is the element that it asks for, or
+/// `None` for any element.
 fn accepts(wanted: Option<&Key>, element: &Key) -> bool {
     wanted.is_none_or(|wanted| wanted == element)
 }
 
-/// Returns whether a dequeue returned the element, or an unanswered one may have removed it.
+/// Returns whether a dequeue returned the element, or a dequeue with no response may have removed
+/// it.
 fn may_be_dequeued(calls: &[CallOf<Queue>], element: &Key) -> bool {
     calls.iter().any(|call| match (&call.input, &call.output) {
         (_, Some(queue::Output::Took(taken))) => taken.as_ref() == Some(element),
@@ -173,7 +181,7 @@ fn may_be_dequeued(calls: &[CallOf<Queue>], element: &Key) -> bool {
     })
 }
 
-/// Formats a call, with its response only if it has ended.
+/// Formats a call. The response is included only if the call ended.
 pub(super) fn show<M: Model>(model: &M, call: &CallOf<M>) -> String {
     let output = if call.ended.is_some() { call.output.as_ref() } else { None };
     model.show_call(&call.input, output)
@@ -184,7 +192,7 @@ fn quote<M: Model>(history: &Calls<M>, index: usize) -> String {
     format!("{}'s \"{}\"", call.client, show(&history.model, call))
 }
 
-/// Renders a call of a counterexample.
+/// Renders one call in a counterexample.
 pub(super) fn render<M: Model>(
     history: &Calls<M>,
     index: usize,
@@ -200,9 +208,9 @@ pub(super) fn render<M: Model>(
     }
 }
 
-/// Explains a `dead_end`, the point at which the search for a linearization found no way to let the
-/// *refused* call take effect. Shrinks the history to a counterexample, and says which calls are impossible
-/// in each state that the search reached there.
+/// Explains a `dead_end`: the point where the linearization search found no way for the *refused*
+/// call to take effect. Shrinks the history to a counterexample, and says which calls are
+/// impossible in each state that the search reached at that point.
 fn explain_by_search<M: Model>(
     history: &Calls<M>,
     dead_end: &DeadEnd,
@@ -218,7 +226,7 @@ fn explain_by_search<M: Model>(
         line(refused.ended.unwrap_or(refused.began))
     )];
 
-    // The dead end lists only some of its states, but counts all.
+    // The dead end counts all of its states, but lists only some.
     let listed_states = &dead_end.last;
     for listed in listed_states.iter().filter(|listed| !listed.refuses.is_empty()) {
         let quoted: Vec<String> =

@@ -1,4 +1,9 @@
-//! The checker of a level that is defined by dependencies, sessions or staleness.
+//! Checks consistency levels that are defined by dependencies, sessions or staleness, by choosing
+//! the right checker for each.
+//!
+//! For example, `snapshot-isolation` is checked on the dependency graph, and `read-your-writes` by
+//! the session checker. If values repeat and the graph can't decide, we search for a linearization
+//! instead, since a linearizable history satisfies every level.
 
 use std::borrow::Cow;
 
@@ -14,7 +19,7 @@ use crate::search::Budget;
 use crate::support::elements;
 use crate::transactions::{Analysis, rw_register, sessions};
 
-/// Checks the level that a complete, non-empty history declares.
+/// Checks a complete, non-empty history at the level declared in its header.
 pub(super) fn check(history: &History, budget: Budget<'_>) -> Judgement {
     judge_complete(
         history,
@@ -23,15 +28,15 @@ pub(super) fn check(history: &History, budget: Budget<'_>) -> Judgement {
     )
 }
 
-/// Checks one level. Returns `Unknown` for an empty history, for a truncated one without a
-/// violation, and for a data type to which the level does not apply.
+/// Checks one level. Returns `Unknown` if the history is empty, if it is truncated and shows no
+/// violation, or if the level does not apply to its data type.
 pub(crate) fn judge(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
     let prefix = truncated::as_whole(history);
     let check = |history: &History| judge_complete(history, level, budget);
     guarded(level.name(), history, prefix.as_ref(), check)
 }
 
-/// Checks a complete, non-empty history at any level but `eventual` and `regular`.
+/// Checks a complete, non-empty history at any level except `eventual` and `regular`.
 fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
     let judgement = judge_by_kind(history, level, budget);
     match judgement.verdict {
@@ -42,9 +47,9 @@ fn judge_complete(history: &History, level: Level, budget: Budget<'_>) -> Judgem
     }
 }
 
-/// Runs the checker that suits the kind of history: a set, or any other.
+/// Runs the right checker for the history's data type. Only sets need special treatment.
 fn judge_by_kind(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    // The checkers of most levels know no sets, so a set must be translated for them.
+    // Most levels' checkers don't understand sets, so we translate the set for them.
     let needs_translation = history.header.kind == Kind::Set && !level.applies_to_sets();
     if needs_translation {
         judge_set_as_registers(history, level, budget)
@@ -53,21 +58,21 @@ fn judge_by_kind(history: &History, level: Level, budget: Budget<'_>) -> Judgeme
     }
 }
 
-/// Tries the checker of linearizability on a history that the checker of `level` left undecided. That
-/// can help, because a linearizable history keeps every level. Returns `None` if the judgement of the
-/// level's own checker stands.
+/// Tries the linearizability checker on a history that the checker for `level` left undecided. This
+/// can help because a linearizable history satisfies every level. Returns `None` if the original
+/// judgement stands.
 fn fall_back_on_linearizability(
     history: &History,
     level: Level,
     budget: Budget<'_>,
 ) -> Option<Judgement> {
-    // A history that reads nothing gives the level's own checker nothing to check.
+    // If the history has no reads, the level's own checker has nothing to check.
     if has_only_writes(history) {
         return Some(named_after(level, check_linearizability(history, budget)));
     }
 
-    // The dependency graph cannot represent a compare-and-set that failed without saying what it saw.
-    // Only a pass counts: `level` may allow a violation of linearizability.
+    // The dependency graph cannot represent a compare-and-set that failed without saying what it
+    // saw. Only a pass counts here, since `level` may allow non-linearizable histories.
     if has_silent_mismatch(history) && !has_transactions(history) {
         let linearizability = check_linearizability(history, budget);
         if linearizability.verdict == Verdict::Pass {
@@ -78,10 +83,10 @@ fn fall_back_on_linearizability(
 }
 
 /// Runs the checker for the rule that defines a level. Some rules have a specialized checker; the
-/// others are judged on the graph of dependencies between the operations.
+/// rest are checked on the operations' dependency graph.
 fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
-    // The specialized checkers of such levels rely on the order between clients, which is arbitrary in
-    // a history without real time.
+    // The specialized checkers for these levels rely on the order between clients, which is
+    // arbitrary in a history without real time.
     if history.header.lacks_real_time && level.spec.needs_real_time() {
         return judge_by_dependencies(history, level, budget);
     }
@@ -96,9 +101,10 @@ fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgeme
             // The guarantee may still follow from a stronger level.
             judge_by_dependencies(history, level, budget)
         }
-        // A compare-and-set that failed with a mismatch says nothing about the order of writes.
+        // A compare-and-set that failed with a mismatch says nothing about the write order.
         (Rule::WriteOrder, _) => judge_by_dependencies(&without_mismatches(history), level, budget),
-        // Linearizable, except that a read may be stale by `age`, or without a bound by any time.
+        // Like linearizability, except that a read may be stale by up to `age`, or by any amount if
+        // there is no bound.
         (Rule::Stale, Some(Bound::Age(age))) => bounded::check(name, history, Some(age), budget),
         (Rule::Stale, _) => bounded::check(name, history, None, budget),
         (Rule::Linearizable, _) if !has_transactions(history) => {
@@ -108,7 +114,7 @@ fn judge_by_rule(history: &History, level: Level, budget: Budget<'_>) -> Judgeme
     }
 }
 
-/// Presents the judgement of some checker as that of a level.
+/// Relabels a checker's judgement with the level's name.
 fn named_after(level: Level, judgement: Judgement) -> Judgement {
     Judgement { checker: level.name().to_string(), ..judgement }
 }
@@ -122,8 +128,8 @@ fn has_silent_mismatch(history: &History) -> bool {
     history.operations.iter().any(|operation| is_silent_mismatch(&operation.outcome))
 }
 
-/// Turns each compare-and-set that failed without saying what it saw into a plain failure. Such a
-/// refusal says nothing about the order of writes, which is all that read uncommitted constrains.
+/// Turns each compare-and-set that failed without saying what it saw into a plain failure. The
+/// mismatch says nothing about the write order, which is all that read uncommitted constrains.
 fn without_mismatches(history: &History) -> Cow<'_, History> {
     if !has_silent_mismatch(history) {
         return Cow::Borrowed(history);
@@ -138,7 +144,8 @@ fn without_mismatches(history: &History) -> Cow<'_, History> {
     Cow::Owned(history.translated(history.header.kind.clone(), operations))
 }
 
-/// Returns whether clients only wrote single objects. Such a history has nothing to check.
+/// Returns whether the history has only single-object writes and deletes, which leaves nothing to
+/// check.
 fn has_only_writes(history: &History) -> bool {
     history
         .operations
@@ -194,7 +201,7 @@ fn judge_by_dependencies(history: &History, level: Level, budget: Budget<'_>) ->
         return analysis.judge_level(level.spec);
     };
 
-    // For the strongest levels the search is exact, and its counterexamples are clearer.
+    // For the strongest levels, the search is exact and gives clearer counterexamples.
     if level.is_strongest() {
         let searched = judge_by_search(history, level, ambiguity, budget);
         if searched.verdict != Verdict::Unknown {
@@ -212,7 +219,7 @@ fn judge_by_dependencies(history: &History, level: Level, budget: Budget<'_>) ->
 }
 
 /// Searches for a linearization. If one exists, every level holds; if not, only the strongest level
-/// is refuted. `why` is the reason for an `Unknown` result.
+/// is refuted. `why` is the reason to give if the result is `Unknown`.
 fn judge_by_search(history: &History, level: Level, why: String, budget: Budget<'_>) -> Judgement {
     if history.header.lacks_real_time {
         return Judgement::unknown(level.name(), why);
@@ -224,7 +231,7 @@ fn judge_by_search(history: &History, level: Level, why: String, budget: Budget<
         check_linearizability(history, budget)
     };
 
-    // Linearizability is compositional, so an order for each object proves every level.
+    // Linearizability is compositional, so finding an order for each object proves every level.
     if judgement.verdict == Verdict::Pass || level.is_strongest() {
         named_after(level, judgement)
     } else {

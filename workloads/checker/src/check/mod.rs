@@ -1,7 +1,11 @@
-//! The one path from a history to its verdict.
+//! The single entry point for checking a history.
 //!
-//! Runs, imported files and the library all call [`check`]. It looks up the history's data type and the level in
-//! [`table`], and runs the checkers of that row.
+//! Runs, imported files and the library all call [`check`]. It looks up the history's data type and
+//! the level in [`table`], and runs the checkers in that row.
+//!
+//! For example, a register history at the strongest level gets the checkers `linearizable`,
+//! `lost-write` and `agreement`. If one fails, the history fails. If none fails but one is
+//! undecided, so is the history.
 
 pub(crate) mod answers;
 mod assessment;
@@ -34,9 +38,9 @@ use crate::transactions::{self, Analysis, rw_register};
 /// A history of any data type.
 #[derive(Clone, Copy, Debug)]
 pub enum AnyHistory<'h> {
-    /// A data type that Splitbrain's own operations can express.
+    /// A history whose data type Splitbrain's own operations can express.
     Operations(&'h History),
-    /// Any other data type.
+    /// A history of any other data type.
     Model(&'h ModelHistory),
 }
 
@@ -46,22 +50,25 @@ impl<'h> From<&'h History> for AnyHistory<'h> {
     }
 }
 
-/// How much work [`check`] does.
+/// Controls how much work [`check`] does.
 #[derive(Clone, Copy, Default)]
 pub struct Options<'b> {
-    /// Also compute [`Assessment::levels`]. After a violation this can take longer than the verdict did.
+    /// Also compute [`Assessment::levels`]. After a violation, this can take longer than finding
+    /// the verdict.
     pub summarize_levels: bool,
-    /// The limits of its searches.
+    /// The limits on searches.
     pub budget: Budget<'b>,
 }
 
-/// Checks a history at a level. `None` is the level that the history declares, or else the strongest one.
+/// Checks a history at a consistency level. If `level` is `None`, uses the level that the history
+/// declares, or else the strongest level.
 ///
-/// An empty or truncated history never passes, and a checker that panics leaves the verdict unknown.
+/// An empty or truncated history never passes, and a checker that panics leaves the verdict
+/// unknown.
 ///
 /// # Errors
 ///
-/// If no checker decides this level for the history's data type.
+/// Fails if no checker supports this level for the history's data type.
 pub fn check<'h>(
     history: impl Into<AnyHistory<'h>>,
     level: Option<Level>,
@@ -74,16 +81,17 @@ pub fn check<'h>(
     without_panic(assess).unwrap_or_else(|why| Ok(Assessment::undecided(why)))
 }
 
-/// Calls [`check`] with the defaults. A run declares its level, and was validated before it started, so an
-/// unsupported level can only come from another version. The verdict is then unknown.
+/// Calls [`check`] with the default options. A run declares its level and was validated before it
+/// started, so the level can only be unsupported if another Splitbrain version recorded the run. In
+/// that case, the verdict is unknown.
 pub fn check_run(history: &History) -> Assessment {
     check(history, None, Options::default())
         .unwrap_or_else(|error| Assessment::undecided(error.to_string()))
 }
 
-/// Returns the keys whose final reads so far show a violation, or `None` if there is no violation. A run in
-/// progress can then give the store more time, and read those keys again. The set is empty if the checker
-/// cannot name the keys.
+/// Returns the keys whose final reads so far show a violation, or `None` if there is no violation.
+/// This lets a run in progress give the store more time, and then read those keys again. The set is
+/// empty if the checker cannot name the keys.
 pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
 
@@ -99,7 +107,7 @@ pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     (!failed.is_empty()).then(|| keys.collect())
 }
 
-/// Returns the history with `level` in its header, where the checkers read it.
+/// Returns the history with `level` in its header, which is where the checkers look for it.
 fn declaring(history: &History, level: Option<Level>) -> Cow<'_, History> {
     let declared = history.header.level_for(level);
     let mut history = Cow::Borrowed(history);
@@ -147,8 +155,9 @@ fn check_model(
     Ok(Assessment::new(vec![judgement], levels))
 }
 
-/// Returns whether a history must satisfy a checker of its row. A run always ends with final reads, and
-/// `eventual` means nothing without them. Any other history may have none.
+/// Returns whether a checker from the history's table row applies to this history. A run always
+/// ends with final reads, and `eventual` is meaningless without them, so both always get the
+/// final-state checkers. Other histories may have no final reads.
 fn applies(checker: &Checker, history: &History) -> bool {
     if checker.role != Role::FinalState {
         return true;
@@ -161,8 +170,9 @@ fn applies(checker: &Checker, history: &History) -> bool {
     has_final_state && (checker.name != agreement::NAME || agreement::is_asked(history))
 }
 
-/// Returns the judgements of the first `checkers`, if those decide strict serializability. They share one
-/// analysis with the summary of levels, because it takes most of the time.
+/// Returns the judgements for the leading `checkers`, if they decide strict serializability. The
+/// transaction analysis takes most of the time, so we share it between these checkers and the level
+/// summary.
 fn analyze_transactions<'h>(
     history: &'h History,
     checkers: &[Checker],
@@ -179,7 +189,7 @@ fn analyze_transactions<'h>(
         let (judgement, analysis) = rw_register::check_and_keep(history, budget);
         (vec![judgement], analysis)
     };
-    // After a panic each checker runs by itself, so that the others can still prove a violation.
+    // After a panic, each checker runs separately, so that the others can still prove a violation.
     without_panic(analyze).unwrap_or_default()
 }
 

@@ -1,4 +1,5 @@
-//! The histories of data types whose requests [`Op`](splitbrain_history::operation::Op) cannot express.
+//! Histories for data types whose requests [`Op`](splitbrain_history::operation::Op) cannot
+//! express.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::verdict::Anomaly;
@@ -13,7 +14,7 @@ use crate::search::model::queue::Queue;
 use crate::support::observation::Observation;
 use crate::types::log;
 
-/// A history of a data type that only other tools' workloads have.
+/// A history whose data type only appears in other tools' workloads.
 #[derive(Clone, Debug)]
 pub enum ModelHistory {
     /// A map of strings.
@@ -37,23 +38,23 @@ pub struct Explanation {
     pub sentences: Vec<String>,
 }
 
-/// One call of an [`Explanation`].
+/// One call in an [`Explanation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplainedCall {
     /// The client's name, such as `c3`.
     pub client: String,
     /// The request and its response.
     pub text: String,
-    /// The position of the invocation: its line in the file, unless events share lines.
+    /// The invocation's position. This is its line in the file, unless several events share a line.
     pub began: u64,
-    /// The position of the completion; `None` if the outcome is unknown.
+    /// The completion's position; `None` if the outcome is unknown.
     pub ended: Option<u64>,
     /// Whether this is the call whose response is impossible.
     pub is_refused: bool,
 }
 
 impl ModelHistory {
-    /// Returns the name of the data type.
+    /// Returns the data type's name.
     pub fn name(&self) -> &'static str {
         match self {
             Self::KeyValue(_) => "key-value",
@@ -75,11 +76,11 @@ impl ModelHistory {
         }
     }
 
-    /// Renders an anomaly of this history.
+    /// Renders an anomaly found in this history.
     pub fn explain(&self, anomaly: &Anomaly) -> Explanation {
         let calls = anomaly.operations.iter().map(|id| self.render(anomaly, *id)).collect();
 
-        // The sentences of the other checkers name the anomaly themselves.
+        // The other checkers' sentences already name the anomaly.
         let sentences = match self {
             Self::Log(_) => vec![describe(anomaly)],
             _ => anomaly.explanation.clone(),

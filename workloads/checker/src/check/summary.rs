@@ -1,5 +1,6 @@
-//! Finds the strongest levels that a history keeps and the weakest that it breaks: "serializable, but not
-//! strict-serializable: c2 missed x=1, which c1 wrote". No verdict depends on it.
+//! Finds the strongest levels that a history satisfies, and the weakest that it violates. For
+//! example: "serializable, but not strict-serializable: c2 missed x=1, which c1 wrote". The summary
+//! is only informational; no verdict depends on it.
 
 use std::fmt;
 
@@ -28,13 +29,13 @@ pub struct LevelSummary {
     pub why: String,
     /// The undecided levels.
     pub open: Vec<&'static str>,
-    /// The reason why they are undecided, if they share one.
+    /// Why the levels in `open` are undecided, if they share a reason.
     pub why_open: Option<String>,
 }
 
-/// Returns the level that the judgements with this verdict are about: the requested level, or else
-/// the strongest that their checkers decide. Returns `None` for properties that are not levels,
-/// such as mutual exclusion.
+/// Returns the level that the judgements with this verdict refer to: the requested level, or else
+/// the strongest level that their checkers decide. Returns `None` for properties that are not
+/// levels, such as mutual exclusion.
 pub fn judged(
     history: &History,
     judgements: &[Judgement],
@@ -58,12 +59,13 @@ pub fn judged(
     if names.iter().any(decides_level) { Some(strongest_level(history).name) } else { None }
 }
 
-/// Like [`Options::summarize_levels`], for judgements that exist already. Ignores the final reads.
+/// Like [`Options::summarize_levels`], but for existing judgements. Ignores the final reads.
 pub fn summarize_judgements(history: &History, judgements: &[Judgement]) -> Option<LevelSummary> {
     summarize_with(history, judgements, None, Budget::default())
 }
 
-/// Summarizes a history whose strongest level has been checked; `None` if its data type has no weaker levels.
+/// Summarizes a history that was already checked at its strongest level. Returns `None` if its data
+/// type has no weaker levels.
 pub(super) fn summarize<'h>(
     history: &'h History,
     judgements: &[Judgement],
@@ -113,14 +115,15 @@ pub(super) fn summarize<'h>(
         summary.proven.push(level::EVENTUAL.name);
     }
 
-    // For a set without a level that holds, the summary would only repeat the verdict.
+    // If a set satisfies no level, the summary would only repeat the verdict.
     if history.header.kind == Kind::Set && summary.proven.is_empty() {
         return None;
     }
     Some(summary)
 }
 
-/// Names the next level that a history keeps, if it has one, after a `violation` of its strongest level.
+/// Names the next weaker level that a history satisfies, if any, after a `violation` of its
+/// strongest level.
 pub(super) fn weaker_level(
     history: &ModelHistory,
     violation: AnomalyKind,
@@ -136,9 +139,10 @@ pub(super) fn weaker_level(
     Some(LevelSummary::below(strongest, Some(kept), violation))
 }
 
-/// Determines which levels a history of registers or lists keeps and breaks. Returns `None` for other,
-/// empty or truncated histories, and if none of `judgements` is from a checker of the strongest level.
-/// `analysis` is that of the history's transactions, if the caller has one already.
+/// Determines which levels a register or list history satisfies and violates. Returns `None` if the
+/// history has another data type, is empty or is truncated, or if no judgement comes from a checker
+/// for the strongest level. `analysis` is the history's transaction analysis, if the caller already
+/// has one.
 fn summarize_with<'h>(
     history: &'h History,
     judgements: &[Judgement],
@@ -150,7 +154,7 @@ fn summarize_with<'h>(
         return None;
     }
 
-    // If the strongest level holds, all do.
+    // If the strongest level holds, they all do.
     let strongest = strongest_level(history);
     let verdict = verdict_on_strongest_level(judgements)?;
     if verdict == Verdict::Pass {
@@ -158,13 +162,13 @@ fn summarize_with<'h>(
     }
     let refuted = if verdict == Verdict::Fail { Some(strongest.name) } else { None };
 
-    // If the checkers found an anomaly that every level forbids, none holds.
+    // If the checkers found an anomaly that every level forbids, no level holds.
     let levels = summarized_levels(strongest.scope);
     if let Some(kind) = find_universal_anomaly(judgements, &levels) {
         return Some(LevelSummary::for_universal_anomaly(kind, strongest.scope));
     }
 
-    // Otherwise decide each level on the dependency graph. Expensive ones may stay undecided.
+    // Otherwise, decide each level on the dependency graph. Expensive levels may stay undecided.
     let parsed = match analysis {
         Some(analysis) => Ok(analysis),
         None => Analysis::parse(history, budget),
@@ -175,9 +179,9 @@ fn summarize_with<'h>(
     };
     analysis.lower_budget();
 
-    // Without transactions the strongest level is linearizability. The counterexample of its checker
-    // explains a violation faster than the graph of the whole history does. Given that `proof`,
-    // `decide_levels` looks for no cycle at that level.
+    // Without transactions, the strongest level is linearizability. Explaining a violation from
+    // that checker's counterexample is faster than using the whole history's graph. Given this
+    // `proof`, `decide_levels` doesn't look for a cycle at that level.
     let proof = match strongest.scope {
         Scope::Operations => explain_non_linearizable(history, judgements),
         _ => None,
@@ -186,7 +190,7 @@ fn summarize_with<'h>(
     Some(summarize_statuses(&statuses, &analysis, strongest, proof))
 }
 
-/// Returns the combined verdict of the checkers of the strongest level, or `None` if none of them ran.
+/// Combines the verdicts from the strongest level's checkers. Returns `None` if none of them ran.
 fn verdict_on_strongest_level(judgements: &[Judgement]) -> Option<Verdict> {
     judgements
         .iter()
@@ -195,7 +199,7 @@ fn verdict_on_strongest_level(judgements: &[Judgement]) -> Option<Verdict> {
         .reduce(Verdict::and)
 }
 
-/// Returns the first kind of anomaly in `judgements` that all `levels` forbid.
+/// Returns the first anomaly kind in `judgements` that all `levels` forbid.
 fn find_universal_anomaly(
     judgements: &[Judgement],
     levels: &[&'static LevelSpec],
@@ -218,7 +222,7 @@ fn has_levels(op: &Op) -> bool {
     )
 }
 
-/// Returns the levels that the summary of a history of this scope can mention.
+/// Returns the levels that a summary can mention for a history with this scope.
 fn summarized_levels(scope: Scope) -> Vec<&'static LevelSpec> {
     LEVELS
         .iter()
@@ -234,8 +238,9 @@ struct LevelStatus {
     holds: Holds,
 }
 
-/// Decides each of `levels`. `refuted` names the level that the checkers have refuted, if any. With
-/// `has_proof`, that is explained already, and the analysis need not look for a cycle.
+/// Decides each of `levels`. `refuted` names the level that the checkers refuted, if any. If
+/// `has_proof` is set, that violation is already explained, so the analysis need not look for a
+/// cycle.
 fn decide_levels(
     analysis: &mut Analysis<'_>,
     levels: &[&'static LevelSpec],
@@ -247,7 +252,7 @@ fn decide_levels(
         let is_refuted = refuted == Some(spec.name);
         let analyzed = if is_refuted && has_proof { Holds::Unknown } else { analysis.holds(spec) };
         let holds = match analyzed {
-            // A violation that the checkers have proven always stands.
+            // A violation that the checkers proved always stands.
             Holds::Unknown | Holds::Yes if is_refuted => Holds::named(AnomalyKind::NonLinearizable),
             analyzed => analyzed,
         };
@@ -256,8 +261,8 @@ fn decide_levels(
     statuses
 }
 
-/// Names the strongest levels that hold, the weakest that do not, and all undecided (`open`) ones. `proof`
-/// explains a violation of the level `strongest`.
+/// Names the strongest levels that hold, the weakest that don't, and all undecided (`open`) levels.
+/// `proof` explains why the `strongest` level is violated.
 fn summarize_statuses(
     statuses: &[LevelStatus],
     analysis: &Analysis<'_>,
@@ -274,8 +279,8 @@ fn summarize_statuses(
     let broken = without_redundant(&violated, |spec, other| spec.implies(other));
     let open: Vec<&str> = undecided.iter().map(|spec| spec.name).collect();
 
-    // Only the first broken level is explained: by `proof` if that is about it, and else by its cycle of
-    // dependencies.
+    // We only explain the first violated level: with `proof` if it is about that level, or else
+    // with the level's dependency cycle.
     let first_broken = statuses.iter().find(|status| broken.first() == Some(&status.spec.name));
     let why = match first_broken {
         Some(LevelStatus { spec, holds: Holds::No(cycle) }) => match proof {
@@ -297,8 +302,8 @@ fn levels_where(
     statuses.iter().filter(|status| is_wanted(&status.holds)).map(|status| status.spec).collect()
 }
 
-/// Returns the names of `levels`, without each level for which `follows_from(level, other)` holds
-/// for another one of them.
+/// Returns the names of `levels`, omitting each level for which `follows_from(level, other)` holds
+/// for some other level in the list.
 fn without_redundant(
     levels: &[&'static LevelSpec],
     follows_from: fn(&LevelSpec, &LevelSpec) -> bool,
@@ -309,7 +314,7 @@ fn without_redundant(
     levels.iter().filter(|spec| !is_redundant(spec)).map(|spec| spec.name).collect()
 }
 
-/// Explains a violation of linearizability from the counterexample alone, which is faster than
+/// Explains a linearizability violation from the counterexample alone, which is faster than
 /// analyzing the whole history.
 fn explain_non_linearizable(history: &History, judgements: &[Judgement]) -> Option<String> {
     let anomaly = judgements
@@ -329,7 +334,7 @@ fn explain_non_linearizable(history: &History, judgements: &[Judgement]) -> Opti
 }
 
 impl LevelSummary {
-    /// Returns the summary of a history that breaks a level, and of which only `strongest` is known to hold.
+    /// Summarizes a history that violates `broken`, and is only known to satisfy `strongest`.
     fn below(broken: Level, strongest: Option<Level>, violation: AnomalyKind) -> LevelSummary {
         LevelSummary {
             proven: Vec::from_iter(strongest.map(Level::name)),
@@ -339,7 +344,7 @@ impl LevelSummary {
         }
     }
 
-    /// Returns the summary of a history that keeps no level, for this reason.
+    /// Summarizes a history that satisfies no level, for the given reason.
     pub(super) fn without_any(why: &str) -> LevelSummary {
         LevelSummary {
             broken: vec!["any of them"],
@@ -348,7 +353,7 @@ impl LevelSummary {
         }
     }
 
-    /// Returns the summary of a history with an anomaly that all levels of its scope forbid.
+    /// Summarizes a history with an anomaly that every level in `scope` forbids.
     fn for_universal_anomaly(kind: AnomalyKind, scope: Scope) -> LevelSummary {
         let mut summary = LevelSummary::without_any(kind.meaning());
         if scope == Scope::Transactions {
@@ -357,8 +362,8 @@ impl LevelSummary {
         summary
     }
 
-    /// Returns the summary of a history that cannot be analyzed, for this reason. All `levels` but
-    /// the `refuted` one are undecided.
+    /// Summarizes a history that cannot be analyzed, for the given reason. All `levels` except
+    /// `refuted` are undecided.
     fn without_analysis(
         levels: &[&'static LevelSpec],
         refuted: Option<&str>,
@@ -369,7 +374,7 @@ impl LevelSummary {
         LevelSummary { broken, open, why_open: Some(why), ..LevelSummary::default() }
     }
 
-    /// Returns a level that holds, to suggest after the strongest one was refuted.
+    /// Returns a level that holds, which we can suggest when the strongest level was refuted.
     pub fn weaker(&self) -> Option<&'static str> {
         self.proven.first().copied()
     }
@@ -402,7 +407,7 @@ impl fmt::Display for LevelSummary {
     }
 }
 
-/// Names a level, and also its variant without real-time or session order, which is better known.
+/// Names a level, along with its better-known variant without real-time or session order.
 fn describe_proven(name: &str) -> String {
     match name.strip_prefix("strong-session-").or(name.strip_prefix("strong-")) {
         Some(plain) => format!("{name}, and so {plain}"),
@@ -410,8 +415,8 @@ fn describe_proven(name: &str) -> String {
     }
 }
 
-/// Returns whether a checker checks the strongest level, so that a target's declared level replaces
-/// it.
+/// Returns whether a checker checks the strongest level. If a target declares a weaker level, that
+/// level's checker replaces it.
 fn checks_strongest_level(checker: &str) -> bool {
     table::role_of(checker) == Some(Role::Order)
 }

@@ -1,4 +1,8 @@
-//! The table from a data type and a level to its checkers. Any other pair is refused.
+//! Maps a data type and a consistency level to their checkers. Any combination that isn't in the
+//! table is rejected.
+//!
+//! For example, registers at the strongest level get `linearizable`, `lost-write` and `agreement`.
+//! At `sequential`, a checker for that level replaces `linearizable`, and the other two stay.
 
 use splitbrain_history::level::{self, Level, Rule, RwEdges};
 use splitbrain_history::operation::Op;
@@ -16,31 +20,31 @@ use crate::types::bank::{self, transfers};
 use crate::types::counter::{self, sums};
 use crate::types::{jobs, lock, log, queue, siblings, unique_ids, watches};
 
-/// A checker.
+/// One checker: its name, its role and the function that runs it.
 #[derive(Clone, Copy, Debug)]
 pub struct Checker {
     /// The name in judgements and reports. Checkers with the same name have the same role.
     pub name: &'static str,
-    /// What it judges.
+    /// What the checker judges.
     pub role: Role,
     /// Judges a complete, non-empty history.
     pub check: fn(&History, Budget<'_>) -> Judgement,
-    /// The anomalies that a canary may expect of this checker.
+    /// The anomalies that a canary may expect this checker to find.
     pub finds: &'static [AnomalyKind],
 }
 
 /// What a checker judges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// The strongest consistency level. A weaker level that is asked for replaces it.
+    /// The strongest consistency level. Requesting a weaker level replaces this checker.
     Order,
     /// Only the final reads.
     FinalState,
-    /// A promise of the data type, at every level.
+    /// A guarantee that the data type makes at every level.
     Invariant,
 }
 
-/// Returns the role of the checker that made a judgement; `None` for that of a level.
+/// Returns the named checker's role, or `None` if the name belongs to a level's judgement.
 pub fn role_of(name: &str) -> Option<Role> {
     ALL.iter().find(|checker| checker.name == name).map(|checker| checker.role)
 }
@@ -53,7 +57,7 @@ pub fn needs_final_reads(checker: &str) -> bool {
 /// A data type and a level for which there is no checker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsupported {
-    /// The history names a workload that this version lacks.
+    /// The history names a workload that this version doesn't know.
     #[error("unknown workload \"{0}\": expected one of {known}", known = Kind::NAMES.join(", "))]
     DataType(String),
     /// The user's commands record no operations.
@@ -62,7 +66,7 @@ pub enum Unsupported {
     /// The data type has checkers, but not for this level.
     #[error("no checker decides {level} for {data_type} histories; choose one of {}", supported.join(", "))]
     Level {
-        /// The name of the workload or model.
+        /// The workload's or model's name.
         data_type: String,
         /// The requested level.
         level: Level,
@@ -79,8 +83,8 @@ impl Unsupported {
     }
 }
 
-/// Returns the checkers of a data type at a level, in the order of their judgements. `None` is the strongest
-/// level.
+/// Returns the checkers for a data type and level, in the order their judgements are reported.
+/// `None` means the strongest level.
 pub fn checkers(kind: &Kind, level: Option<Level>) -> Result<Vec<Checker>, Unsupported> {
     match kind {
         Kind::Unknown(name) => return Err(Unsupported::DataType(name.clone())),
@@ -117,7 +121,8 @@ fn row(kind: &Kind, level: Level) -> Option<Vec<Checker>> {
     })
 }
 
-/// Returns the checkers of a data type, with one for `level` in place of those for the strongest level.
+/// Returns a data type's checkers, with a checker for `level` replacing the strongest level's
+/// checkers.
 fn weakened(kind: &Kind, level: Level) -> Vec<Checker> {
     let of_level = Checker {
         name: level.name(),
@@ -129,7 +134,7 @@ fn weakened(kind: &Kind, level: Level) -> Vec<Checker> {
     [of_level].into_iter().chain(others).collect()
 }
 
-/// A checker that is bound to its history.
+/// A checker that is already bound to its history.
 type ModelChecker<'h> = Box<dyn FnOnce(Budget<'_>) -> Judgement + 'h>;
 
 /// Like [`checkers`], for the data types that only other tools have.
@@ -143,7 +148,8 @@ pub(super) fn model_checker(
     })
 }
 
-/// The levels of a log only say whether consumers may get the messages of uncommitted transactions.
+/// Returns a model history's strongest level. For a log, the level only says whether consumers may
+/// see messages from uncommitted transactions.
 pub(super) fn strongest_of(history: &ModelHistory) -> Level {
     if matches!(history, ModelHistory::Log(_)) {
         Level::READ_COMMITTED
@@ -177,14 +183,14 @@ fn model_row(history: &ModelHistory, level: Level) -> Option<ModelChecker<'_>> {
 /// Returns whether a run of this data type at this level can show an anomaly.
 pub fn can_find(kind: &Kind, level: Option<Level>, anomaly: AnomalyKind) -> bool {
     let mut all = checkers(kind, level).unwrap_or_default();
-    // The checker of a weaker level can fall back on those of the strongest.
+    // A weaker level's checker can fall back on the strongest level's checkers.
     if !level.is_some_and(|level| level.is_convergent()) {
         all.extend(for_kind(kind));
     }
     all.iter().any(|checker| checker.finds.contains(&anomaly))
 }
 
-/// Returns the checkers of a data type at its strongest level.
+/// Returns a data type's checkers at its strongest level.
 pub fn for_kind(kind: &Kind) -> &'static [Checker] {
     match kind {
         Kind::Register => &[REGISTERS, LOST_REGISTER_WRITES, AGREEMENT],
@@ -211,7 +217,8 @@ pub fn for_kind(kind: &Kind) -> &'static [Checker] {
     }
 }
 
-/// Returns the checker of linearizability for the data type of a history without transactions.
+/// Returns the linearizability checker for the history's data type. The history must not have
+/// transactions.
 pub(super) fn for_linearizability(history: &History) -> &'static Checker {
     let has = |is_wanted: fn(&Op) -> bool| {
         history.operations.iter().any(|operation| is_wanted(&operation.op))
@@ -229,7 +236,8 @@ pub(super) fn for_linearizability(history: &History) -> &'static Checker {
     }
 }
 
-/// Unique values allow the more exact rule, which follows chains of compare-and-sets.
+/// Checks for lost register writes. With unique values we can use the more precise rule, which
+/// follows compare-and-set chains.
 fn lost_register_writes(history: &History) -> Judgement {
     let judgement = lost_write::check_registers(history);
     if judgement.verdict == Verdict::Unknown && !lost_write::has_unique_values(history) {
@@ -238,8 +246,8 @@ fn lost_register_writes(history: &History) -> Judgement {
     judgement
 }
 
-/// Defines one [`Checker`] constant per row, and [`ALL`]. A row has the name, the role, the function and the
-/// anomalies that it can find.
+/// Defines one [`Checker`] constant per row, and [`ALL`]. Each row gives a checker's name, role and
+/// function, and the anomalies that it can find.
 macro_rules! checkers {
     ($($id:ident: $name:expr, $role:ident, $check:expr, $finds:expr;)*) => {
         $(const $id: Checker = Checker { name: $name, role: Role::$role, check: $check, finds: $finds };)*

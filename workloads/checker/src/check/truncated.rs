@@ -1,14 +1,13 @@
-//! Verdicts on truncated histories.
+//! Judges truncated histories. The harness also uses this to judge a run that is still in progress.
 //!
 //! A truncated history never passes, because the missing part could contain a violation. But a
-//! violation in the prefix stays one however the run continued, since operations that are open at
-//! the cut may still take effect. This requires that no event before the cut is missing
-//! ([`History::is_prefix`]).
+//! violation in the prefix remains a violation no matter how the run continued, since we already
+//! assume that operations still open at the cut may take effect. This only holds if no event before
+//! the cut is missing ([`History::is_prefix`]).
 //!
-//! Checkers that need the final reads give no verdict. The others name an anomaly by what the
-//! prefix shows: an apparent lost write may later turn out to be a stale read.
-//!
-//! The harness judges the history of a run in progress in the same way.
+//! Checkers that need the final reads give no verdict. The others name an anomaly based on what the
+//! prefix shows. For example, if the prefix ends just after a read misses `x=1`, that may look like
+//! a lost write, although a later read could show that it was only a stale read.
 
 use splitbrain_history::History;
 use splitbrain_history::verdict::{Judgement, Verdict};
@@ -17,8 +16,8 @@ use crate::check::table::needs_final_reads;
 use crate::support::findings::summarize;
 use crate::support::unjudged;
 
-/// Returns a truncated history marked as complete, to be shared by all checkers. Returns `None` if
-/// it is complete already, empty, or has gaps.
+/// Returns a copy of a truncated history that is marked as complete, for all checkers to share.
+/// Returns `None` if the history is already complete, is empty, or has gaps.
 pub(crate) fn as_whole(history: &History) -> Option<History> {
     let is_usable = !history.complete && history.is_prefix() && !history.operations.is_empty();
     is_usable.then(|| History { complete: true, ..history.clone() })
@@ -47,7 +46,7 @@ pub(crate) fn judge(
     }
 }
 
-/// Returns an `unknown` judgement that says that the history is cut off, followed by `why`.
+/// Returns an `unknown` judgement saying that the history is truncated, followed by `why`.
 fn unknown_because_cut_off(name: &str, history: &History, why: &str) -> Judgement {
     let mut unknown = unjudged(name, history)
         .unwrap_or_else(|| Judgement::unknown(name, "the history is truncated"));
@@ -55,7 +54,7 @@ fn unknown_because_cut_off(name: &str, history: &History, why: &str) -> Judgemen
     unknown
 }
 
-/// Converts a judgement of the prefix to one of the truncated history.
+/// Converts the prefix's judgement into a judgement of the whole truncated history.
 pub(crate) fn from_prefix_judgement(mut judgement: Judgement) -> Judgement {
     if judgement.verdict != Verdict::Fail {
         let why = "the history is truncated; no violation was found in the available part";
@@ -72,7 +71,7 @@ mod tests {
     use crate::check::check_run;
     use crate::recheck::testing::{file, history};
 
-    /// Reads a history back from its file without the last `missing` lines.
+    /// Writes a history to a file, and reads it back without the last `missing` lines.
     fn cut(workload: &str, lines: &str, missing: usize) -> History {
         let text = file(&history(workload, lines));
         let lines: Vec<&str> = text.lines().collect();
@@ -105,7 +104,7 @@ mod tests {
         lost-write: unknown: the history is truncated after 4 operations: its trailer is missing; this checker needs all final reads
         agreement: unknown: the history is truncated after 4 operations: its trailer is missing; this checker needs all final reads
         ");
-        // Without the completion of the stale read there is no violation.
+        // Without the stale read's completion, there is no violation.
         insta::assert_snapshot!(summaries(&cut("register", STALE, 4)), @"
         linearizable: unknown: the history is truncated after 3 operations: its trailer is missing; no violation was found in the available part
         lost-write: unknown: the history is truncated after 3 operations: its trailer is missing; this checker needs all final reads

@@ -1,8 +1,10 @@
 //! Checks that all nodes hold the same data after the faults are healed.
 //!
-//! Compares the final local reads of each key or prefix. A key that is absent on every node counts
-//! as agreed; [`super::lost_write`] checks whether it should exist. A node that is not a replica
-//! of a key is not compared for that key.
+//! We compare the final local reads of each key or prefix. For example, if n1 and n2 return `x=3`
+//! but n3 returns `x=2`, we report that n3 diverged from the majority.
+//!
+//! The nodes agree on a key that is absent everywhere; [`super::lost_write`] checks whether it
+//! should exist. For each key, we only compare the nodes that replicate it.
 
 use std::collections::BTreeMap;
 
@@ -22,14 +24,14 @@ use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{LogicalTime, begin, end};
 use crate::support::{explanation, unjudged};
 
-/// The name of this checker in judgements.
+/// This checker's name in judgements.
 pub const NAME: &str = "agreement";
 
-/// Returns whether this checker applies. It does not if the history has final reads but no local
-/// ones, because not every store can read from a single node. `eventual` always needs it.
+/// Returns whether this checker applies. We skip it if the history has final reads but none are
+/// local, because not every store can read from a single node. `eventual` always requires it.
 pub(crate) fn is_asked(history: &History) -> bool {
-    // Without nodes, each client's final read stands for one. The strongest level already compares those,
-    // except in a bank, where it checks only the totals.
+    // If the history has no nodes, each client's final read stands in for a node. The strongest
+    // level already compares those reads, except for a bank, where it only checks the totals.
     if history.header.nodes == 0 {
         let is_weak = |level: Level| !level.is_strongest() && *level.spec != REGULAR;
         let is_bank = matches!(history.header.kind, Kind::Bank | Kind::SolventBank);
@@ -44,10 +46,11 @@ pub(crate) fn is_asked(history: &History) -> bool {
         || finals.any(|read| read.op.is_local())
 }
 
-/// Compares the nodes' data. If a node was read several times, its last answer counts.
+/// Compares the nodes' data. If a node was read several times, its last response counts.
 ///
-/// The verdict is `unknown` if no final reads show what the nodes hold, if a node did not answer for some
-/// key, if some key has no replica, or if an update may have come between final reads that differ.
+/// The verdict is `unknown` if no final reads show what the nodes hold, if a node did not respond
+/// for some key, if some key has no replica, or if an update may have happened between final reads
+/// that differ.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -55,7 +58,7 @@ pub fn check(history: &History) -> Judgement {
 
     let finals = FinalReads::for_replicas(history);
     if finals.keys.is_empty() {
-        // An imported history has no nodes. Its clients stand for them.
+        // An imported history has no nodes, so its clients stand in for them.
         let why = match history.header.nodes {
             0 => "no read is marked as final, so the final state is unknown",
             _ => {
@@ -69,8 +72,8 @@ pub fn check(history: &History) -> Judgement {
     let mut findings = Findings::new();
     let doubt = compare_all(history, &finals, &mut findings);
 
-    // A pass needs the answers of all nodes, or in an imported history of all clients that made a final
-    // read. A divergence among those that did answer fails in any case.
+    // To pass, we need a response from every node (in an imported history, from every client that
+    // made a final read). If the responses that we do have diverge, the check fails regardless.
     let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
     let (verdict, summary) = match incomplete.or(doubt).or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),
@@ -81,21 +84,21 @@ pub fn check(history: &History) -> Judgement {
         .with_counts(&[("keys", finals.keys.len() as u64), ("nodes", finals.nodes.len() as u64)])
 }
 
-/// Reports the divergences of all keys. Returns a reason why some key is not known to agree, which matters
-/// only if there is no divergence.
+/// Reports divergences for all keys. If we can't tell whether the nodes agree on some key, returns
+/// the reason, which only matters if there is no divergence.
 fn compare_all(
     history: &History,
     finals: &FinalReads<'_>,
     findings: &mut Findings<OperationId>,
 ) -> Option<String> {
-    // Only in an imported history can an update come between the reads that are compared.
+    // Only an imported history can have an update between the reads that we compare.
     let is_imported = history.header.nodes == 0;
     let updates = if is_imported { last_updates(history) } else { BTreeMap::new() };
     let unanswered = UnansweredUpdates::new(history);
 
     let mut doubt = None;
     for (object, Replicas { reads, .. }) in &finals.keys {
-        // Reads are compared as a whole, so a difference between transactions may be in another key.
+        // Reads are compared as a whole, so two transactions may differ in some other key.
         if is_imported && reads.iter().any(|read| has_several_steps(read)) {
             if reads
                 .iter()
@@ -114,7 +117,8 @@ fn compare_all(
         current.retain(|read| updated.is_none_or(|at| begin(read) > at));
         report_divergences(&current, &unanswered, findings);
 
-        // If a difference was not reported, either a read was left out or an unanswered update explains it.
+        // If a difference was not reported, then either we skipped a read, or an update with no
+        // response explains it.
         if !reads.iter().all(|read| agree(reads[0], read)) {
             let why = if current.len() < reads.len() {
                 "was updated after a final read began"
@@ -132,7 +136,8 @@ fn has_several_steps(read: &Operation) -> bool {
     matches!(read.reply(), Some(Reply::Transacted { results, .. }) if results.len() > 1)
 }
 
-/// Returns for each key when its last update was acknowledged, or if it got no answer, sent.
+/// Returns the time of each key's last update: when it was acknowledged, or when it was sent if it
+/// got no response.
 fn last_updates(history: &History) -> BTreeMap<&str, LogicalTime> {
     let mut last: BTreeMap<&str, LogicalTime> = BTreeMap::new();
     for operation in &history.operations {
@@ -149,7 +154,7 @@ fn last_updates(history: &History) -> BTreeMap<&str, LogicalTime> {
     last
 }
 
-/// Returns the time of the last update of a key, or of any element of a set.
+/// Returns when a key was last updated. For a set, this is the last update to any element.
 fn last_update_of(
     object: &ObjectId<'_>,
     updates: &BTreeMap<&str, LogicalTime>,
@@ -162,8 +167,9 @@ fn last_update_of(
     elements.map(|(_, at)| *at).max()
 }
 
-/// Reports each final read of one key that differs from the majority. The proof is a read of the
-/// majority or, if unanswered updates explain that difference, any read from which it differs otherwise.
+/// Reports each final read of one key that differs from the majority. The proof is one of the
+/// majority's reads. If updates with no response explain that difference, we use any other read
+/// whose difference they don't explain.
 fn report_divergences(
     reads: &[&Operation],
     unanswered: &UnansweredUpdates<'_>,
@@ -184,7 +190,7 @@ fn report_divergences(
     }
 }
 
-/// Returns the summary of a pass, which says what was compared.
+/// Returns the summary for a pass, which says what we compared.
 fn describe_agreement(FinalReads { keys, nodes }: &FinalReads<'_>) -> String {
     let compared = |noun| counted(keys.len() as u64, noun);
     let local_reads =
@@ -203,7 +209,7 @@ fn describe_agreement(FinalReads { keys, nodes }: &FinalReads<'_>) -> String {
     }
 }
 
-/// Returns why the final reads of an imported history do not show every node, if they do not.
+/// If an imported history's final reads do not cover every node, returns the reason.
 fn unanswered_client(history: &History) -> Option<String> {
     if history.header.nodes > 0 {
         return None;
@@ -223,18 +229,19 @@ fn unanswered_client(history: &History) -> Option<String> {
     unanswered.doubt()
 }
 
-/// Returns whether two answered reads show the same data.
+/// Returns whether two successful reads show the same data.
 fn agree(read: &Operation, other: &Operation) -> bool {
     let replies = read.reply().zip(other.reply());
     replies.is_some_and(|(first, second)| first.has_same_data(second, &read.op))
 }
 
-/// Explains how a node's final read differs from that of the majority, which is the candidate's proof.
+/// Explains how a node's final read differs from the majority's read, which is the candidate's
+/// proof.
 fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
     let majority = history.operation(candidate.proof);
     let culprit = history.operation(candidate.culprit);
     let key = explanation::object_name(majority);
-    // An imported history, which has no nodes, does not say whether there was a heal.
+    // An imported history (one with no nodes) doesn't say whether any fault was healed.
     let when = if history.header.nodes == 0 { "at the end" } else { "after the heal" };
 
     let explanation = match (majority.reply(), culprit.reply()) {
@@ -267,9 +274,10 @@ fn explain(history: &History, candidate: &Candidate<OperationId>) -> Anomaly {
     candidate.anomaly(&key, [majority.id], vec![explanation])
 }
 
-/// Says how the elements that a node `held` differ from the `expected` ones of the node `than`.
+/// Describes how the elements that a node `held` differ from the `expected` elements, which node
+/// `than` holds.
 fn describe_difference(held: &[Value], expected: &[Value], than: &str) -> String {
-    // Tell missing elements from those that only occur less often.
+    // Distinguish elements that are missing from elements that just occur less often.
     let (rarer, missing) = partition_by_presence(multiset_difference(expected, held), held);
     let (more_often, added) = partition_by_presence(multiset_difference(held, expected), expected);
 
@@ -290,7 +298,7 @@ fn describe_difference(held: &[Value], expected: &[Value], than: &str) -> String
     }
 }
 
-/// Splits `elements` into those that are in `held` and the rest.
+/// Splits `elements` by whether they are in `held`.
 fn partition_by_presence(elements: Vec<Value>, held: &[Value]) -> (Vec<Value>, Vec<Value>) {
     let held: FxHashSet<Value> = held.iter().copied().collect();
     elements.into_iter().partition(|element| held.contains(element))

@@ -1,12 +1,15 @@
-//! Selects the reads that show the final state of each key.
+//! Selects the reads that show each key's final state.
 //!
-//! The harness repeats the final local reads until the nodes agree, so only the last answer of each
-//! node counts, and none from before the last write.
-//! Under `eventual` and `regular`, ordinary final reads count as well:
+//! The harness repeats the final local reads until the nodes agree, so only each node's last
+//! response counts, and only if it came after the last write. For example, if n2 first returns
+//! `x=1`, then catches up and returns `x=2`, we only use the second read.
 //!
-//! - after the last local reads of their key, because the nodes had converged by then;
-//! - instead of local reads, if the history does not tell nodes apart, as in an imported one;
-//! - instead of local reads under `regular`, where any read must be up to date.
+//! Under `eventual` and `regular`, ordinary final reads count too:
+//!
+//! - after their key's last local reads, because the nodes had converged by then;
+//! - instead of local reads, if the history does not distinguish nodes (an imported history, for
+//!   example);
+//! - instead of local reads under `regular`, where every read must be up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,15 +22,15 @@ use crate::support::time::{begin, end};
 /// The final state of all keys that have a final read.
 pub(crate) struct FinalReads<'h> {
     pub(crate) keys: BTreeMap<ObjectId<'h>, Replicas<'h>>,
-    /// The nodes that must answer. Empty if the history has no final local reads.
+    /// The nodes that must respond. Empty if the history has no final local reads.
     pub(crate) nodes: BTreeSet<NodeId>,
 }
 
-/// What a read is about: a single key, or all keys of a set.
+/// The object that a read covers: a single key, or all keys in a set.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ObjectId<'h> {
     pub(crate) key: &'h str,
-    /// Whether `key` is the prefix of a set.
+    /// Whether `key` is a set's prefix.
     pub(crate) is_set: bool,
 }
 
@@ -37,7 +40,7 @@ impl<'h> ObjectId<'h> {
         ObjectId { key: operation.op.key().as_str(), is_set }
     }
 
-    /// Returns all that a read shows. A transaction can read several keys.
+    /// Returns every object that a read covers. A transaction can read several keys.
     fn all_of(read: &'h Operation) -> Vec<Self> {
         let Op::Transaction(transaction) = &read.op else { return vec![Self::for_operation(read)] };
         transaction
@@ -48,28 +51,29 @@ impl<'h> ObjectId<'h> {
     }
 }
 
-/// The final state of one key.
+/// One key's final state.
 #[derive(Default)]
 pub(crate) struct Replicas<'h> {
-    /// Answered reads: those of the replicas in the order of the nodes, then the ordinary ones.
+    /// The successful reads: first the replicas' local reads in node order, then the ordinary
+    /// reads.
     pub(crate) reads: Vec<&'h Operation>,
     /// Why `reads` may not show every replica. If `None`, there is at least one read.
     pub(crate) incomplete: Option<String>,
 }
 
-/// The last answered final reads of one key: the local one of each node, and the ordinary one of each
-/// client.
+/// The last final reads of one key that got a response: one local read per node, and one ordinary
+/// read per client.
 #[derive(Default)]
 struct LastReads<'h> {
     local: BTreeMap<NodeId, &'h Operation>,
     ordinary: BTreeMap<ClientId, &'h Operation>,
-    /// The nodes that answered a local read as a replica, at any time.
+    /// The nodes that ever responded to a local read as a replica.
     replicas: BTreeSet<NodeId>,
 }
 
 impl<'h> FinalReads<'h> {
-    /// Selects the reads that decide whether a write is lost. Under `eventual` and `regular` it must be
-    /// on some replica. Otherwise the last ordinary final read of its key must show it.
+    /// Selects the reads that decide whether a write is lost. Under `eventual` and `regular`, the
+    /// write must be on some replica. Otherwise, its key's last ordinary final read must show it.
     pub(crate) fn for_durability(history: &'h History) -> Self {
         if convergent_level(history).is_some() {
             return FinalReads::for_replicas(history);
@@ -100,7 +104,7 @@ impl<'h> FinalReads<'h> {
             return FinalReads { keys: BTreeMap::new(), nodes };
         }
 
-        // Only in an imported history can each client stand for another replica.
+        // Only in an imported history can each client stand in for a different replica.
         let are_clients_replicas = history.header.nodes == 0 && (is_eventual || level.is_none());
         let mut keys = BTreeMap::new();
         for (object, last) in last_reads(history, level.is_some() || are_clients_replicas) {
@@ -114,7 +118,7 @@ impl<'h> FinalReads<'h> {
         FinalReads { keys, nodes }
     }
 
-    /// Returns the reads of all replicas of a key, or the reason why they are not known.
+    /// Returns the reads from all replicas for a key, or the reason why we don't have them.
     pub(crate) fn reads_of(&self, key: &'h str) -> Result<&[&'h Operation], String> {
         self.reads_of_object(ObjectId { key, is_set: false })
     }
@@ -144,25 +148,27 @@ fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|read| read.is_final && read.op.is_read())
 }
 
-/// Returns the node of a local read; `None` for any other operation.
+/// Returns the node that a local read asked; `None` for any other operation.
 fn local_node(read: &Operation) -> Option<NodeId> {
     if read.op.is_local() { read.node } else { None }
 }
 
-/// Collects, for each key, the last final local read of each node and, if `with_ordinary`, the last
-/// ordinary final read of each client. A local read asks one node for its own data; all others are
-/// ordinary. Also notes which nodes have acted as replicas of the key.
+/// For each key, collects each node's last final local read and, if `with_ordinary` is set, each
+/// client's last ordinary final read. A local read asks one node for its own data; all other reads
+/// are ordinary. Also notes which nodes acted as replicas of the key.
 fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, LastReads<'_>> {
-    // Keys may have been rewritten after some final reads, which then no longer show the final state.
+    // If keys were rewritten after some final reads, those reads no longer show the final state.
     let is_outdated = history.precedes_last_write();
     let is_superseded = history.is_superseded_final_read();
     let mut last: BTreeMap<ObjectId<'_>, LastReads<'_>> = BTreeMap::new();
     for read in final_reads(history) {
         let object = ObjectId::for_operation(read);
         if let Some(node) = local_node(read) {
-            // The key gets an entry even without an answer, so that the missing answer is noticed.
+            // Add an entry for the key even if there is no response, so that we notice the missing
+            // response.
             let answers = last.entry(object).or_default();
-            // "I am not a replica of this key" is recorded as a failure, but is an answer too.
+            // "I am not a replica of this key" is recorded as a failure, but still counts as a
+            // response.
             let is_answered = read.reply().is_some() || read.outcome.is_no_replica();
             if is_answered && !is_outdated(read) {
                 answers.local.insert(node, read);
@@ -174,7 +180,7 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
         }
     }
 
-    // A node that answered any local read of a key, final or not, has been a replica of it.
+    // If a node responded to any local read of a key, final or not, it was a replica of that key.
     for read in history.operations.iter().filter(|read| read.reply().is_some()) {
         if let Some(node) = local_node(read)
             && let Some(answers) = last.get_mut(&ObjectId::for_operation(read))
@@ -185,7 +191,7 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
     last
 }
 
-/// Returns `eventual` or `regular`, if the final state is judged by one of them.
+/// Returns `eventual` or `regular`, if the final state is judged at either level.
 fn convergent_level(history: &History) -> Option<Level> {
     let of_kind = match history.header.kind {
         // A linearizable counter is regular too, and need not offer local reads.
@@ -197,7 +203,8 @@ fn convergent_level(history: &History) -> Option<Level> {
 }
 
 impl<'h> LastReads<'h> {
-    /// Selects the last ordinary read, or that of each client if `are_clients_replicas`.
+    /// Selects the last ordinary read, or each client's last ordinary read if
+    /// `are_clients_replicas`.
     fn select_ordinary(self, are_clients_replicas: bool) -> Replicas<'h> {
         let mut reads: Vec<&Operation> = self.ordinary.into_values().collect();
         reads.sort_unstable_by_key(|read| read.id);
@@ -207,7 +214,8 @@ impl<'h> LastReads<'h> {
         Replicas { reads, incomplete: None }
     }
 
-    /// Selects the answered local reads, and the ordinary reads that began after all of them.
+    /// Selects the successful local reads, and the ordinary reads that began after all of them
+    /// ended.
     fn select_local(self, key: &str, nodes: &BTreeSet<NodeId>) -> Replicas<'h> {
         let incomplete = self.why_incomplete(key, nodes);
 
@@ -219,7 +227,7 @@ impl<'h> LastReads<'h> {
         Replicas { reads, incomplete }
     }
 
-    /// Returns why the local reads may not show every replica of `key`, if there is a reason.
+    /// If the local reads may not cover every replica of `key`, returns the reason.
     fn why_incomplete(&self, key: &str, nodes: &BTreeSet<NodeId>) -> Option<String> {
         if let Some(node) = nodes.iter().find(|node| !self.local.contains_key(node)) {
             return Some(format!(
@@ -242,33 +250,33 @@ impl<'h> LastReads<'h> {
 /// How a final read ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum FinalOutcome {
-    /// With an answer.
+    /// The read got a response.
     Answered,
-    /// With a definite failure.
+    /// The read definitely failed.
     Failed,
-    /// Without an answer. In Jepsen, a new process then takes the place of its client.
+    /// The read got no response. In Jepsen, a new process then replaces its client.
     Unknown,
 }
 
-/// Finds the clients of an imported history, each of which stands for a node, that got no answer to a final
-/// read and did not repeat it.
+/// Finds the clients in an imported history that got no response to a final read, and did not
+/// repeat the read. This matters because each client stands in for a node.
 #[derive(Default)]
 pub struct UnansweredFinals {
-    /// The rank of each client by its first operation.
+    /// Each client's rank, in order of first operation.
     ranks: BTreeMap<ClientId, usize>,
     reads: Vec<UnansweredRead>,
 }
 
-/// A final read that got no answer, and has not been repeated so far.
+/// A final read that got no response, and hasn't been repeated yet.
 struct UnansweredRead {
     key: Option<Key>,
     client: ClientId,
-    /// The least rank of a client that may repeat it instead.
+    /// The lowest rank that another client needs to repeat the read on this client's behalf.
     first_successor: Option<usize>,
 }
 
 impl UnansweredFinals {
-    /// Records the next operation. `read` is its key and its outcome, if it is a final read.
+    /// Records the next operation. If it is a final read, `read` holds its key and outcome.
     pub fn record(&mut self, client: ClientId, read: Option<(Option<&Key>, FinalOutcome)>) {
         let clients = self.ranks.len();
         let rank = *self.ranks.entry(client).or_insert(clients);
@@ -290,7 +298,7 @@ impl UnansweredFinals {
         self.reads.push(UnansweredRead { key: key.cloned(), client, first_successor });
     }
 
-    /// Returns why the final reads do not show every node, if they do not.
+    /// If the final reads do not cover every node, returns the reason.
     pub fn doubt(&self) -> Option<String> {
         let client = self.reads.first()?.client;
         Some(format!(

@@ -1,20 +1,21 @@
-//! Finds acknowledged writes that are missing from the final state although nothing overwrote them.
+//! Finds acknowledged writes that are missing from the final state even though nothing overwrote
+//! them.
 //!
-//! The check trusts only the final reads, so it also applies to stores whose other reads may be
-//! stale. It takes one pass and no search. If the final read of a register returns `v`, an
-//! acknowledged write `b` of another value is lost
+//! We only trust the final reads, so the check also works for stores whose other reads may be
+//! stale. It takes one pass and no search. If a register's final read returns `v`, an acknowledged
+//! write of another value `b` is lost if either:
 //!
-//! - if `v` and `b` descend from a common version by compare-and-sets, but `v` does not descend
-//!   from `b`;
-//! - or if `v` or one of its ancestors had certainly taken effect before `b` was sent:
+//! - `v` and `b` descend from a common version by compare-and-sets, but `v` does not descend from
+//!   `b`; or
+//! - `v` or one of its ancestors had certainly taken effect before `b` was sent:
 //!
 //! ```text
 //!   |--write v--|                                  |--final read: v--|
 //!                   |--write b--| acknowledged
 //! ```
 //!
-//! Otherwise `v` may have overwritten `b`, which then counts as superseded. An element of a set or
-//! list is lost if the final read does not contain it.
+//! Otherwise, `v` may have overwritten `b`, so `b` counts as superseded. A set or list element is
+//! lost if the final read does not contain it.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +56,7 @@ pub fn check_registers(history: &History) -> Judgement {
     audit.judge(|candidate| explain_register(history, &keys, candidate))
 }
 
-/// Returns whether no register was deleted, or given one value twice.
+/// Returns true if no register was deleted or had the same value written twice.
 pub(crate) fn has_unique_values(history: &History) -> bool {
     let mut seen = FxHashSet::default();
     let mut writes = history
@@ -105,25 +106,25 @@ pub fn check_lists(history: &History) -> Judgement {
     audit.judge(|candidate| explain_element(history, candidate))
 }
 
-/// An element of a set or list, and the acknowledged operation that added it.
+/// A set or list element, and the acknowledged operation that added it.
 type Element<'h> = (Value, &'h Operation);
 
 /// The proof that a write is lost.
 #[derive(Clone, Copy, Debug)]
 struct Loss {
-    /// The index of the register; zero for sets and lists.
+    /// The register's index; zero for sets and lists.
     key: usize,
     lost: OperationId,
     final_read: OperationId,
-    /// The operation by whose end the final value or an ancestor had taken effect. `None` if the
-    /// chain of the lost write proves the loss, or if the final value descends from the initial
-    /// absence.
+    /// The operation that shows when the final value (or an ancestor) was in place: it had taken
+    /// effect by the time this operation ended. `None` if the lost write's chain proves the loss,
+    /// or if the final value descends from the initial absence.
     in_place: Option<VersionAccess>,
     /// The version that the final read saw.
     final_version: VersionId,
 }
 
-/// Finds out what became of the acknowledged writes, key by key.
+/// Determines what happened to the acknowledged writes, one key at a time.
 struct WriteAudit<'h> {
     history: &'h History,
     finals: FinalReads<'h>,
@@ -137,13 +138,14 @@ impl<'h> WriteAudit<'h> {
         WriteAudit { history, finals, tally: Tally::default(), findings: Findings::new() }
     }
 
-    /// Counts the acknowledged writes of a key, and returns the read that judges them.
+    /// Counts a key's acknowledged writes, and returns the read to judge them by.
     fn admit(&mut self, object: ObjectId<'_>, writes: &[&Operation]) -> Option<&'h Operation> {
         let reads = self.tally.admit(writes, self.finals.reads_of_object(object))?;
         reads.last().map(|read| self.history.operation(read.id))
     }
 
-    /// Judges the writes among the operations of a register. `versions` is `None` if they are ambiguous.
+    /// Judges the writes among a register's operations. `versions` is `None` if the versions are
+    /// ambiguous.
     fn add_register(
         &mut self,
         index: usize,
@@ -170,11 +172,11 @@ impl<'h> WriteAudit<'h> {
         self.classify_versions(index, versions, final_read.id, final_version);
     }
 
-    /// Counts each acknowledged write of the register `index`: as observed if the final read returned
-    /// it, as superseded if the final value can have overwritten it, and otherwise as lost.
+    /// Classifies each acknowledged write to register `index`: observed if the final read returned
+    /// it, superseded if the final value could have overwritten it, and otherwise lost.
     ///
-    /// Each write makes a version. The ancestors of a version are those from which compare-and-sets led
-    /// to it: after `write 1, cas 1->2, cas 2->3`, the ancestors of 3 are 2 and 1.
+    /// Each write creates a version. A version's ancestors are the versions that led to it through
+    /// compare-and-sets: after `write 1, cas 1->2, cas 2->3`, the ancestors of 3 are 2 and 1.
     fn classify_versions(
         &mut self,
         index: usize,
@@ -196,7 +198,7 @@ impl<'h> WriteAudit<'h> {
             if version == final_version {
                 self.tally.observed += 1;
             } else if lineage.path.contains(&version) {
-                // The write is an ancestor of the final version.
+                // The write is one of the final version's ancestors.
                 self.tally.superseded += 1;
             } else if ancestry.shares_chain(version) {
                 // The write descends from the final version, or branches off from one of its ancestors.
@@ -207,13 +209,13 @@ impl<'h> WriteAudit<'h> {
                 // came later.
                 self.record_loss(Loss { in_place: lineage.in_place, ..loss });
             } else {
-                // The write can have taken effect first, and then have been overwritten.
+                // The write could have taken effect first, and then been overwritten.
                 self.tally.superseded += 1;
             }
         }
     }
 
-    /// Judges the elements of a set or a list.
+    /// Judges the elements in a set or list.
     fn add_collection(&mut self, object: ObjectId<'_>, elements: &[Element<'_>]) {
         let adds: Vec<&Operation> = elements.iter().map(|(_, add)| *add).collect();
         let Some(final_read) = self.admit(object, &adds) else { return };
@@ -266,7 +268,7 @@ struct FinalLineage {
     path: FxHashSet<VersionId>,
     /// The earliest time by which one of these versions had certainly taken effect.
     since: LogicalTime,
-    /// The operation that ended then.
+    /// The operation that ended at `since`.
     in_place: Option<VersionAccess>,
 }
 
@@ -313,7 +315,7 @@ impl<'v, 'h> SharedAncestry<'v, 'h> {
                 break known;
             }
             walked.push(at);
-            // A provisional result, so that the walk ends in a cycle.
+            // Store a provisional result, so that the walk terminates if there is a cycle.
             self.known[at] = Some(false);
             match self.versions.versions[at].parent {
                 Parent::From(parent) => at = parent,
@@ -332,7 +334,7 @@ fn is_acknowledged(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Written | Reply::Compared { swapped: true, .. }))
 }
 
-/// Turns the lost write of a register into an anomaly. `keys` has the versions of each register.
+/// Turns a lost register write into an anomaly. `keys` holds each register's versions.
 fn explain_register(
     history: &History,
     keys: &[Option<Versions<'_>>],
@@ -342,8 +344,9 @@ fn explain_register(
     let versions = keys[loss.key].as_ref().expect("a loss is of a key whose versions are known");
     let lost = versions.written_by(loss.lost).expect("what is lost was written");
 
-    // The proof has the lost write, the final read and, if it is needed, the operation that shows that
-    // the final value is older than the write. `proof_closure` adds the writes that these depend on.
+    // The proof consists of the lost write, the final read and, if needed, the operation that shows
+    // that the final value is older than the write. `proof_closure` adds the writes that they
+    // depend on.
     let mut accesses = vec![
         VersionAccess { operation: loss.lost, version: lost },
         VersionAccess { operation: loss.final_read, version: loss.final_version },
@@ -363,7 +366,7 @@ fn explain_register(
     Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
-/// Says why the final version cannot have overwritten the lost value, which is `written`.
+/// Says why the final version cannot have overwritten the lost value, `written`.
 fn explain_final_version(versions: &Versions<'_>, loss: Loss, written: &str) -> String {
     let value = |version: VersionId| explanation::value(versions.versions[version].value);
     match loss.in_place {

@@ -1,20 +1,23 @@
-//! Checkers of the final reads, which run after the faults are healed and the load has stopped.
+//! Checks the final reads, which happen after the faults are healed and the load has stopped.
 //!
-//! They answer two questions of the final audit. [`agreement`] decides whether the replicas are equal.
-//! Whether the writes are durable is decided in the same way for every workload: [`final_reads`] selects
-//! the reads that count, a rule for the type of data says what became of each acknowledged write, and
-//! [`tally`] makes the judgement.
+//! The final audit asks whether the replicas are equal, and whether the writes are durable. For
+//! example, suppose `x=1` and then `x=2` are acknowledged. If only n3 ends with `x=1`, the replicas
+//! diverged. If the whole cluster ends with `x=1`, a write was lost.
+//!
+//! [`agreement`] compares the replicas. Durability is checked the same way for every workload:
+//! [`final_reads`] selects the reads that count, a rule for the data type says what happened to
+//! each acknowledged write, and [`tally`] produces the judgement.
 //!
 //! | data | rule |
 //! |---|---|
-//! | registers, sets and lists with one order of writes | [`lost_write`] |
+//! | registers, sets and lists with a single write order | [`lost_write`] |
 //! | registers with deletes or conflicts; merged sets and lists | [`crate::final_state::eventual`] |
 //! | registers in transactions | [`transactional`] |
 //! | accounts | `types/bank/transfers.rs` |
 //! | counters | `types/counter/sums.rs` |
 //! | siblings | [`crate::types::siblings`] |
 //!
-//! The checkers of queues and logs find losses themselves, and use the tally only for its counts.
+//! The queue and log checkers find losses themselves, and only use the tally for its counts.
 
 pub mod agreement;
 pub mod eventual;

@@ -1,4 +1,4 @@
-//! Counts what became of the acknowledged writes of a history, and makes the judgement on durability.
+//! Counts what happened to a history's acknowledged writes, and produces the durability judgement.
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::level::Conflicts;
@@ -10,28 +10,30 @@ use splitbrain_history::{History, Operation};
 use crate::support::findings::{Candidate, Findings};
 use crate::support::time::{begin, end};
 
-/// The fate of the acknowledged writes. A write is counted as `acknowledged`, and at most once more.
+/// What happened to the acknowledged writes. Each write is counted in `acknowledged`, and in at
+/// most one other category.
 #[derive(Default)]
 pub(crate) struct Tally {
     pub(crate) acknowledged: u64,
     /// Writes that the final reads returned.
     pub(crate) observed: u64,
-    /// Writes that another write may have replaced or made up for, so that the final reads say nothing about them.
+    /// Writes that another write may have replaced or canceled out, so the final reads say nothing
+    /// about them.
     pub(crate) superseded: u64,
     pub(crate) lost: u64,
     /// Whether more than `lost` writes may be lost.
     pub(crate) is_loss_inexact: bool,
-    /// How many of the superseded writes lost a conflict; `None` if the level allows no conflicts.
+    /// How many superseded writes lost a conflict; `None` if the level allows no conflicts.
     pub(crate) discarded: Option<u64>,
-    /// The rule that decides conflicts, if writes can conflict.
+    /// The rule that resolves conflicts, if writes can conflict.
     pub(crate) rule: Option<Conflicts>,
-    /// Writes without usable final reads, and the reason for the first of them.
+    /// How many writes have no usable final reads, and the reason for the first such write.
     pub(crate) unjudged: Option<(u64, String)>,
 }
 
-/// Adds to the judgement of a queue or a log how many messages were acknowledged, observed and lost. A
-/// message is observed if it was dequeued, or if a final read returned it. The lost ones are those that
-/// the judgement already reports.
+/// Adds message counts to a queue's or log's judgement: acknowledged, observed and lost. A message
+/// is observed if it was dequeued, or if a final read returned it. It is lost if the judgement
+/// already reports it as lost.
 pub(crate) fn count_messages(history: &History, judgement: Judgement) -> Judgement {
     let mut delivered: FxHashSet<(&Key, Value)> = FxHashSet::default();
     let mut acknowledged = Vec::new();
@@ -63,8 +65,8 @@ pub(crate) fn count_messages(history: &History, judgement: Judgement) -> Judgeme
 }
 
 impl Tally {
-    /// Counts the acknowledged writes of one key, and returns the final reads by which they can be
-    /// judged. Without such reads the writes are unjudged, and never lost.
+    /// Counts one key's acknowledged writes, and returns the final reads to judge them by. If there
+    /// are no usable reads, the writes count as unjudged, never as lost.
     pub(crate) fn admit<'r, 'h>(
         &mut self,
         writes: &[&Operation],
@@ -87,7 +89,8 @@ impl Tally {
         self.unjudged.get_or_insert((0, why)).0 += writes as u64;
     }
 
-    /// Builds the judgement. It passes only if there are acknowledged writes, and all could be judged.
+    /// Builds the judgement. It only passes if there are acknowledged writes, and we could judge
+    /// them all.
     pub(crate) fn judge<P: Copy>(
         self,
         checker: &str,
@@ -104,7 +107,7 @@ impl Tally {
         self.add_counts(judgement)
     }
 
-    /// Adds the counts to a judgement, from which [`Judgement::verified_writes`] reads them.
+    /// Adds the counts to a judgement, where [`Judgement::verified_writes`] reads them.
     fn add_counts(self, mut judgement: Judgement) -> Judgement {
         let counts = [
             ("acknowledged", self.acknowledged),

@@ -1,7 +1,9 @@
-//! The rule of durability for registers that transactions write.
+//! The durability rule for registers that are written by transactions.
 //!
-//! An acknowledged write is lost if the final value certainly came before it: that value's writer had ended when
-//! the transaction began, or the transaction read the value before it wrote.
+//! An acknowledged write is lost if the final value certainly came before it: either that value's
+//! writer had ended when the transaction began, or the transaction read that value before writing.
+//! For example, if a transaction reads `x=1`, writes `x=2` and commits, but the final read returns
+//! `x=1`, the write was lost.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +17,7 @@ use super::tally::Tally;
 use crate::support::explanation;
 use crate::support::findings::{Candidate, Findings, Rank};
 
-/// A transaction's last write of a register. `None` is a delete.
+/// A transaction's last write to a register. A `None` value is a delete.
 struct Write<'h> {
     by: &'h Operation,
     value: Option<Value>,
@@ -30,7 +32,7 @@ struct Loss<'h> {
     older: Option<&'h Operation>,
 }
 
-/// Judges the acknowledged writes of all registers.
+/// Judges the acknowledged writes to all registers.
 pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut tally = Tally::default();

@@ -1,7 +1,9 @@
-//! The unanswered updates of an imported history. Such an update can take effect between two final reads,
-//! so a difference that it explains is no divergence.
+//! Tracks the updates in an imported history that got no response. They can take effect between two
+//! final reads, so a difference that they explain is not a divergence. For example, if `write x=2`
+//! timed out, one final read may return 1 and a later one 2.
 //!
-//! A run needs no such exception: it repeats its final reads until the nodes agree or its time is up.
+//! Our own runs don't need this exception, because they repeat the final reads until the nodes
+//! agree or time runs out.
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
@@ -10,17 +12,19 @@ use splitbrain_history::{History, Operation};
 use crate::support::elements::Prefixes;
 use crate::support::time::{begin, end};
 
-/// What the updates of unknown outcome may have written.
+/// What the updates with unknown outcomes may have written.
 #[derive(Default)]
 pub(crate) struct UnansweredUpdates<'h> {
-    /// Each value or element, with the key or the prefix whose reads show it. `None` is a delete.
+    /// Each value or element, with the key or prefix that reads would show it under. `None` is a
+    /// delete.
     values: FxHashSet<(&'h Key, Option<Value>)>,
-    /// The keys of the updates that have no single value, such as additions to a counter.
+    /// The keys of updates that have no single value, such as additions to a counter.
     other_keys: FxHashSet<&'h Key>,
 }
 
 impl<'h> UnansweredUpdates<'h> {
-    /// Collects the updates of an imported history. The history of a run, which has nodes, gives none.
+    /// Collects the updates from an imported history. For a run's history (one with nodes),
+    /// collects nothing.
     pub(crate) fn new(history: &'h History) -> Self {
         let mut updates = UnansweredUpdates::default();
         if history.header.nodes > 0 {
@@ -45,7 +49,8 @@ impl<'h> UnansweredUpdates<'h> {
         updates
     }
 
-    /// Adds a step of an unanswered transaction. The reads of `key` show its effect.
+    /// Adds one step from a transaction that got no response. Its effect shows up in reads of
+    /// `key`.
     fn add_step(&mut self, key: &'h Key, step: &Step) {
         match step {
             Step::Write(_, value) | Step::Append(_, value) => {
@@ -96,13 +101,13 @@ impl<'h> UnansweredUpdates<'h> {
     }
 }
 
-/// What a read has returned for its key.
+/// What a read returned for its key.
 enum Shown<'h> {
     Value(Option<Value>),
     Elements(&'h [Value]),
 }
 
-/// Returns the answer of a plain read, or of a transaction that consists of one read.
+/// Returns the result from a plain read, or from a transaction that consists of one read.
 fn shown_by(read: &Operation) -> Option<Shown<'_>> {
     match read.reply()? {
         Reply::Read(value) => Some(Shown::Value(*value)),

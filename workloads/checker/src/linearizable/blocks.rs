@@ -1,4 +1,4 @@
-//! Builds blocks: chains of compare-and-sets whose operations are adjacent in every legal order.
+//! Builds blocks: compare-and-set chains whose operations are adjacent in every legal order.
 //!
 //! A block starts with an unconditional write, or with the initial absence, and continues with each
 //! compare-and-set from its last version. A compare-and-set must directly follow the value that it
@@ -8,8 +8,9 @@
 //! write 1 | reads of 1 | cas 1->2 | reads of 2 | cas 2->3 | reads of 3
 //! ```
 //!
-//! Each part is a *group*. It is a violation if an operation ends before one of an earlier group
-//! begins. A block without such a violation goes on to `zones`.
+//! Each part is a *group*. If an operation ends before an operation in an earlier group begins, we
+//! have a violation. For example, if `cas 1->2` ends and a read that begins later returns 1, that
+//! read is stale. Blocks without violations go on to `zones`.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::verdict::AnomalyKind;
@@ -22,14 +23,13 @@ use crate::support::versions::{ABSENT, Parent, VersionId, Versions};
 /// A chain of versions whose forced order agrees with real time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
-    /// Its first version.
+    /// The block's first version.
     pub(super) head: VersionId,
-    /// The first completion among its operations; zero for the initial version, which is there
-    /// before everything.
+    /// The block's earliest completion; zero for the initial version, which precedes everything.
     pub(super) first_end: LogicalTime,
     /// The operation that ended first; `None` for the initial version.
     pub(super) first_ended: Option<VersionAccess>,
-    /// The last invocation among its operations; zero if the initial version was never seen.
+    /// The block's latest invocation; zero if the initial version was never seen.
     pub(super) last_begin: LogicalTime,
     /// The operation that began last.
     last_began: Option<VersionAccess>,
@@ -42,13 +42,13 @@ impl Block {
         Block { head, first_end, first_ended: None, last_begin: 0, last_began: None }
     }
 
-    /// Returns whether its zone is a forward zone; see `zones`.
+    /// Returns whether the block has a forward zone; see `zones`.
     pub(super) fn is_forward(&self) -> bool {
         self.first_end < self.last_begin
     }
 
-    /// Appends the two groups of a version: its write, then its reads. Returns whether they agree
-    /// with real time, and reports it if not.
+    /// Appends a version's two groups: its write, then its reads. Returns whether they agree with
+    /// real time, and reports a violation if they don't.
     fn append(&mut self, versions: &Versions<'_>, id: VersionId, sink: &mut KeySink<'_>) -> bool {
         let version = &versions.versions[id];
         let access = |operation| VersionAccess { operation, version: id };
@@ -75,8 +75,8 @@ impl Block {
         is_in_order
     }
 
-    /// Adds the first completion of the next group. If it precedes an invocation in an earlier
-    /// group, reports that and returns false.
+    /// Adds the next group's first completion. If it precedes an invocation in an earlier group,
+    /// reports the violation and returns false.
     fn add_completion(
         &mut self,
         versions: &Versions<'_>,
@@ -99,16 +99,16 @@ impl Block {
     }
 }
 
-/// All blocks of a key.
+/// All the blocks of one key.
 pub(super) struct Blocks {
     pub(super) list: Vec<Block>,
-    /// For each version, the first version of its chain, if the chain has one.
+    /// For each version, the first version in its chain, if the chain has one.
     pub(super) head_of: Vec<Option<VersionId>>,
-    /// For each version, the next one in its chain.
+    /// For each version, the next version in its chain.
     pub(super) next: Vec<Option<VersionId>>,
 }
 
-/// Returns the blocks of a key. A chain that contradicts itself is reported to `sink` instead.
+/// Returns a key's blocks. A chain that contradicts itself is reported to `sink` instead.
 pub(super) fn build(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
     let next = successors(versions, sink);
 
@@ -124,7 +124,7 @@ pub(super) fn build(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
     Blocks { list, head_of, next }
 }
 
-/// Returns the successor of each version, and reports a second successor as a lost update.
+/// Returns each version's successor. If a version has a second successor, reports a lost update.
 fn successors(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Vec<Option<VersionId>> {
     let mut next: Vec<Option<VersionId>> = vec![None; versions.versions.len()];
     for (id, version) in versions.versions.iter().enumerate() {
@@ -135,14 +135,14 @@ fn successors(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Vec<Option<Ver
 
         match next[parent] {
             None => next[parent] = Some(id),
-            // Versions are in order of invocation, so the second is the one that came too late.
+            // Versions are in invocation order, so the second one came too late.
             Some(first) => report_fork(versions, first, id, sink),
         }
     }
     next
 }
 
-/// Reports two versions that compare-and-sets made from the same one, and blames the second.
+/// Reports two compare-and-sets that replaced the same version, and blames the second.
 fn report_fork(
     versions: &Versions<'_>,
     first: VersionId,
@@ -179,8 +179,8 @@ fn walk_chain(
     is_in_order.then_some(block)
 }
 
-/// Reports a violation within a chain: `ended` is in a later group than `began`, but ended before
-/// `began` began.
+/// Reports a violation within a chain: the operation `ended` is in a later group than the operation
+/// `began`, but completed before `began` was invoked.
 fn report_out_of_order(
     versions: &Versions<'_>,
     ended: VersionAccess,
@@ -201,7 +201,7 @@ fn report_out_of_order(
 
 /// Reports chains that have no first version because they form a cycle.
 fn find_cycles(versions: &Versions<'_>, head_of: &[Option<VersionId>], sink: &mut KeySink<'_>) {
-    // For each version, the start of the walk that visited it, or zero.
+    // For each version, where the walk that visited it started; zero if it is unvisited.
     let mut visited_by = vec![0; versions.versions.len()];
 
     for start in 1..versions.versions.len() {
@@ -224,14 +224,14 @@ fn find_cycles(versions: &Versions<'_>, head_of: &[Option<VersionId>], sink: &mu
 
 fn report_cycle(versions: &Versions<'_>, version: VersionId, sink: &mut KeySink<'_>) {
     let cycle = versions.ancestry(version);
-    // The latest to begin is the one that closed the cycle.
+    // The compare-and-set that began last closed the cycle.
     let last = cycle.iter().max_by_key(|id| versions.versions[**id].begin).copied();
     let Some(access) = last.and_then(|version| VersionAccess::writer(versions, version)) else {
         return;
     };
 
-    // If none of them was answered, an operation that saw one of their values proves that they took
-    // effect.
+    // If no compare-and-set in the cycle got a response, an operation that saw one of their values
+    // proves that they took effect.
     let is_answered = cycle.iter().any(|id| versions.versions[*id].end != NEVER);
     let witness = if is_answered {
         None
@@ -243,7 +243,8 @@ fn report_cycle(versions: &Versions<'_>, version: VersionId, sink: &mut KeySink<
     sink.push(AnomalyKind::CyclicCas, access.operation, rank(versions, &[access]), proof);
 }
 
-/// Returns the access that proves that an unanswered write took effect, if it was itself answered.
+/// Returns the access that proves that a write with no response took effect, as long as that access
+/// got a response itself.
 fn answered_witness(versions: &Versions<'_>, seen: VersionId) -> Option<VersionAccess> {
     let is_answered = |id: &OperationId| versions.operation(*id).reply().is_some();
     let operation = versions.versions[seen].witness.filter(is_answered)?;

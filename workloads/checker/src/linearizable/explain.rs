@@ -1,5 +1,5 @@
-//! Explains a violation of a register: its operations, and the contradiction in one or two
-//! sentences.
+//! Explains a register violation: lists its operations, and states the contradiction in a sentence
+//! or two.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::operation::Op;
@@ -13,7 +13,7 @@ use crate::support::explanation;
 use crate::support::findings::Candidate;
 use crate::support::versions::{ABSENT, InvalidObservation, Parent, VersionId, Versions};
 
-/// Builds the full anomaly of a candidate.
+/// Builds the full anomaly for a candidate.
 pub(super) fn anomaly(versions: &Versions<'_>, candidate: &Candidate<KeyedViolation>) -> Anomaly {
     let Candidate { kind, culprit, .. } = *candidate;
     let violation = candidate.proof.proof;
@@ -81,8 +81,8 @@ fn invalid_operations(
     (operations, Vec::new())
 }
 
-/// Explains an answer that is wrong in any order: its value was never written, or it contradicts
-/// itself.
+/// Explains a response that is wrong in any order, because its value was never written or it
+/// contradicts itself.
 fn explain_invalid(versions: &Versions<'_>, invalid: InvalidObservation) -> String {
     let saw = |id| explanation::saw(versions.operation(id));
     let changed = |id| explanation::changed(versions.operation(id));
@@ -129,9 +129,9 @@ fn explain_fork(
     )]
 }
 
-/// Explains compare-and-sets that each expect the value of another, in a cycle such as `cas 1->2` and
-/// `cas 2->1`. `access` is one of them. If none was answered, `witness` is an operation that saw one of
-/// their values.
+/// Explains compare-and-sets that expect each other's values in a cycle, such as `cas 1->2` and
+/// `cas 2->1`. `access` is one of them. If none got a response, `witness` is an operation that saw
+/// one of their values.
 fn explain_cycle(
     versions: &Versions<'_>,
     access: VersionAccess,
@@ -218,8 +218,8 @@ fn explain_chain_order(
     vec![format!("{first_clause}; only then {late_write}, although {origin}.")]
 }
 
-/// Formats "3 came from 1 by compare-and-set", with the values in between. If it lists such values, the
-/// clause ends in a comma.
+/// Formats "3 came from 1 by compare-and-set", with any values in between. If there are values in
+/// between, the clause ends in a comma.
 fn came_from(versions: &Versions<'_>, descendant: VersionId, ancestor: VersionId) -> String {
     const SHOWN_MAX: usize = 3;
     let chain = versions.ancestry(descendant).into_iter().skip(1);
@@ -244,7 +244,7 @@ fn came_from(versions: &Versions<'_>, descendant: VersionId, ancestor: VersionId
     }
 }
 
-/// Explains an access of the old value after the write of the new one, which is `new_began`.
+/// Explains an access that found the old value after `new_began` wrote the new one.
 fn explain_stale_read(versions: &Versions<'_>, reappearance: Reappearance) -> Vec<String> {
     let Reappearance { old_seen, new_began: write, new_seen, again } = reappearance;
 
@@ -270,17 +270,20 @@ fn explain_stale_read(versions: &Versions<'_>, reappearance: Reappearance) -> Ve
     sentences
 }
 
-/// Explains why the write of `new` had overwritten the old value that the operation `again` found
-/// afterwards. `old_seen` shows that the old value came first: it ended before `new` was sent, and wrote
-/// or read that value, or one that compare-and-sets link to it. It is `None` if the old value is the
-/// initial absence, or compare-and-sets lead from there to it.
+/// Explains why writing `new` had overwritten the old value that the operation `again` found
+/// afterward.
+///
+/// `old_seen` shows that the old value came first: it ended before `new` was sent, and it wrote or
+/// read either the old value or a value linked to it by compare-and-sets. `old_seen` is `None` if
+/// the old value is the initial absence, or descends from it by compare-and-sets.
 fn why_overwritten(
     versions: &Versions<'_>,
     old_seen: Option<VersionAccess>,
     again: VersionAccess,
     new: &str,
 ) -> String {
-    // A version is the value of one write. A successful compare-and-set found the one that it expected.
+    // A version is one write's value. A successful compare-and-set found the version that it
+    // expected.
     let old_version = version_found_by(versions, again);
     let old = value_of(versions, old_version);
 
@@ -312,13 +315,13 @@ fn why_overwritten(
     }
 }
 
-/// Explains operations that show an old value, then a new one, and then the old one again:
+/// Explains operations that show an old value, then a new value, and then the old value again:
 ///
 /// - `old_seen` ended before `new_began` began, so the old value came first;
 /// - `new_seen` ended before `again` began, so the old value came back.
 ///
-/// `new_began` and `new_seen` may be the same operation. `kind` is `FlipFlop` if the values alternate
-/// more often than that, and else `StaleRead`.
+/// `new_began` and `new_seen` may be the same operation. `kind` is `FlipFlop` if the values
+/// alternate more often than that, and `StaleRead` otherwise.
 fn explain_flip_flop(
     versions: &Versions<'_>,
     kind: AnomalyKind,
@@ -353,8 +356,8 @@ fn explain_flip_flop(
     }
 }
 
-/// Returns the version that an access found. For a successful compare-and-set that is the one that it
-/// expected, and not the one that it wrote.
+/// Returns the version that an access found. For a successful compare-and-set, this is the version
+/// that it expected, not the version that it wrote.
 fn version_found_by(versions: &Versions<'_>, access: VersionAccess) -> VersionId {
     match versions.versions[access.version].parent {
         Parent::From(expected) if access.is_write(versions) => expected,
@@ -362,7 +365,7 @@ fn version_found_by(versions: &Versions<'_>, access: VersionAccess) -> VersionId
     }
 }
 
-/// Describes the operation of an access, as a clause.
+/// Describes an access's operation, as a clause.
 fn describe(versions: &Versions<'_>, access: VersionAccess) -> String {
     explanation::operation(versions.operation(access.operation))
 }

@@ -1,5 +1,9 @@
-//! Runs the general search on keys with repeated values, deletes, or refusals that do not report
-//! what they saw.
+//! Runs the general search on keys where a read doesn't identify its write: keys with repeated
+//! values, deletes, or failed compare-and-sets that do not report what they saw.
+//!
+//! For example, if two clients both write 1, we can't tell which write a read of 1 saw, so we have
+//! to search. If the search fails, the shrunk counterexample often has unique values again, which
+//! lets us name the anomaly precisely.
 
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Verdict};
@@ -14,10 +18,10 @@ use crate::support::explanation;
 use crate::support::findings::{Findings, restore_anomaly_ids};
 use crate::support::versions::Versions;
 
-/// The number of final states that an explanation shows.
+/// How many final states an explanation shows.
 const STATES_SHOWN: usize = 3;
 
-/// Searches for an order of the operations of one key.
+/// Searches for a legal order of one key's operations.
 pub(super) fn search(
     history: &History,
     key: &Key,
@@ -30,8 +34,8 @@ pub(super) fn search(
             return explain_by_states(history, found, calls, counterexample);
         };
 
-        // The counterexample omits writes that were sent too late to matter. With such a write the
-        // anomaly is a future read, not a phantom.
+        // The counterexample omits writes that were sent too late to matter. But if there is such a
+        // write, the anomaly is a future read, not a phantom.
         let Some(late) = late_write(history, operations, &anomaly) else { return anomaly };
         let mut kept = [&found.operations[..], &[late]].concat();
         kept.sort_unstable();
@@ -59,7 +63,7 @@ pub(super) fn witness(
     }
 }
 
-/// Returns the first write of a phantom's value, if it was sent after the read had ended.
+/// Returns the first write that sent a phantom's value, if it was sent after the read ended.
 fn late_write(
     history: &History,
     operations: &[OperationId],
@@ -88,8 +92,8 @@ fn may_have_written(operation: &Operation, seen: Value) -> bool {
     *value == seen && !matches!(operation.outcome, Outcome::Fail(_))
 }
 
-/// Gives a counterexample a specific name. Its few operations often have unique values, so the
-/// algorithm for those can classify it.
+/// Gives a counterexample a specific anomaly name. Its few operations often have unique values, so
+/// the unique-value algorithm can classify it.
 fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Option<Anomaly> {
     let excerpt = excerpt(history, key, kept, until);
     let all: Vec<OperationId> = excerpt.operations.iter().map(|operation| operation.id).collect();
@@ -106,8 +110,8 @@ fn classify(history: &History, key: &Key, kept: &[OperationId], until: u64) -> O
     Some(anomaly)
 }
 
-/// Returns the counterexample `kept` as a history of its own, with new IDs, for the checker of unique
-/// values. Deletes become writes where possible, because [`Versions`] cannot represent them.
+/// Turns the counterexample `kept` into a separate history with new IDs, for the unique-value
+/// checker. Deletes become writes where possible, because [`Versions`] cannot represent them.
 fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> History {
     let may_need_absence = kept.iter().any(|id| may_depend_on_absence(history.operation(*id)));
 
@@ -116,8 +120,8 @@ fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Hi
         let mut operation: Operation = history.operation(*id).clone();
         operation.id = OperationId(index);
 
-        // If no answer depends on absence, a delete acts like a write of a value that is never
-        // read.
+        // If no response depends on the key being absent, a delete acts like writing a value that
+        // is never read.
         let is_answered_delete =
             matches!(operation.op, Op::Delete { .. }) && operation.reply().is_some();
         if is_answered_delete && !may_need_absence {
@@ -125,7 +129,8 @@ fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Hi
             operation.outcome = Outcome::Ok(Reply::Written);
         }
 
-        // An answer after `until` may depend on operations that are not kept, so it counts as unknown.
+        // A response after `until` may depend on operations that we didn't keep, so treat it as
+        // unknown.
         if operation.completed.is_some_and(|completed| completed.seq > until) {
             operation.outcome = Outcome::Info(Reason::new("open"));
         }
@@ -139,14 +144,15 @@ fn excerpt(history: &History, key: &Key, kept: &[OperationId], until: u64) -> Hi
     }
 }
 
-/// Returns whether the result of an operation may depend on its key being absent.
+/// Returns whether an operation's result may depend on its key being absent.
 fn may_depend_on_absence(operation: &Operation) -> bool {
     matches!(operation.reply(), Some(Reply::Read(None)))
         || matches!(operation.op, Op::CompareAndSet { .. })
 }
 
-/// Gives an anomaly of the general search its explanation and its kind. The search came to a dead end
-/// at the culprit: its answer fits none of the states, that is values, that the register can have had.
+/// Fills in the explanation and kind for an anomaly that the general search found. The search hit a
+/// dead end at the culprit, whose response fits none of the states (values) that the register could
+/// have had.
 fn explain_by_states(
     history: &History,
     anomaly: Anomaly,
@@ -168,7 +174,7 @@ fn explain_by_states(
          {states}.",
         explanation::operation(history.operation(anomaly.culprit)),
     )];
-    // A state that rules out several answers gets a sentence of its own.
+    // A state that rules out several responses gets its own sentence.
     for last in dead_end.last.iter().take(STATES_SHOWN).filter(|last| last.refuses.len() > 1) {
         explanation.push(explain_refused_calls(last, calls));
     }
@@ -188,7 +194,7 @@ fn explain_by_states(
     Anomaly { kind, explanation, ..anomaly }
 }
 
-/// Lists the answers that are impossible in one state at the dead end.
+/// Lists the responses that are impossible in one state at the dead end.
 fn explain_refused_calls(last: &LastState, calls: &[CallOf<Register>]) -> String {
     let mut answers = Vec::new();
     for call in last.refuses.iter().map(|index| &calls[*index]) {

@@ -1,11 +1,12 @@
-//! Proves the keys of a history of registers linearizable in one pass, without explaining
-//! violations.
+//! Proves register keys linearizable in one pass, without explaining violations.
 //!
-//! Each operation is folded into the slot of the value that it wrote or saw, which takes 48 bytes
-//! per value and nothing per read. At the end the intervals of the chains are compared as in
-//! `blocks` and `zones`. Operations may come in any order and are not stored, so a history need not
-//! fit in memory. A key that is not proven here is judged again by those modules or by the general
-//! search.
+//! We fold each operation into a slot for the value that it wrote or saw. For example, after `write
+//! 1` and a thousand reads of 1, the slot only needs four timestamps: the write's begin and end,
+//! the earliest read end, and the latest read begin. This takes 48 bytes per value and nothing per
+//! read. At the end, we compare the chains' intervals as in `blocks` and `zones`.
+//!
+//! Operations may come in any order and are not stored, so the history need not fit in memory. Any
+//! key that we can't prove here is judged again by those modules or by the general search.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::Operation;
@@ -13,7 +14,7 @@ use splitbrain_history::operation::{ClientId, Key, Op, Outcome, Reason, Reply, V
 
 use crate::support::time::{LogicalTime, NEVER, begin, end};
 
-/// Index of the slot of a value; zero is the initial absence.
+/// The index of a value's slot; zero is the initial absence.
 type SlotId = u32;
 
 /// The slot of the initial absence.
@@ -22,35 +23,35 @@ const ABSENT: SlotId = 0;
 /// No slot.
 const NONE: SlotId = SlotId::MAX;
 
-/// The state of the fast path for all keys.
+/// The fast path's state for all keys.
 #[derive(Debug, Default)]
 pub struct FastPath {
     keys: Vec<KeyState>,
     index: FxHashMap<Key, usize>,
-    /// The index of the key of the previous operation, which often saves a lookup.
+    /// The index of the previous operation's key, which often saves a lookup.
     last: usize,
-    /// The number of answered reads of a prefix, which belong to no key and are not judged here.
+    /// The number of successful prefix reads. They belong to no key, so we don't judge them here.
     pub(super) lists: u64,
-    /// The observations of the clients, without local reads.
+    /// What the clients observed, excluding local reads.
     pub(super) observed: ObservationCheck,
-    /// The number of client operations, without local and final reads.
+    /// The number of client operations, excluding local and final reads.
     pub(super) asked: u64,
     /// The number of final reads that are not local.
     pub(super) final_reads: u64,
     operations: u64,
 }
 
-/// A record of whether a history observed anything, without which a pass would be vacuous.
+/// Tracks whether a history observed anything. If it didn't, a pass would be vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ObservationCheck {
     is_answered: bool,
-    /// Whether there was a read, and whether any answer revealed the state.
+    /// Whether there was a read. `has_observation` says whether any response revealed the state.
     has_read: bool,
     has_observation: bool,
 }
 
 impl ObservationCheck {
-    /// Records an operation. `reveals_state` says whether its answer depends on the state.
+    /// Records an operation. `reveals_state` says whether its response depends on the state.
     pub fn record(&mut self, is_read: bool, is_answered: bool, reveals_state: bool) {
         self.is_answered |= is_answered;
         self.has_read |= is_read;
@@ -94,7 +95,7 @@ impl FastPath {
         self.key_state(operation.op.key()).record(operation);
     }
 
-    /// Returns the state of a key, and creates it if the key is new.
+    /// Returns a key's state, creating it if the key is new.
     #[inline]
     fn key_state(&mut self, key: &Key) -> &mut KeyState {
         let is_last = self.keys.get(self.last).is_some_and(|last| last.key == *key);
@@ -116,8 +117,8 @@ impl FastPath {
         self.operations
     }
 
-    /// Returns the keys in order of first use, each with whether it is proven linearizable. `false`
-    /// does not prove a violation.
+    /// Returns the keys in order of first use, along with whether each is proven linearizable.
+    /// `false` does not prove a violation.
     pub fn finish(self) -> impl Iterator<Item = (Key, bool)> {
         self.keys.into_iter().map(|register| {
             let key = register.key.clone();
@@ -126,7 +127,7 @@ impl FastPath {
     }
 }
 
-/// The write and the reads of one value.
+/// The timing of one value's write and reads.
 #[derive(Clone, Copy, Debug)]
 struct ValueOperations {
     value: Value,
@@ -164,13 +165,13 @@ impl ValueOperations {
     }
 }
 
-/// The state of the fast path for one key.
+/// The fast path's state for one key.
 #[derive(Debug)]
 struct KeyState {
     key: Key,
     slots: Vec<ValueOperations>,
     table: SlotTable,
-    /// Compare-and-sets that were never answered.
+    /// Compare-and-sets that never got a response.
     pending: Vec<SlotId>,
     /// Whether the key has an operation that the fast path cannot prove correct.
     is_unproven: bool,
@@ -190,7 +191,7 @@ impl KeyState {
             return;
         }
 
-        // Operations need not come from a validated history.
+        // The operations may come from a history that wasn't validated.
         self.is_unproven |= end(operation) < begin(operation);
 
         match (&operation.op, &operation.outcome) {
@@ -206,7 +207,7 @@ impl KeyState {
             }
             (Op::Read { .. }, Outcome::Fail(_) | Outcome::Info(_))
             | (Op::Write { .. }, Outcome::Fail(_)) => {}
-            // Not an operation on registers, or a reply that does not fit the request.
+            // Either this is not a register operation, or the reply does not match the request.
             _ => self.is_unproven = true,
         }
     }
@@ -234,7 +235,8 @@ impl KeyState {
                 let slot = self.write_over(operation, expect, value);
                 self.link_to_parent(slot);
             }
-            // The outcome is unknown. It is linked to its parent later, if some operation saw its value.
+            // The outcome is unknown. We link the slot to its parent later, if some operation saw
+            // its value.
             Outcome::Info(_) => {
                 let slot = self.write_over(operation, expect, value);
                 self.pending.push(slot);
@@ -246,7 +248,7 @@ impl KeyState {
         }
     }
 
-    /// Records the write of a compare-and-set, and the value that it expected as its parent.
+    /// Records a compare-and-set's write, with the expected value as its parent.
     #[inline]
     fn write_over(&mut self, operation: &Operation, expect: Option<Value>, value: Value) -> SlotId {
         let parent = self.slot(expect);
@@ -269,7 +271,7 @@ impl KeyState {
     fn write(&mut self, operation: &Operation, value: Value) -> SlotId {
         let id = self.slot(Some(value));
         let slot = &mut self.slots[id as usize];
-        // A value written twice.
+        // Give up if a value is written twice.
         self.is_unproven |= slot.begin != NEVER;
         slot.begin = begin(operation);
         slot.end = end(operation);
@@ -281,12 +283,12 @@ impl KeyState {
     fn link_to_parent(&mut self, slot: SlotId) {
         let parent = self.slots[slot as usize].parent;
         let next = &mut self.slots[parent as usize].next;
-        // Two compare-and-sets from one value.
+        // Give up if two compare-and-sets replaced the same value.
         self.is_unproven |= *next != NONE;
         *next = slot;
     }
 
-    /// Returns the slot of a value, and creates it if the value is new.
+    /// Returns a value's slot, creating it if the value is new.
     #[inline]
     fn slot(&mut self, value: Option<Value>) -> SlotId {
         let Some(value) = value else { return ABSENT };
@@ -316,8 +318,8 @@ impl KeyState {
         !zones.have_conflict()
     }
 
-    /// Links the unanswered compare-and-sets that were observed. They took effect, and so did their
-    /// ancestors.
+    /// Links the compare-and-sets that got no response but whose values were seen. They must have
+    /// taken effect, and so must their ancestors.
     fn link_observed_pending(&mut self) {
         let mut pending = std::mem::take(&mut self.pending);
         pending.retain(|slot| self.slots[*slot as usize].is_seen());
@@ -338,16 +340,17 @@ impl KeyState {
         }
     }
 
-    /// Returns the zone of each chain, or `None` if a value or a chain is wrong by itself. A chain is a
-    /// written value and those that compare-and-sets derived from it. Its zone is the first completion
-    /// and the last invocation among its operations.
+    /// Returns each chain's zone, or `None` if a value or a chain is invalid on its own. A chain is
+    /// a written value plus the values that compare-and-sets derived from it. Its zone is the first
+    /// completion and the last invocation among its operations.
     fn zones(&self) -> Option<Zones> {
         let mut zones = Zones::default();
         let mut effective_values = 0;
         let mut values_in_chains = 0;
 
         for (id, slot) in self.slots.iter().enumerate() {
-            // An unanswered write whose value was never seen need not have taken effect.
+            // If a write got no response and its value was never seen, it need not have taken
+            // effect.
             if !slot.is_effective() {
                 continue;
             }
@@ -370,9 +373,9 @@ impl KeyState {
         Some(zones)
     }
 
-    /// Follows the chain of compare-and-sets from the value `head`, and returns the first completion and
-    /// the last invocation among its operations. Returns `None` if the order of the chain contradicts
-    /// real time. Adds the number of its values to `count`.
+    /// Follows the compare-and-set chain from the value `head`, and returns the first completion
+    /// and the last invocation among its operations. Returns `None` if the chain's order
+    /// contradicts real time. Adds the chain's length to `count`.
     #[inline]
     fn walk_chain(&self, head: usize, count: &mut usize) -> Option<Zone> {
         let mut first_end = NEVER;
@@ -404,14 +407,14 @@ impl KeyState {
     }
 }
 
-/// The first completion and the last invocation among the operations of a chain.
+/// The first completion and the last invocation among a chain's operations.
 #[derive(Clone, Copy)]
 struct Zone {
     first_end: LogicalTime,
     last_begin: LogicalTime,
 }
 
-/// The zones of one key. The module `zones` explains the two kinds.
+/// One key's zones. The `zones` module explains the two kinds.
 #[derive(Default)]
 struct Zones {
     forward: Vec<Zone>,
@@ -440,8 +443,8 @@ impl Zones {
             return true;
         }
 
-        // The forward zones are disjoint, so only the last one that starts before a backward zone
-        // can contain it.
+        // The forward zones are disjoint, so a backward zone can only be inside the last forward
+        // zone that starts before it.
         let mut earlier = 0;
         for zone in &backward {
             earlier = count_starting_before(&forward, zone.last_begin, earlier);
@@ -456,7 +459,7 @@ impl Zones {
 }
 
 /// Returns the number of sorted forward zones that start before `time`. Consecutive results are
-/// usually close, so this is a galloping search from the previous one, `hint`.
+/// usually close together, so we do a galloping search from the previous result, `hint`.
 #[inline]
 fn count_starting_before(forward: &[Zone], time: LogicalTime, hint: usize) -> usize {
     let is_earlier = |zone: &Zone| zone.first_end < time;
@@ -480,7 +483,7 @@ fn count_starting_before(forward: &[Zone], time: LogicalTime, hint: usize) -> us
 }
 
 /// An open-addressing hash table from values to slots. Most workloads write consecutive values, so
-/// sixteen of them share a cache line, and only such groups are spread by the hash.
+/// we keep groups of sixteen values in one cache line, and only hash to choose the group.
 #[derive(Debug)]
 struct SlotTable {
     ids: Vec<SlotId>,
@@ -500,7 +503,7 @@ impl SlotTable {
     fn home(&self, value: Value) -> usize {
         let value = value.0 as u64;
         let group = (value >> 4).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        // With a single group the shift is 64, which overflows.
+        // With a single group, the shift is 64, which would overflow.
         let group = group.checked_shr(self.shift).unwrap_or(0) as usize;
         group * GROUP + (value & 15) as usize
     }

@@ -1,15 +1,18 @@
-//! Linearizability of append-only lists with unique elements, key by key.
+//! Checks linearizability for append-only lists with unique elements, one key at a time.
 //!
-//! The longest read gives the order of the elements, and every other read must be a prefix of it.
-//! That forces the order of all operations, except among reads with the same result:
+//! The longest read gives the element order, and every other read must be a prefix of it. That
+//! forces the order of all operations, except among reads with the same result:
 //!
 //! ```text
 //!   reads of []   append 7   reads of [7]   append 3   reads of [7 3]   ...   unread appends
 //! ```
 //!
-//! A key is therefore linearizable exactly if no operation ended before one at an earlier position
-//! began. Checking this takes one pass, linear in the size of the reads. Each step of a transaction
-//! counts as an operation that lasts as long as the transaction; [`crate::transactions`] checks
+//! So a key is linearizable if and only if no operation ended before an operation at an earlier
+//! position began. For example, if `append 3` ended before a read of `[7]` began, that read is a
+//! violation.
+//!
+//! Checking this takes one pass, in time linear in the reads' total size. Each transaction step
+//! counts as an operation that lasts for the whole transaction; [`crate::transactions`] checks
 //! constraints between keys.
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -24,9 +27,9 @@ use crate::support::{explanation, unjudged};
 
 pub(crate) const NAME: &str = "list";
 
-/// Judges all lists of a history, and passes exactly if each key is linearizable. The verdict is
-/// `unknown` if two different requests appended the same element, or if it is not known which branch of
-/// a transaction made its appends.
+/// Judges all lists in a history, and passes if and only if each key is linearizable. The verdict
+/// is `unknown` if two different requests appended the same element, or if we can't tell which
+/// branch of a transaction made its appends.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -45,7 +48,7 @@ pub fn check(history: &History) -> Judgement {
     counts.judge(history, &lists)
 }
 
-/// The size of a history of lists, for the summary.
+/// A list history's size, for the summary.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ListCounts {
     /// The number of acknowledged appends.
@@ -55,8 +58,8 @@ pub(crate) struct ListCounts {
 }
 
 impl ListCounts {
-    /// Judges only the lists in `open`; the caller has proven the others linearizable. `nodes` are
-    /// the IDs of all operations on these lists, in order of invocation.
+    /// Judges only the lists in `open`; the caller has proven the others linearizable. `nodes`
+    /// holds the IDs of all operations on these lists, in invocation order.
     pub(crate) fn judge_some(
         self,
         history: &History,
@@ -97,7 +100,8 @@ impl ListCounts {
         if self.reads == 0 {
             return (Verdict::Unknown, "no list was read, so nothing can be checked".to_string());
         }
-        // The appends of both branches count as possible, although they exclude each other.
+        // We treat the appends in both branches as possible, even though they are mutually
+        // exclusive.
         if history.operations.iter().any(may_have_appended_otherwise) {
             let why = "a transaction of unknown outcome also appends if a condition is false";
             return (Verdict::Unknown, why.to_string());
@@ -113,7 +117,7 @@ impl ListCounts {
     }
 }
 
-/// The appends and reads of one key.
+/// One key's appends and reads.
 pub(crate) struct List<'h> {
     pub(crate) key: Key,
     pub(crate) appends: FxHashMap<Value, Append>,
@@ -122,10 +126,10 @@ pub(crate) struct List<'h> {
     undecided: Option<String>,
 }
 
-/// The append of one element.
+/// One element's append.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Append {
-    /// Ends at [`NEVER`] unless the append was acknowledged.
+    /// When the append ran. It ends at [`NEVER`] unless it was acknowledged.
     pub(crate) time: Interval,
     pub(crate) failed: bool,
 }
@@ -136,7 +140,7 @@ impl Append {
     }
 }
 
-/// One read of the whole list.
+/// One read that returned the whole list.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ListRead<'h> {
     pub(crate) time: Interval,
@@ -148,7 +152,7 @@ impl<'h> List<'h> {
         List { key, appends: FxHashMap::default(), reads: Vec::new(), undecided: None }
     }
 
-    /// Returns the first of the longest reads.
+    /// Returns the longest read, or the first one if there is a tie.
     pub(crate) fn longest(&self) -> Option<&ListRead<'h>> {
         self.reads.iter().rev().max_by_key(|read| read.values.len())
     }
@@ -182,8 +186,8 @@ impl<'h> List<'h> {
     }
 }
 
-/// Returns the lists of a history in order of first use, without local reads. Fails if one of them
-/// cannot be judged.
+/// Returns a history's lists in order of first use, ignoring local reads. Fails if any list cannot
+/// be judged.
 pub(crate) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
     let lists = all_lists(history.operations.iter(), |_| true)?;
     match lists.iter().find_map(|list| list.undecided.clone()) {
@@ -192,7 +196,7 @@ pub(crate) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
     }
 }
 
-/// Collects the appends and the non-local reads of each selected key. Fails if such a key may have been
+/// Collects each selected key's appends and non-local reads. Fails if a selected key may have been
 /// deleted, because the checks assume that a list only grows.
 fn all_lists<'h>(
     operations: impl Iterator<Item = &'h Operation>,
@@ -241,7 +245,8 @@ fn deletes(operation: &Operation) -> Vec<&Key> {
     }
 }
 
-/// Returns whether this is a transaction of unknown outcome that appends if a condition is false.
+/// Returns whether this is a transaction with an unknown outcome that appends when its condition is
+/// false.
 fn may_have_appended_otherwise(operation: &Operation) -> bool {
     let Op::Transaction(transaction) = without_idempotency_key(&operation.op) else { return false };
     matches!(operation.outcome, Outcome::Info(_))
@@ -262,8 +267,8 @@ pub(crate) enum Access<'h> {
     Read(&'h [Value]),
 }
 
-/// Returns an operation's accesses to lists, in order. For a transaction without a reply these
-/// are the appends of both branches; its reads are not known.
+/// Returns an operation's list accesses, in order. If a transaction got no reply, we don't know
+/// what it read, so we return only the appends, from both branches.
 pub(crate) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
     match (without_idempotency_key(&operation.op), operation.reply()) {
         (Op::Append { key, value }, _) => vec![(key, Access::Append(*value))],
@@ -281,7 +286,7 @@ pub(crate) fn accesses(operation: &Operation) -> Vec<(&Key, Access<'_>)> {
             accesses.collect()
         }
         (Op::Transaction(transaction), None) => {
-            // An element of both branches is still appended only once.
+            // An element that appears in both branches is still only appended once.
             let then = &transaction.then;
             let only_otherwise = transaction.otherwise.iter().filter(|step| !then.contains(step));
             then.iter().chain(only_otherwise).filter_map(appended).collect()
@@ -297,7 +302,7 @@ fn appended(step: &Step) -> Option<(&Key, Access<'_>)> {
     }
 }
 
-/// A violation, and the index of its list.
+/// A violation, and its list's index.
 #[derive(Clone, Copy, Debug)]
 struct KeyedViolation {
     list: usize,
@@ -319,20 +324,22 @@ enum ListViolation {
     Unwritten { read: OperationId, value: Value, failed: Option<OperationId> },
     /// Two reads differ at the same position.
     IncompatibleOrder { longest: OperationId, other: OperationId, values: [Value; 2] },
-    /// A read saw an element whose append began only after it.
+    /// A read saw an element whose append only began after the read ended.
     FutureRead { read: OperationId, by: OperationId, value: Value },
-    /// A read lacks an element that was appended before it began and that another read contains.
+    /// A read is missing an element that was appended before it began, and that another read
+    /// contains.
     MissedAppend { read: OperationId, by: OperationId, value: Value, seen: OperationId },
-    /// A read lacks what an earlier read saw.
+    /// A read is missing an element that an earlier read saw.
     MissedEarlierRead { read: OperationId, earlier: OperationId, value: Value },
-    /// An element precedes one that was acknowledged before it was sent.
+    /// `first` precedes `second` in the list, although `second` was acknowledged before `first` was
+    /// sent.
     OutOfOrder { first: Element, second: Element, read: OperationId },
-    /// An acknowledged element is in no read, although a read began after it.
+    /// No read contains an acknowledged element, although a read began after the acknowledgement.
     Lost { by: OperationId, value: Value, read: OperationId },
 }
 
 impl ListViolation {
-    /// Returns about how many operations prove it.
+    /// Estimates how many operations it takes to prove the violation.
     fn operation_count(self) -> u64 {
         match self {
             ListViolation::Unwritten { failed: None, .. } => 1,
@@ -347,7 +354,7 @@ impl ListViolation {
         }
     }
 
-    /// Returns the operations that prove it.
+    /// Returns the operations that prove the violation.
     fn operations(self, list: &List<'_>) -> Vec<OperationId> {
         let appender = |value: Value| list.appends.get(&value).map(|append| append.time.by);
         match self {
@@ -371,7 +378,7 @@ impl ListViolation {
     }
 }
 
-/// The state of the check of one list.
+/// Checks one list.
 struct ListChecker<'a, 'h> {
     history: &'a History,
     list: &'a List<'h>,
@@ -379,10 +386,10 @@ struct ListChecker<'a, 'h> {
     findings: &'a mut Findings<KeyedViolation>,
 }
 
-/// The position of an operation in the order that the reads force.
+/// An operation's position in the order that the reads force.
 #[derive(Clone, Copy)]
 struct Position {
-    /// The length of the list after the operation.
+    /// The list's length after the operation.
     length: usize,
     is_read: bool,
 }
@@ -421,12 +428,12 @@ impl ListChecker<'_, '_> {
         self.findings.add(kind, culprit, rank, proof);
     }
 
-    /// Reports the first position at which a read differs from the longest one.
+    /// Reports the first position at which a read differs from the longest read.
     fn report_fork(&mut self, longest: &ListRead<'_>, read: &ListRead<'_>) {
         let mut pairs = longest.values.iter().zip(read.values);
         let Some((left, right)) = pairs.find(|(left, right)| left != right) else { return };
 
-        // A phantom or an aborted read is a clearer explanation than the order.
+        // A phantom or an aborted read explains this more clearly than an incompatible order.
         let is_valid =
             |value: &Value| self.list.appends.get(value).is_some_and(|append| !append.failed);
         if !is_valid(left) || !is_valid(right) {
@@ -444,13 +451,14 @@ impl ListChecker<'_, '_> {
         self.report(AnomalyKind::IncompatibleOrder, later_read, span, violation);
     }
 
-    /// Reports the duplicate, failed and unwritten elements of a read. Returns whether it has none.
+    /// Reports a read's duplicate, failed and unwritten elements. Returns true if there are none.
     fn check_elements(&mut self, read: &ListRead<'_>) -> bool {
         let reader = read.time.by;
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         let mut is_valid = true;
 
-        // The 0 in each report is the span of its proof in events, which only serves to sort the anomalies.
+        // The 0 in each report is the proof's span in events, which is only used to sort the
+        // anomalies.
         for value in read.values.iter().copied() {
             let is_repeated = !seen.insert(value);
             match self.list.appends.get(&value).copied() {
@@ -461,7 +469,7 @@ impl ListChecker<'_, '_> {
                     self.report(AnomalyKind::Phantom, reader, 0, violation);
                 }
                 Some(append) if is_repeated => {
-                    // Later reads repeat the duplicate, so blame the first that shows it.
+                    // Later reads repeat the duplicate, so blame the first read that shows it.
                     let first = self.first_read_with_duplicate(value).unwrap_or(reader);
                     let violation =
                         ListViolation::Duplicate { read: first, value, by: Some(append.time.by) };
@@ -486,8 +494,9 @@ impl ListChecker<'_, '_> {
         self.list.reads.iter().find(twice).map(|read| read.time.by)
     }
 
-    /// Reports acknowledged elements that no read contains, although the last read began after them.
-    /// They are lost if that read shows the final state; otherwise the read is merely stale.
+    /// Reports acknowledged elements that no read contains, although the last read began after
+    /// their appends. They are lost if that read shows the final state; otherwise the read is
+    /// merely stale.
     fn check_lost(&mut self, longest: &ListRead<'_>) {
         let list = self.list;
         let Some(last_read) = list.reads.iter().map(|read| read.time).max_by_key(|time| time.begin)
@@ -497,7 +506,8 @@ impl ListChecker<'_, '_> {
 
         let mut seen: FxHashSet<Value> = FxHashSet::default();
         for read in &list.reads {
-            // To save time, skip the prefixes of the longest read, which add no elements.
+            // To save time, skip reads that are prefixes of the longest read, since they add no
+            // elements.
             let is_longest = read.time.by == longest.time.by;
             if is_longest || !longest.values.starts_with(read.values) {
                 seen.extend(read.values);
@@ -528,7 +538,7 @@ impl ListChecker<'_, '_> {
             reads_by_length[read.values.len()].push(read.time);
         }
 
-        // For each length, first the append that reached it, and then the reads that saw it.
+        // For each length, the append that reached it comes first, and then the reads that saw it.
         let mut order = ForcedOrder::new();
         for (length, reads) in reads_by_length.iter().enumerate() {
             if length > 0 {
@@ -545,8 +555,8 @@ impl ListChecker<'_, '_> {
         order
     }
 
-    /// Acknowledged appends that no read saw come after all others. Reports those that ended before
-    /// an append in `order` began.
+    /// Reports acknowledged appends that no read saw, and that ended before an append in `order`
+    /// began. Unread appends must come after all the others.
     fn check_unread_appends(&mut self, longest: &ListRead<'_>, order: &ForcedOrder<Position>) {
         let list = self.list;
         let seen: FxHashSet<Value> = longest.values.iter().copied().collect();
@@ -568,9 +578,10 @@ impl ListChecker<'_, '_> {
         }
     }
 
-    /// Reports two operations that ran in an impossible order: `first` had completed before `second` was
-    /// invoked, but the list shows that `second` took effect before it. Each is a read or an append, and
-    /// its position has the length of the list after it. The read `longest` gives the order of elements.
+    /// Reports two operations that ran in an impossible order: `first` completed before `second`
+    /// was invoked, but the list shows that `second` took effect earlier. Each is a read or an
+    /// append, and its position holds the list's length after it. The read `longest` gives the
+    /// element order.
     fn report_inversion(
         &mut self,
         longest: &ListRead<'_>,
@@ -592,20 +603,20 @@ impl ListChecker<'_, '_> {
                 };
                 self.report(AnomalyKind::StaleRead, second.by, span, violation);
             }
-            // A read, and then a shorter one.
+            // A read, and then a shorter read.
             (true, true) => {
                 let value = element(second_position.length + 1);
                 let violation =
                     ListViolation::MissedEarlierRead { read: second.by, earlier: first.by, value };
                 self.report(AnomalyKind::StaleRead, second.by, span, violation);
             }
-            // A read, and then the append of one of its elements.
+            // A read, and then an append of one of its elements.
             (true, false) => {
                 let value = element(second_position.length);
                 let violation = ListViolation::FutureRead { read: first.by, by: second.by, value };
                 self.report(AnomalyKind::FutureRead, first.by, span, violation);
             }
-            // An append, and then another one whose element is ahead of it in the list.
+            // An append, and then another append whose element comes earlier in the list.
             (false, false) => {
                 let ahead = Element { value: element(second_position.length), by: second.by };
                 let behind = Element { value: element(first_position.length), by: first.by };
@@ -662,7 +673,7 @@ fn sentence(history: &History, violation: ListViolation) -> String {
             saw(earlier),
             saw(read)
         ),
-        // `first` and `second` name the order in the list. They were appended the other way round.
+        // `first` and `second` refer to the list order. They were appended in the opposite order.
         ListViolation::OutOfOrder { first, second, read } => format!(
             "{}; only then {}; but {}, with {} before {}.",
             describe(second.by),
@@ -677,7 +688,7 @@ fn sentence(history: &History, violation: ListViolation) -> String {
     }
 }
 
-/// Describes the retries of a request with an idempotency key, if there were any.
+/// Describes how a request with an idempotency key was retried, if it was.
 fn describe_retries(history: &History, by: OperationId) -> Option<String> {
     let Op::Once { request, .. } = &history.operation(by).op else { return None };
     let is_same =

@@ -1,16 +1,20 @@
-//! Linearizability of registers and sets: is there one order of all operations, each taking effect
-//! between its invocation and its completion, that explains every answer?
+//! Checks linearizability for registers and sets: is there a single order that explains every
+//! response, with each operation taking effect between its invocation and its completion?
 //!
-//! In general this needs a search that is exponential in the number of concurrent operations. But
-//! if every value is written once, each answer identifies the write that it saw, and comparing
-//! intervals is enough. `fast_path` proves most keys correct in one pass; `blocks` and `zones` find
-//! and name the violations of the others. The algorithm is that of P. Gibbons and E. Korach,
-//! "Testing shared memories" (SIAM Journal on Computing 26, 1997), with chains of compare-and-sets
-//! in place of single values. `docs/reference/checker.md` shows why it is exact.
+//! In general, this needs a search that is exponential in the number of concurrent operations. But
+//! if every value is written only once, each response identifies the write that it saw, and we only
+//! have to compare intervals. For example, if `write 1`, `write 2` and `read 1` run one after
+//! another, the register must have held 1 from the first write until the read. That leaves no room
+//! for `write 2`, so the read is stale.
 //!
-//! The general search ([`super::search`]) decides keys with deletes, repeated values, or refused
-//! compare-and-sets that do not report what they saw. A key that exceeds the search's budget is
-//! undecided, and so is a read of a prefix of registers.
+//! `fast_path` proves most keys correct in one pass; `blocks` and `zones` find and name the
+//! violations in the rest. The algorithm is from P. Gibbons and E. Korach, "Testing shared
+//! memories" (SIAM Journal on Computing 26, 1997), with compare-and-set chains in place of single
+//! values. `docs/internals/checkers.md` shows why it is exact.
+//!
+//! The general search ([`super::search`]) decides keys with deletes, repeated values, or failed
+//! compare-and-sets that do not report what they saw. A key that exceeds the search budget is
+//! undecided, and so is a read of all registers under a prefix.
 
 mod blocks;
 mod explain;
@@ -45,11 +49,12 @@ use proof::RegisterViolation;
 
 pub(crate) const NAME: &str = "linearizable";
 
-/// Judges a history of registers key by key, since linearizability is a local property (M. Herlihy
-/// and J. Wing, "Linearizability", 1990). Takes O(n log n) time and O(n) memory.
+/// Judges a register history one key at a time, since linearizability is a local property (M.
+/// Herlihy and J. Wing, "Linearizability", 1990). Takes O(n log n) time and O(n) memory.
 ///
-/// Each key goes through up to three checks, until one decides it: a fast path that can only prove a
-/// pass, `check_key` for unique values, and the general search, which may take as long as its budget.
+/// Each key goes through up to three checks, until one decides it: a fast path that can only prove
+/// a pass, `check_key` for unique values, and the general search, which may take as long as its
+/// budget allows.
 ///
 /// Final reads are included, and local reads are ignored.
 pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
@@ -58,8 +63,8 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     }
 
     let FastPathResult { unproven, is_proven, mut coverage } = run_fast_path(history);
-    // Look for operations that are not on registers only if a key is unproven: the fast path never
-    // proves a key that has one.
+    // We only need to look for non-register operations if a key is unproven, because the fast path
+    // never proves a key that has one.
     if !is_proven && let Some(why) = beyond_registers(history) {
         return Judgement::unknown(NAME, why);
     }
@@ -68,9 +73,9 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     let mut checked_keys: Vec<Versions<'_>> = Vec::new();
     let mut search_anomalies = Vec::new();
     for (key, operations) in unproven {
-        // `Versions::build` fails unless the values are unique. `check_key` ignores silent mismatches,
-        // compare-and-sets that failed without saying what they saw. With those it can prove a
-        // violation, but not a pass.
+        // `Versions::build` fails unless the values are unique. `check_key` ignores silent
+        // mismatches (compare-and-sets that failed without saying what they saw), so if there are
+        // any, it can prove a violation but not a pass.
         if let Ok(versions) = Versions::build(history, key.clone(), &operations) {
             let mut sink = KeySink::new(&mut findings, checked_keys.len());
             check_key(&versions, &mut sink);
@@ -124,7 +129,8 @@ pub fn witness_registers(
     Ok(orders)
 }
 
-/// Returns a linearization of one key: from its blocks if they decide it, otherwise by a search.
+/// Returns a linearization of one key. Uses its blocks if they decide the key, and searches
+/// otherwise.
 fn witness_key(
     history: &History,
     key: &Key,
@@ -150,11 +156,11 @@ fn witness_key(
     Ok(witness::order(&versions, &blocks))
 }
 
-/// The result of the fast path.
+/// What the fast path found.
 struct FastPathResult {
-    /// The keys that it could not prove linearizable, each with its operations.
+    /// The keys that the fast path could not prove linearizable, each with its operations.
     unproven: Vec<(Key, Vec<OperationId>)>,
-    /// Whether it proved all keys.
+    /// Whether the fast path proved all keys.
     is_proven: bool,
     coverage: Coverage,
 }
@@ -171,7 +177,7 @@ fn run_fast_path(history: &History) -> FastPathResult {
         client_operations: fast_path.asked,
         final_reads: fast_path.final_reads,
         lists: fast_path.lists,
-        // Set if a pass would mean nothing, for example because no operation was answered.
+        // Set if a pass would be meaningless, for example because no operation got a response.
         vacuous_reason: fast_path.observed.vacuous_reason(),
         ..Coverage::default()
     };
@@ -190,18 +196,18 @@ fn run_fast_path(history: &History) -> FastPathResult {
     FastPathResult { unproven, is_proven, coverage }
 }
 
-/// A violation and the index of its key.
+/// A violation, and its key's index.
 #[derive(Clone, Copy, Debug)]
 struct KeyedViolation {
     key: usize,
     proof: RegisterViolation,
 }
 
-/// A receiver for the anomalies of one key.
+/// Collects the anomalies for one key.
 struct KeySink<'a> {
     findings: &'a mut Findings<KeyedViolation>,
     key: usize,
-    /// Whether it has received any.
+    /// Whether any anomaly was reported.
     found: bool,
 }
 
@@ -223,7 +229,7 @@ impl<'a> KeySink<'a> {
     }
 }
 
-/// Reports the violations of a key with unique values to `sink`, and returns its blocks.
+/// Checks a key with unique values. Reports its violations to `sink`, and returns its blocks.
 fn check_key(versions: &Versions<'_>, sink: &mut KeySink<'_>) -> Blocks {
     for invalid in &versions.invalid_observations {
         report_invalid(*invalid, sink);
@@ -256,16 +262,16 @@ fn report_invalid(invalid: InvalidObservation, sink: &mut KeySink<'_>) {
     sink.push(kind, culprit, rank, RegisterViolation::Invalid(invalid));
 }
 
-/// The size of a history, and the parts of it that were not decided.
+/// How big a history is, and which parts we could not decide.
 #[derive(Debug, Default)]
 struct Coverage {
     keys: u64,
-    /// The number of client operations, without local and final reads.
+    /// The number of client operations, excluding local and final reads.
     client_operations: u64,
     final_reads: u64,
-    /// The number of answered reads of a prefix, which are never decided.
+    /// The number of successful prefix reads, which are never decided.
     lists: u64,
-    /// The reason why a pass would mean nothing, if there is one.
+    /// Why a pass would be meaningless, if it would be.
     vacuous_reason: Option<&'static str>,
     /// The number of keys that needed the general search.
     searched_keys: u64,

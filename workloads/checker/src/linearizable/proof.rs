@@ -1,8 +1,12 @@
-//! Violations of registers, and the operations that prove them.
+//! Register violations, and the operations that prove them.
 //!
-//! A violation is found as a few [`VersionAccess`]es. [`proof_closure`] adds the operations that they depend on, so
-//! that the result is illegal by itself: the writes of the observed values, the compare-and-sets
-//! that lead to them, and for an unanswered write an operation that saw its value.
+//! A violation starts out as a few [`VersionAccess`]es. [`proof_closure`] adds the operations that
+//! they depend on, so that the result is illegal on its own: the writes of the observed values, the
+//! compare-and-sets that lead to them, and, for each write with no response, an operation that saw
+//! its value.
+//!
+//! For example, if the violation involves a read of 2, and 2 came from `cas 1->2`, the proof also
+//! includes that compare-and-set and `write 1`.
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::OperationId;
@@ -20,12 +24,12 @@ pub(crate) struct VersionAccess {
 }
 
 impl VersionAccess {
-    /// Returns the write of a version, or `None` for the initial version.
+    /// Returns a version's write, or `None` for the initial version.
     pub(super) fn writer(versions: &Versions<'_>, version: VersionId) -> Option<VersionAccess> {
         versions.versions[version].writer.map(|operation| VersionAccess { operation, version })
     }
 
-    /// Returns the access of an operation: the version that it wrote, or else the one that it saw.
+    /// Returns an operation's access: the version that it wrote, or else the version that it saw.
     /// Returns `None` unless that version certainly took effect.
     pub(super) fn effective(
         versions: &Versions<'_>,
@@ -45,14 +49,14 @@ impl VersionAccess {
 /// A reason why a register is not linearizable.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RegisterViolation {
-    /// One observation is wrong by itself.
+    /// One observation is wrong on its own.
     Invalid(InvalidObservation),
     /// Two compare-and-sets succeeded from the same version.
     Fork { first: VersionAccess, second: VersionAccess },
-    /// A compare-and-set depends, through others, on its own value. `witness` saw that it took
-    /// effect.
+    /// A compare-and-set depends on its own value, through other compare-and-sets. `witness` saw
+    /// that it took effect.
     Cycle { access: VersionAccess, witness: Option<VersionAccess> },
-    /// Within a chain, `ended` comes after `began`, but ended before `began` began.
+    /// Within a chain, `ended` comes after `began`, but completed before `began` was invoked.
     ChainOrder { ended: VersionAccess, began: VersionAccess },
     /// An old value came back.
     ValueCameBack(Reappearance),
@@ -61,13 +65,13 @@ pub(super) enum RegisterViolation {
 /// The accesses that show that an old value came back after a new one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reappearance {
-    /// The access of the old value that ended before `new_began` began; `None` for the initial
+    /// The access to the old value that ended before `new_began` began; `None` for the initial
     /// absence.
     pub(super) old_seen: Option<VersionAccess>,
     pub(super) new_began: VersionAccess,
-    /// The access of the new value that ended before `again` began.
+    /// The access to the new value that ended before `again` began.
     pub(super) new_seen: VersionAccess,
-    /// The late access of the old value.
+    /// The late access to the old value.
     pub(super) again: VersionAccess,
 }
 
@@ -77,7 +81,7 @@ impl Reappearance {
     }
 }
 
-/// Estimates the size of the proof that [`proof_closure`] builds from these accesses.
+/// Estimates how large a proof [`proof_closure`] would build from these accesses.
 pub(super) fn rank(versions: &Versions<'_>, accesses: &[VersionAccess]) -> Rank {
     let mut operations: Vec<OperationId> = Vec::with_capacity(2 * accesses.len());
     let mut first = NEVER;
@@ -97,16 +101,16 @@ pub(super) fn rank(versions: &Versions<'_>, accesses: &[VersionAccess]) -> Rank 
     Rank { operations: operations.len() as u64, span: last.saturating_sub(first) }
 }
 
-/// The number of operations that an anomaly lists. Further compare-and-sets become its swaps.
+/// How many operations an anomaly lists. Any further compare-and-sets become its swaps.
 const OPERATIONS_MAX: usize = 6;
 
-/// Returns the operations and the swaps of a proof, both in order of invocation: the accesses and
-/// everything that they depend on.
+/// Returns a proof's operations and swaps, both in invocation order. Together they cover the
+/// accesses and everything that the accesses depend on.
 pub(crate) fn proof_closure(
     versions: &Versions<'_>,
     accesses: &[VersionAccess],
 ) -> (Vec<OperationId>, Vec<OperationId>) {
-    // In order of importance: the accesses, the writes of their versions, the rest.
+    // Add them in order of importance: the accesses, then their versions' writes, then the rest.
     let mut proof = PartialProof::default();
     for access in accesses {
         proof.add(versions, access.operation);
@@ -118,7 +122,7 @@ pub(crate) fn proof_closure(
         proof.add_ancestry(versions, access.version);
     }
 
-    // An unanswered write needs an observer among the operations.
+    // For each write with no response, the proof needs an operation that observed it.
     while let Some(witness) = proof.missing_witness(versions) {
         proof.add(versions, witness);
         if let Some(written) = versions.written_by(witness) {
@@ -132,11 +136,11 @@ pub(crate) fn proof_closure(
 /// The operations that [`proof_closure`] has collected so far.
 #[derive(Default)]
 struct PartialProof {
-    /// In order of importance, with repetitions.
+    /// The operations in order of importance. May contain duplicates.
     operations: Vec<OperationId>,
-    /// The versions that these operations observed.
+    /// The versions that `operations` observed.
     observed: FxHashSet<VersionId>,
-    /// The versions whose writes, and those of their ancestors, have been added.
+    /// The versions whose writes we have added, along with their ancestors' writes.
     traced: FxHashSet<VersionId>,
 }
 
@@ -146,7 +150,7 @@ impl PartialProof {
         self.observed.extend(observed_version(versions, operation));
     }
 
-    /// Adds the writes of a version and of its ancestors.
+    /// Adds the writes of a version and its ancestors.
     fn add_ancestry(&mut self, versions: &Versions<'_>, version: VersionId) {
         for ancestor in versions.ancestry(version) {
             if !self.traced.insert(ancestor) {
@@ -158,7 +162,8 @@ impl PartialProof {
         }
     }
 
-    /// Returns the first witness of an unanswered write that none of the operations observed.
+    /// Returns the first witness of a write that got no response, and that the proof doesn't
+    /// observe yet.
     fn missing_witness(&self, versions: &Versions<'_>) -> Option<OperationId> {
         let unobserved = self.traced.difference(&self.observed);
         unobserved.filter_map(|version| versions.versions[*version].witness).min()
@@ -184,8 +189,9 @@ pub(super) fn observed_version(versions: &Versions<'_>, id: OperationId) -> Opti
     }
 }
 
-/// Splits the operations of a proof, given in order of importance, into those that an anomaly lists and
-/// its *swaps*: the compare-and-sets that do not fit within [`OPERATIONS_MAX`]. Both are sorted by ID.
+/// Splits a proof's operations, given in order of importance, into the operations that an anomaly
+/// lists and its *swaps*: the compare-and-sets that do not fit within [`OPERATIONS_MAX`]. Both are
+/// sorted by ID.
 fn split_off_swaps(
     versions: &Versions<'_>,
     ordered: Vec<OperationId>,
@@ -193,8 +199,8 @@ fn split_off_swaps(
     let mut seen = FxHashSet::default();
     let distinct: Vec<OperationId> = ordered.into_iter().filter(|id| seen.insert(*id)).collect();
 
-    // Only a compare-and-set that wrote a version may be left out of the list. The most important ones
-    // get the room that the other operations leave.
+    // Only a compare-and-set that wrote a version may be left off the list. The most important
+    // compare-and-sets get whatever room the other operations leave.
     let may_be_swap = |id: &OperationId| {
         versions.written_by(*id).is_some()
             && matches!(versions.operation(*id).op, Op::CompareAndSet { .. })

@@ -1,15 +1,19 @@
-//! Linearizability of grow-only sets with unique elements. A *list* is a read of the whole set.
+//! Checks linearizability for grow-only sets with unique elements. A *list* is a read that returns
+//! the whole set.
 //!
-//! A list comes after the adds of its elements and before all other adds. So the lists must form a
+//! A list comes after the adds of its elements, and before all other adds. So the lists must form a
 //! chain by inclusion, which forces the order of all operations except within these groups:
 //!
 //! ```text
 //! adds of S1 | lists of S1 | adds of S2 minus S1 | lists of S2 | ... | unlisted adds
 //! ```
 //!
-//! An add of unknown outcome whose element was never listed is ignored. The history is linearizable
-//! exactly if no operation ended before one of an earlier group began. Most violations involve a
-//! single element, and get a more specific name from it.
+//! The history is linearizable if and only if no operation ended before an operation in an earlier
+//! group began. We ignore an add with an unknown outcome if its element was never listed.
+//!
+//! Most violations involve a single element, which lets us name them more precisely. For example,
+//! if an add is acknowledged, the next list misses its element, and a later list has it, we report
+//! a stale read.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::names::counted;
@@ -24,11 +28,11 @@ use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
 use crate::support::unjudged;
 
-/// Judges each set of a history. Apart from sorting, time and memory are linear in the operations
-/// and the sizes of the lists.
+/// Judges each set in a history. Apart from sorting, time and memory are linear in the number of
+/// operations and the list sizes.
 ///
-/// Adds are [`Op::Write`]s of a key under the prefix of a set, every value once; reads are
-/// [`Op::List`]s of the prefix. Local lists are left out.
+/// An add is an [`Op::Write`] to a key under the set's prefix, and each value is added once. A read
+/// is an [`Op::List`] on the prefix. Local lists are ignored.
 pub fn check_set(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -42,7 +46,7 @@ pub fn check_set(history: &History) -> Judgement {
     for set in &sets {
         set.check_elements(&mut findings);
     }
-    // The order between elements is checked only if each is right by itself.
+    // Only check the order between elements if each element is correct on its own.
     if findings.is_empty() {
         for set in &sets {
             set.check_order(&mut findings);
@@ -63,8 +67,8 @@ pub fn check_set(history: &History) -> Judgement {
         .with_counts(&[("operations", history.client_operations() as u64), ("lists", lists)])
 }
 
-/// Returns a failure if a list holds an element twice, which no level of consistency allows. Unlike
-/// [`check_set`], it also judges a history with repeated adds or with other operations.
+/// Returns a failure if a list holds an element twice, which no consistency level allows. Unlike
+/// [`check_set`], this also works on histories with repeated adds or other operations.
 pub(crate) fn find_duplicates(history: &History) -> Option<Judgement> {
     let adds = first_adds(history);
 
@@ -89,8 +93,8 @@ pub(crate) fn find_duplicates(history: &History) -> Option<Judgement> {
     Some(findings.judge(NAME, Verdict::Fail, String::new(), |found| anomaly(history, found)))
 }
 
-/// Returns the first add of each element, by the prefix of its set and its value. Leaves out a value that
-/// was added under several keys, because a list rightly has it once for each.
+/// Returns each element's first add, by set prefix and value. Omits values that were added under
+/// several keys, because a list correctly contains them once per key.
 fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
     let prefixes = Prefixes::from_history(history);
     let mut adds: FxHashMap<(&Key, Value), &Operation> = FxHashMap::default();
@@ -110,8 +114,8 @@ fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
     adds
 }
 
-/// Returns a linearization of all sets, one after the other, for
-/// [`crate::recheck::replay`] to verify. Fails if the history has none.
+/// Returns a linearization of all sets, one set after another, for [`crate::recheck::replay`] to
+/// verify. Fails if the history has none.
 pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
     if !history.complete {
         return Err("the history is truncated".to_string());
@@ -123,13 +127,13 @@ pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
     Ok(SetHistory::all(history)?.iter().flat_map(SetHistory::witness).collect())
 }
 
-/// The adds and lists of one set.
+/// One set's adds and lists.
 struct SetHistory<'h> {
     history: &'h History,
     elements: Vec<Element>,
-    /// In order of invocation.
+    /// The lists, in invocation order.
     lists: Vec<SetRead<'h>>,
-    /// The index in `elements` of each value.
+    /// Each value's index in `elements`.
     by_value: FxHashMap<Value, usize>,
     /// The adds that certainly failed.
     failed: FxHashMap<Value, OperationId>,
@@ -152,7 +156,7 @@ impl Element {
     }
 }
 
-/// An answered list.
+/// A list that got a response.
 struct SetRead<'h> {
     id: OperationId,
     begin: LogicalTime,
@@ -161,12 +165,12 @@ struct SetRead<'h> {
     is_final: bool,
 }
 
-/// An operation in a linearization. The order of the fields gives the order of the operations.
+/// An operation in a linearization. Sorting by these fields, in order, gives the operation order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Placement {
-    /// The size of the list, or of the smallest list with the added element.
+    /// For a list, its size. For an add, the size of the smallest list that contains its element.
     size: usize,
-    /// An add comes before the lists of its size.
+    /// An add sorts before the lists with the same size.
     is_list: bool,
     begin: LogicalTime,
     id: OperationId,
@@ -175,11 +179,11 @@ struct Placement {
 /// A reason why a set is not linearizable.
 #[derive(Clone, Copy, Debug)]
 enum SetViolation {
-    /// A list contains an element that was never added, or only by the add `failed`.
+    /// A list contains an element that was never added, or whose only add, `failed`, was rejected.
     Unwritten { list: OperationId, value: Value, failed: Option<OperationId> },
     /// A list holds an element twice.
     Duplicate { add: OperationId, list: OperationId },
-    /// A list that ended before the add began holds its element.
+    /// A list holds an element, although it ended before the element's add began.
     FutureRead { add: OperationId, list: OperationId },
     /// An element was present (`known` added or listed it), then absent, and then perhaps present
     /// `again`.
@@ -189,7 +193,7 @@ enum SetViolation {
         absent: OperationId,
         again: Option<OperationId>,
     },
-    /// One list holds x and not y, the other y and not x.
+    /// One list holds x but not y, and the other holds y but not x.
     Fork { x: OperationId, y: OperationId, with_x: OperationId, with_y: OperationId },
     /// `first` was acknowledged before `second` was sent, but the list contains only `second`. The
     /// list `again` contains both.
@@ -239,8 +243,9 @@ impl<'h> SetHistory<'h> {
         Ok(sets)
     }
 
-    /// Returns a linearization of a set that has no violation. The set only grows, so its lists (reads)
-    /// are ordered by size, and each add comes right before the smallest list with its element.
+    /// Returns a linearization of a set that has no violation. The set only grows, so its lists
+    /// (reads) are ordered by size, and each add comes right before the smallest list with its
+    /// element.
     fn witness(&self) -> Vec<OperationId> {
         const NEVER_LISTED: usize = usize::MAX;
 
@@ -256,8 +261,8 @@ impl<'h> SetHistory<'h> {
         }
 
         for (element, size) in self.elements.iter().zip(smallest) {
-            // Of the adds that were never listed, the acknowledged ones come last and the others
-            // are omitted.
+            // Among the adds that were never listed, acknowledged adds come last, and the rest are
+            // omitted.
             let is_acknowledged = element.end != NEVER;
             if size != NEVER_LISTED || is_acknowledged {
                 placements.push(Placement {
@@ -303,8 +308,8 @@ impl<'h> SetHistory<'h> {
         }
     }
 
-    /// Returns the ascending indices of the lists that contain each element. Reports phantoms and
-    /// duplicates.
+    /// For each element, returns the indices of the lists that contain it, in ascending order. Also
+    /// reports phantoms and duplicates.
     fn lists_by_element(&self, findings: &mut Findings<SetViolation>) -> Vec<Vec<u32>> {
         let mut listed: Vec<Vec<u32>> = vec![Vec::new(); self.elements.len()];
         for (list, index) in self.lists.iter().zip(0_u32..) {
@@ -342,7 +347,7 @@ impl<'h> SetHistory<'h> {
     }
 
     /// Reports an element that is listed before its add, or is missing after it was known to be
-    /// present. `listed` has the indices of the lists that contain it.
+    /// present. `listed` indexes the lists that contain it.
     fn check_element(
         &self,
         element: &Element,
@@ -368,8 +373,8 @@ impl<'h> SetHistory<'h> {
         }
     }
 
-    /// Reports that the list `absent` lacks the element of `add`, although the operation `known`
-    /// had added or listed it. The kind of anomaly depends on whether the element comes back.
+    /// Reports that the list `absent` is missing the element from `add`, although the operation
+    /// `known` had added or listed it. The anomaly kind depends on whether the element comes back.
     fn report_missing(
         &self,
         add: OperationId,
@@ -405,10 +410,10 @@ impl<'h> SetHistory<'h> {
         self.lists.get(first + consecutive.count())
     }
 
-    /// Reports violations that involve two elements: lists of which neither includes the other, and
-    /// an add that overtook another.
+    /// Reports violations that involve two elements: two lists where neither includes the other, or
+    /// an add that overtook another add.
     fn check_order(&self, findings: &mut Findings<SetViolation>) {
-        // The lists by size, which is their chain by inclusion if they form one.
+        // Sort the lists by size. If they form a chain by inclusion, this is that chain.
         let mut chain: Vec<usize> = (0..self.lists.len()).collect();
         chain.sort_by_key(|index| self.lists[*index].values.len());
         let mut position_of = vec![0; chain.len()];
@@ -416,7 +421,7 @@ impl<'h> SetHistory<'h> {
             position_of[*list] = position;
         }
 
-        // In a chain, all lists from the first one with an element on contain that element.
+        // In a chain, once a list contains an element, all later lists do too.
         let mut firsts = Vec::with_capacity(self.elements.len());
         for (element, listed) in self.lists_by_element(findings).iter().enumerate() {
             let first = listed.iter().map(|list| position_of[*list as usize]).min();
@@ -428,12 +433,12 @@ impl<'h> SetHistory<'h> {
             firsts.push(first);
         }
 
-        // Only adds are left to compare. The order of an add and a list involves a single element, so
-        // `check_elements` has checked it.
+        // That only leaves the order between adds. The order between an add and a list involves a
+        // single element, so `check_elements` already checked it.
         self.check_overtaking(&chain, &firsts, findings);
     }
 
-    /// Reports a fork: the first list of `chain` contains the element, and a later one does not.
+    /// Reports a fork: the first list in `chain` contains the element, and a later list does not.
     fn report_fork(
         &self,
         element: usize,
@@ -456,9 +461,9 @@ impl<'h> SetHistory<'h> {
         self.push(findings, AnomalyKind::FlipFlop, with_x.id.max(with_y.id), proof);
     }
 
-    /// Reports each add that another one overtook: the add of x ended before that of y began, but a list
-    /// (a read of the set) has y without x. `chain` has the indices of the lists, smallest first.
-    /// `firsts` has, for each element, the position in `chain` of the first list that contains it.
+    /// Reports each add that was overtaken by another: adding x ended before adding y began, but a
+    /// list (a read) has y without x. `chain` holds the list indices, smallest list first. `firsts`
+    /// holds, for each element, the position in `chain` where it first appears.
     fn check_overtaking(
         &self,
         chain: &[usize],
@@ -472,8 +477,8 @@ impl<'h> SetHistory<'h> {
         let mut order = ForcedOrder::new();
         for (position, group) in groups.iter().enumerate() {
             let adds = group.iter().map(|index| (self.elements[*index].interval(), position));
-            // The closure gets each add x of this group that ended before an add y of an earlier group
-            // began.
+            // The closure is called for each add x in this group that ended before an add y in an
+            // earlier group began.
             order.push_group(adds, |(x, _), (y, position_of_y)| {
                 let without_x = list_at(position_of_y);
                 let with_x = if position < chain.len() { Some(list_at(position)) } else { None };
@@ -482,8 +487,9 @@ impl<'h> SetHistory<'h> {
         }
     }
 
-    /// Returns one group of elements for each of the `lists` positions: those that `firsts` maps to it.
-    /// One more group, the last, has the acknowledged elements that were never listed.
+    /// Groups the elements by the position that `firsts` maps them to, with one group for each of
+    /// the `lists` positions. An extra group at the end holds the acknowledged elements that were
+    /// never listed.
     fn group_by_first_list(&self, firsts: &[Option<usize>], lists: usize) -> Vec<Vec<usize>> {
         let mut groups: Vec<Vec<usize>> = vec![Vec::new(); lists + 1];
         for (element, first) in firsts.iter().enumerate() {
@@ -514,7 +520,7 @@ impl<'h> SetHistory<'h> {
         }
     }
 
-    /// Records a violation, ranked by the number of its operations and the span of their invocations.
+    /// Records a violation, ranked by its number of operations and how far apart they were invoked.
     fn push(
         &self,
         findings: &mut Findings<SetViolation>,
@@ -542,7 +548,7 @@ fn anomaly(history: &History, candidate: &Candidate<SetViolation>) -> Anomaly {
     candidate.anomaly(&Key::new(explanation::set(prefix)), operations, explanation)
 }
 
-/// Describes the violations of one set.
+/// Describes one set's violations.
 struct Explainer<'a> {
     history: &'a History,
     prefix: &'a Key,
@@ -590,9 +596,9 @@ impl Explainer<'_> {
         vec![sentence]
     }
 
-    /// Explains why the list `absent` should have had the element of `add`. `known` shows that the
-    /// element was there before: it is the add itself, or a list with it. `again` is a later list with
-    /// it, if any.
+    /// Explains why the list `absent` should have contained the element from `add`. `known` shows
+    /// that the element was already there: it is either the add itself, or a list that contains the
+    /// element. `again` is a later list that contains it, if any.
     fn explain_missing(
         &self,
         add: OperationId,
@@ -633,17 +639,17 @@ impl Explainer<'_> {
         explanation::saw(self.history.operation(list))
     }
 
-    /// Describes an add with the time of its end.
+    /// Describes an add with its end time.
     fn added(&self, add: OperationId) -> String {
         explanation::added(self.history.operation(add), self.prefix, Times::End)
     }
 
-    /// Describes an add with the times of its start and its end.
+    /// Describes an add with its start and end times.
     fn added_later(&self, add: OperationId) -> String {
         explanation::added(self.history.operation(add), self.prefix, Times::Both)
     }
 
-    /// Formats the element of an add.
+    /// Formats an add's element.
     fn value(&self, add: OperationId) -> String {
         match &self.history.operation(add).op {
             Op::Write { value, .. } => value.to_string(),

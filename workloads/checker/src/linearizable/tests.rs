@@ -1,4 +1,4 @@
-//! Compares the checkers of registers and sets with the brute force, on small random histories.
+//! Compares the register and set checkers with the brute-force checker, on small random histories.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -30,7 +30,7 @@ fn checker(name: &str, workload: &str) -> Checker {
     Checker { name: "under-test", role: Role::Order, check, finds: &[] }
 }
 
-/// Asserts that the brute force confirms the minimal histories of the first anomalies.
+/// Asserts that the brute-force checker confirms the minimal histories of the first few anomalies.
 fn confirm(history: &History, judgement: &Judgement) {
     let checker = checker(&judgement.checker, history.header.kind.name());
     for anomaly in judgement.anomalies.iter().take(3) {
@@ -136,8 +136,8 @@ fn repeated_values_deletes_and_silent_refusals_agree_with_the_brute_force() {
 #[ignore = "long"]
 fn a_search_over_budget_is_undecided_and_reports_where() {
     let mut lines = "c1 n1 10-20 write r1=0\nc1 n1 30-40 write r1=0\n".to_string();
-    // Every value is left as often as it is reached, so the last value must equal the first. Trying
-    // orders cannot show that within the budget.
+    // Each value has as many compare-and-sets leaving it as reaching it, so the last value must
+    // equal the first. Trying orders one by one cannot show that within the budget.
     for client in 0..100 {
         let (begin, end, old) = (100 + client, 1000 + client, client % 20);
         let new = (old + [1, 3, 7, 9, 11][client / 20]) % 20;

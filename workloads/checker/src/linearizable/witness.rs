@@ -1,5 +1,8 @@
-//! Constructs a linearization of a key, as in the proof of exactness: each forward block in its own
-//! zone, and each backward block at a point that no forward zone covers.
+//! Constructs a linearization of a key, following the exactness proof: each forward block goes in
+//! its own zone, and each backward block goes at a point that no forward zone covers.
+//!
+//! For example, suppose the block for value 1 has a forward zone from 2 to 6, and `write 2` runs
+//! from 4 to 9. We place `write 2` just after 6.
 
 use splitbrain_history::OperationId;
 
@@ -12,7 +15,7 @@ use crate::support::versions::Versions;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Point {
     time: LogicalTime,
-    /// Whether it is just after `time`, as opposed to exactly then.
+    /// Whether the point is just after `time`, rather than exactly at it.
     is_just_after: bool,
 }
 
@@ -22,10 +25,10 @@ impl Point {
     }
 }
 
-/// An operation of a block. The order of the fields gives the order within the block.
+/// An operation in a block. Sorting by these fields, in order, gives the order within the block.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Member {
-    /// The position of its version in the chain.
+    /// Where the operation's version is in the chain.
     version_position: usize,
     /// A write comes before its readers.
     is_read: bool,
@@ -33,11 +36,11 @@ struct Member {
     id: OperationId,
 }
 
-/// An operation in the linearization. The order of the fields gives the order of the operations.
+/// An operation in the linearization. Sorting by these fields, in order, gives the operation order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Placement {
     point: Point,
-    /// The index of its block.
+    /// The index of the operation's block.
     block: usize,
     member: Member,
 }
@@ -66,7 +69,8 @@ pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId
     placements.into_iter().map(|placement| placement.member.id).collect()
 }
 
-/// Returns the operations of each block in their forced order, by the first version of its chain.
+/// Returns each block's operations in their forced order, indexed by the first version in its
+/// chain.
 fn members_by_head(versions: &Versions<'_>, blocks: &Blocks) -> Vec<Vec<Member>> {
     let positions = chain_positions(blocks);
 
@@ -99,7 +103,7 @@ fn free_point(forward: &[&Block], from: LogicalTime) -> Point {
     }
 }
 
-/// Returns the position of each version in the chain of its block.
+/// Returns each version's position in its block's chain.
 fn chain_positions(blocks: &Blocks) -> Vec<usize> {
     let mut positions = vec![0; blocks.next.len()];
     for block in &blocks.list {

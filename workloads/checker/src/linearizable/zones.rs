@@ -1,17 +1,20 @@
 //! Finds pairs of blocks that must each precede the other, by comparing their zones.
 //!
-//! Let `f` be the first completion in a block and `s` the last invocation. If `f < s`, the block
-//! certainly occupies the whole time from `f` to `s` (a forward zone). Otherwise all its operations
-//! overlap, and it can take effect at one instant between `s` and `f` (a backward zone).
+//! Let `f` be a block's first completion, and `s` its last invocation. If `f < s`, the block
+//! certainly occupies the whole time from `f` to `s` (a forward zone). Otherwise, all its
+//! operations overlap, and it can take effect at one instant between `s` and `f` (a backward zone).
 //!
 //! ```text
 //! forward:    |--w--|f=========s|--r--|      backward:   |-----w----f|
 //!                                                             |s---r----|
 //! ```
 //!
-//! Block A must precede block B if an operation of A ended before one of B began: `f(A) < s(B)`.
-//! The only remaining violation is a pair of blocks that must each precede the other: two
-//! overlapping forward zones, or a backward zone inside a forward one.
+//! Block A must precede block B if an operation in A ended before an operation in B began: `f(A) <
+//! s(B)`. The only remaining violation is a pair of blocks that must each precede the other: two
+//! overlapping forward zones, or a backward zone inside a forward zone.
+//!
+//! For example, if `write 1` ends at 2 and `read 1` begins at 8, the register holds 1 from 2 to 8.
+//! A `write 2` that runs from 4 to 5 lies inside that zone, so there is no legal order.
 
 use splitbrain_history::verdict::AnomalyKind;
 
@@ -22,16 +25,17 @@ use crate::support::rows::Rows;
 use crate::support::time::{LogicalTime, NEVER, begin, end};
 use crate::support::versions::Versions;
 
-/// Reports every block that must both precede and follow another one. A *block* is a write with the
-/// reads and compare-and-sets that build on its value; no other operation can come between them.
+/// Reports every block that must both precede and follow another block. A *block* is a write, plus
+/// the reads and compare-and-sets that build on its value; no other operation can come between
+/// them.
 ///
 /// Block A must precede block B if `A.first_end < B.last_begin`. The time between a block's own
-/// `first_end` and `last_begin` is its *zone*, which is *forward* if `first_end` comes first. Of two
-/// blocks in conflict, at least one has a forward zone. Takes O(n log n) time for n operations.
+/// `first_end` and `last_begin` is its *zone*, which is *forward* if `first_end` comes first. When
+/// two blocks conflict, at least one has a forward zone. Takes O(n log n) time for n operations.
 pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mut KeySink<'_>) {
     let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
     forward.sort_unstable_by_key(|block| block.first_end);
-    // `furthest[i]` is the index of the zone that ends last among `forward[..=i]`.
+    // `furthest[i]` indexes the zone that ends last among `forward[..=i]`.
     let furthest = furthest_by_prefix(&forward);
 
     // Computed only if there is a conflict.
@@ -45,8 +49,8 @@ pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mu
             continue;
         }
 
-        // Of those zones, the one that ends last conflicts if any does. Also try the one that starts
-        // last, which may give a smaller proof.
+        // If any of those zones conflicts, the zone that ends last does. Also try the zone that
+        // starts last, which may give a smaller proof.
         let ends_last = forward[furthest[preceding - 1]];
         let starts_last = forward[preceding - 1];
         for other in [ends_last, starts_last] {
@@ -58,7 +62,7 @@ pub(super) fn find_conflicts(versions: &Versions<'_>, blocks: &Blocks, sink: &mu
     }
 }
 
-/// Returns, for each prefix of `forward`, the index of the zone in it that reaches furthest.
+/// For each prefix of `forward`, returns the index of the zone that reaches furthest.
 fn furthest_by_prefix(forward: &[&Block]) -> Vec<usize> {
     let mut furthest = Vec::with_capacity(forward.len());
     let mut best = 0;
@@ -71,15 +75,16 @@ fn furthest_by_prefix(forward: &[&Block]) -> Vec<usize> {
     furthest
 }
 
-/// Reports two blocks that must each precede the other. A block is a write with the reads and
-/// compare-and-sets that build on its value. The conflict shows as an old value that comes back:
+/// Reports two blocks that must each precede the other. A block is a write, plus the reads and
+/// compare-and-sets that build on its value. The conflict shows up as an old value that comes back:
 ///
 /// ```text
 /// old block   |--old_seen--|                                  |--again--|
 /// new block                   |--new_began--|  |--new_seen--|
 /// ```
 ///
-/// `new_began` and `new_seen` may be the same operation. The culprit is the earliest possible `again`.
+/// `new_began` and `new_seen` may be the same operation. The culprit is the earliest possible
+/// `again`.
 fn report(
     versions: &Versions<'_>,
     members: &BlockMembers,
@@ -87,14 +92,15 @@ fn report(
     second: &Block,
     sink: &mut KeySink<'_>,
 ) {
-    // Either block can be regarded as the old one.
+    // Either block could be the old one, so try both.
     let both_ways =
         [Conflict::find(members, first, second), Conflict::find(members, second, first)];
     let earliest = both_ways.into_iter().flatten().min_by_key(|conflict| conflict.again.begin);
     let Some(Conflict { old, new, new_began, new_seen, again }) = earliest else { return };
 
-    // If the new value was written after the old one was seen, `again` is simply stale. Otherwise it is
-    // a flip-flop if reads alternate between the two more often than one stale read explains.
+    // If the new value was written after the old one was seen, `again` is simply stale. Otherwise,
+    // it is a flip-flop if reads alternate between the two values more often than one stale read
+    // can explain.
     let is_flip_flop = !new_began.access.is_write(versions)
         && alternate(members.block_members(old), members.block_members(new));
     let kind = if is_flip_flop { AnomalyKind::FlipFlop } else { AnomalyKind::StaleRead };
@@ -109,8 +115,8 @@ fn report(
     sink.push(kind, again.access.operation, rank, RegisterViolation::ValueCameBack(reappearance));
 }
 
-/// A conflict in order of time: the old block took effect, the new one began and took effect, and
-/// then `again` of the old block began.
+/// A conflict, in time order: the old block took effect, the new block began and took effect, and
+/// then `again`, from the old block, began.
 struct Conflict<'b> {
     old: &'b Block,
     new: &'b Block,
@@ -120,7 +126,7 @@ struct Conflict<'b> {
 }
 
 impl<'b> Conflict<'b> {
-    /// Returns the earliest such conflict of two blocks, if there is one.
+    /// Returns the earliest conflict between two blocks, if there is one.
     fn find(members: &BlockMembers, old: &'b Block, new: &'b Block) -> Option<Self> {
         let new_seen = new.first_ended?;
         let new_began = first_after(members.block_members(new), old.first_end)?;
@@ -148,23 +154,23 @@ fn first_after(members: &[BlockMember], time: LogicalTime) -> Option<BlockMember
     members.get(members.partition_point(|member| member.begin <= time)).copied()
 }
 
-/// An operation of a block.
+/// An operation in a block.
 #[derive(Clone, Copy)]
 struct BlockMember {
     begin: LogicalTime,
-    /// The first completion among this member and all that began later.
+    /// The first completion among this member and all members that began later.
     first_end_from_here: LogicalTime,
     access: VersionAccess,
 }
 
-/// The operations of each block, by the first version of its chain, in order of invocation.
+/// Each block's operations in invocation order, indexed by the first version in its chain.
 struct BlockMembers {
     by_head: Rows<BlockMember>,
 }
 
 impl BlockMembers {
     fn new(versions: &Versions<'_>, blocks: &Blocks) -> Self {
-        // Each member with the head of its block.
+        // Pair each member with its block's head.
         let mut members: Vec<(u32, BlockMember)> = Vec::new();
         for id in &versions.operations {
             let Some(access) = VersionAccess::effective(versions, *id) else { continue };
@@ -178,7 +184,8 @@ impl BlockMembers {
             members.push((head as u32, member));
         }
 
-        // So far each member has its own completion. Take the minimum from the back, by block.
+        // So far, each member holds its own completion. Take a running minimum from the back, per
+        // block.
         let mut first_ends = vec![NEVER; versions.versions.len()];
         for (head, member) in members.iter_mut().rev() {
             let first_end = &mut first_ends[*head as usize];

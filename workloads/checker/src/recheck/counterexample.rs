@@ -13,7 +13,8 @@ use crate::support::excerpt;
 use crate::types::counter::sums;
 use crate::types::queue;
 
-/// Returns the checker of the history's kind that made a judgement; `None` if a level's checker made it.
+/// Returns the checker that made a judgement, among the checkers for the history's kind. Returns
+/// `None` if a level's checker made it.
 fn registered_checker(history: &History, judgement: &Judgement) -> Option<&'static Checker> {
     let mut checkers = table::for_kind(&history.header.kind).iter();
     checkers.find(|checker| checker.name == judgement.checker)
@@ -22,7 +23,7 @@ fn registered_checker(history: &History, judgement: &Judgement) -> Option<&'stat
 /// Returns the level at which the brute-force checker must confirm a judgement's counterexamples. `None` means
 /// linearizability, or strict serializability for transactions.
 pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
-    // Their excerpts have the level in the header.
+    // Excerpts for these kinds have the level in their header.
     if matches!(history.header.kind, Kind::Siblings | Kind::CounterWithoutSums) {
         return None;
     }
@@ -30,7 +31,7 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
         return Some(level);
     }
 
-    // The checker of a level has the level's name.
+    // A level's checker is named after the level.
     let level = match registered_checker(history, judgement) {
         Some(_) => None,
         None => judgement.checker.parse::<Level>().ok(),
@@ -43,12 +44,13 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     level
 }
 
-/// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in `history`.
-/// It is the input of the second checker, whose brute force can judge only a few operations.
+/// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in
+/// `history`. This is the input to the second checker, which uses brute force and can only handle a
+/// few operations.
 ///
 /// # Errors
 ///
-/// The reason why a few operations cannot prove this anomaly.
+/// Returns the reason if a few operations cannot prove this anomaly.
 pub fn minimal(
     history: &History,
     judgement: &Judgement,
@@ -57,13 +59,14 @@ pub fn minimal(
     if let Some(reason) = why_not_minimal(history, judgement, anomaly) {
         return Err(reason);
     }
-    // Siblings, and counters without sums, have their own form of proof.
+    // Siblings and counters without sums have their own kind of proof.
     if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
         return Ok(excerpt);
     }
 
-    // The checkers of a kind of history need no level: they judge linearizability, or strict
-    // serializability for transactions. Any other judgement without a level has no such excerpt.
+    // The checkers for a history kind need no level: they judge linearizability, or strict
+    // serializability for transactions. We can't make an excerpt for any other judgement without a
+    // level.
     let Some(level) = level_judged(history, judgement) else {
         let checker = registered_checker(history, judgement)
             .ok_or("the consistency level needs no single order of all operations")?;
@@ -77,7 +80,8 @@ pub fn minimal(
         return Err("the second checker does not support weaker levels for sets");
     }
 
-    // At the other levels, a proof can rest on operations that it does not name, and then passes by itself.
+    // At the other levels, a proof can depend on operations that it doesn't name, in which case the
+    // excerpt passes on its own.
     let mut part = excerpt::for_level(history, anomaly);
     part.header.consistency = Some(level);
     match level::judge(&part, level, Budget::default()).verdict {
@@ -86,20 +90,21 @@ pub fn minimal(
     }
 }
 
-/// Returns the reason why the brute-force checker cannot confirm this anomaly from a few operations, or
-/// `None` if nothing is known to prevent that. In the reasons, "it" is that checker.
+/// Returns the reason why the brute-force checker cannot confirm this anomaly from a few
+/// operations, or `None` if we know of no obstacle. In the reason strings, "it" refers to that
+/// checker.
 fn why_not_minimal(
     history: &History,
     judgement: &Judgement,
     anomaly: &Anomaly,
 ) -> Option<&'static str> {
     Some(match (&history.header.kind, anomaly.kind) {
-        // `needs_final_reads` is true of a checker that judges only the final reads. In this kind of
-        // history, those are steps of transactions.
+        // `needs_final_reads` is true for checkers that only judge the final reads. In this kind of
+        // history, the final reads are transaction steps.
         (Kind::RwRegister, _) if table::needs_final_reads(&judgement.checker) => {
             "it supports final reads only of single operations"
         }
-        // The history names no nodes, so the final reads that differ are those of clients.
+        // The history names no nodes, so the final reads that differ belong to clients.
         (_, AnomalyKind::Divergence)
             if history.header.nodes == 0
                 && !history.header.consistency.is_some_and(|level| level.is_convergent()) =>

@@ -1,4 +1,9 @@
-//! Confirms a verdict with code that the checkers do not share.
+//! Confirms verdicts with independent code, to catch bugs in the checkers.
+//!
+//! For example, if a checker reports a stale read, `counterexample` cuts the history down to the
+//! few operations that prove it, and `brute_force` tries every order of them. If it finds a legal
+//! order, one of the two checkers is wrong. For a pass, `replay` can verify the order that the
+//! checker found.
 
 pub mod brute_force;
 pub mod counterexample;

@@ -1,12 +1,15 @@
 //! Verifies that a given order of operations is a linearization.
 //!
 //! Finding an order is hard, but verifying one takes a single pass. This module shares no code with
-//! the checkers, so a wrong `pass` would need two wrong programs. It requires that
+//! the checkers, so a wrong `pass` would take two wrong programs. We require that:
 //!
-//! - every answered operation is in the order exactly once, and one of unknown outcome at most
-//!   once;
-//! - no operation precedes one that had ended before it began;
-//! - each answer matches the state at that point, of a key-value map or of a [`Model`].
+//! - every operation with a response is in the order exactly once, and an operation with an unknown
+//!   outcome at most once;
+//! - no operation precedes another that ended before it began;
+//! - each response matches the state at that point, in a key-value map or a [`Model`].
+//!
+//! For example, we reject the order `write 1, write 2, read 1`, because the map holds 2 when the
+//! read runs.
 //!
 //! Each key may have its own order, since linearizability is a local property (M. Herlihy and J.
 //! Wing, "Linearizability", 1990).
@@ -18,9 +21,9 @@ use splitbrain_history::{History, Operation, OperationId};
 
 use crate::search::model::{CallOf, Model};
 
-/// Verifies that `orders` linearize the history, by replaying each from an empty map. All operations on a
-/// key must be in the same one of the orders, and a read of a prefix must be in the one that has its keys.
-/// The error names the first wrong operation.
+/// Verifies that `orders` linearize the history, by replaying each order from an empty map. All
+/// operations on a key must be in the same order, and a prefix read must be in the order that has
+/// its keys. The error names the first incorrect operation.
 pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), String> {
     let mut is_done = vec![false; history.operations.len()];
     let mut order_of_key: HashMap<&Key, usize> = HashMap::new();
@@ -82,7 +85,8 @@ fn is_before(end: Option<u64>, begin: Option<u64>) -> bool {
     end.zip(begin).is_some_and(|(end, begin)| end < begin)
 }
 
-/// Returns whether an operation is not local and has an answer. A refused compare-and-set counts.
+/// Returns whether an operation is non-local and got a response. A compare-and-set mismatch counts
+/// as a response.
 fn must_be_ordered(operation: &Operation) -> bool {
     let is_mismatch = matches!(&operation.op, Op::CompareAndSet { .. })
         && matches!(&operation.outcome, Outcome::Fail(reason) if &*reason.0 == "mismatch");
@@ -118,16 +122,16 @@ fn apply<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome
 
     match (outcome, answer) {
         (Outcome::Ok(reply), answer) => *reply == answer,
-        // A refused compare-and-set says only that it did not swap. No other failed operation belongs in an
-        // order.
+        // A compare-and-set mismatch only says that it did not swap. No other failed operation
+        // belongs in an order.
         (Outcome::Fail(_), Reply::Compared { swapped, .. }) => !swapped,
         (Outcome::Fail(_), _) => false,
-        // An unknown outcome fits every reply.
+        // An unknown outcome matches any reply.
         (Outcome::Info(_), _) => true,
     }
 }
 
-/// Replays an order of the calls of one partition of a model. The error names the first wrong call.
+/// Replays an order of the calls in one model partition. The error names the first incorrect call.
 pub fn replay_calls<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],

@@ -1,4 +1,4 @@
-//! Helpers for the tests that compare a checker with the brute force.
+//! Helpers for the tests that compare a checker with the brute-force checker.
 
 pub(crate) use splitbrain_history::testing::*;
 
@@ -9,12 +9,13 @@ use splitbrain_history::{History, Operation, Operations};
 use crate::check::check_run;
 use crate::recheck::brute_force::{self, ParsedOperation};
 
-/// Every `FILE_EVERY`th history also goes to the brute force as a file, as a counterexample does,
-/// and must get the same result. Doing that for all of them would dominate the time of the tests.
+/// Every `FILE_EVERY`th history is also given to the brute-force checker as a file, like a real
+/// counterexample, and must get the same result. Doing this for every history would dominate the
+/// test time.
 const FILE_EVERY: usize = 16;
 
-/// Returns whether the brute force finds a legal order. `is_part` says that the history is an
-/// excerpt. Fails if it is undecided, or if the history's file gets another result.
+/// Returns whether the brute-force checker finds a legal order. `is_part` means that the history is
+/// an excerpt. Fails if the result is undecided, or if the history's file gets a different result.
 pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Result<bool, String> {
     let judged = brute_force::judge_parsed(recorded(history), is_part)?;
     if case.is_multiple_of(FILE_EVERY) {
@@ -31,7 +32,7 @@ pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Resu
     Ok(judged.possible)
 }
 
-/// Converts the operations to the form that the brute force parses from a file.
+/// Converts the operations to the form that the brute-force checker parses from a file.
 fn recorded(history: &History) -> Vec<ParsedOperation> {
     let recorded = |operation: &Operation| ParsedOperation {
         client: operation.client,

@@ -1,8 +1,9 @@
-//! Extracts the proof of an anomaly of siblings or of a counter without sums.
+//! Extracts the proof of an anomaly in siblings, or in a counter without sums.
 //!
-//! Such a proof also rests on operations that do not exist: no write had seen this value, no more
-//! adds were sent. The excerpt therefore has every operation that could refute it, selected here
-//! without the help of the checker.
+//! These proofs also depend on operations that do not exist. For example, a total of 5 is only a
+//! phantom if fewer than five adds were sent, and a sibling is only lost if no write had seen it.
+//! So the excerpt includes every operation that could refute the proof, and we select those without
+//! the checker's help.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +11,9 @@ use splitbrain_history::operation::{Op, Outcome, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind};
 use splitbrain_history::{History, Kind, Operation, OperationId, Operations};
 
-/// Returns the operations that the brute-force checker needs to confirm an anomaly of siblings
-/// (concurrent values of one key) or of a counter without sums (its adds do not return the total).
-/// Returns `None` for other histories, and for a divergence, which two reads prove.
+/// Returns the operations that the brute-force checker needs to confirm an anomaly in siblings
+/// (concurrent values of one key) or in a counter without sums (its adds do not return the total).
+/// Returns `None` for other histories, and for a divergence, which two reads are enough to prove.
 pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
     let of_key: Vec<&Operation> = of_key.collect();
@@ -42,12 +43,12 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     Some(History { header: history.header.clone(), operations, complete: true })
 }
 
-/// Selects from the operations on one key with siblings those that are in the proof of `anomaly`. For a
-/// lost write, also selects the writes that had seen it, directly or not, because any of them may have
-/// replaced it legally.
+/// Selects the operations in `anomaly`'s proof from the operations on one key with siblings. For a
+/// lost write, also selects the writes that had seen it, directly or indirectly, because any of
+/// them may have legally replaced it.
 ///
-/// The values of the omitted writes are removed from what the selected operations saw. So are values that
-/// no client wrote, unless the anomaly is a phantom, which such a value proves.
+/// We remove the omitted writes' values from what the selected operations saw. We also remove
+/// values that no client wrote, unless the anomaly is a phantom, where such a value is the proof.
 fn select_siblings(
     of_key: &[&Operation],
     anomaly: &Anomaly,

@@ -1,4 +1,4 @@
-//! Runs the general search on operations of a history, and turns a counterexample into an anomaly.
+//! Runs the general search on a history's operations, and turns a counterexample into an anomaly.
 
 use splitbrain_history::operation::Key;
 use splitbrain_history::verdict::{Anomaly, AnomalyKind};
@@ -8,7 +8,7 @@ use crate::search::model::{Call, CallOf, Model};
 use crate::search::{self, Budget, Counterexample, DeadEnd, Decision, UndecidedReason};
 use crate::support::explanation;
 
-/// The result of a search for a linearization.
+/// The result of searching for a linearization.
 #[derive(Debug)]
 pub(crate) enum SearchResult {
     Linearizable,
@@ -54,7 +54,7 @@ pub(crate) fn search<M: Model>(
     SearchResult::Violation(explain(anomaly, &counterexample, &calls))
 }
 
-/// Searches the operations of one key. `translate` returns the model's input and output for an
+/// Searches one key's operations. `translate` returns the model's input and output for an
 /// operation, or `None` if the operation had no effect and observed nothing.
 pub(crate) fn search_key<M: Model>(
     model: &M,
@@ -86,7 +86,7 @@ pub(crate) fn search_key<M: Model>(
     })
 }
 
-/// Contrasts the answer of `culprit` with the states that `key` could have had before it.
+/// Contrasts the response to `culprit` with the states that `key` could have had before it.
 fn explain_dead_end(key: &Key, culprit: &Operation, dead_end: &DeadEnd) -> String {
     let listed: Vec<&str> = dead_end.last.iter().map(|last| last.state.as_str()).collect();
     let states = if dead_end.states > listed.len() {

@@ -1,9 +1,10 @@
-//! Configurations of the search. Each has a state, the open calls that have taken effect, and the
-//! number of unanswered calls of each class that it has used.
+//! The search's configurations. Each consists of a state, the open calls that have taken effect,
+//! and how many unanswered calls (calls that never got a response) it has used from each class.
 //!
-//! A [`Frontier`] keeps only configurations that no other dominates. Unanswered calls never have to
-//! take effect, so a configuration that has used fewer of them can do everything that an otherwise
-//! equal one can.
+//! A [`Frontier`] only keeps configurations that no other configuration dominates. Unanswered calls
+//! never have to take effect, so a configuration that used fewer of them can do everything that an
+//! otherwise equal configuration can. For example, if two configurations both hold 2, but only one
+//! used up an unanswered `write 1`, we keep the other, which can still use that write later.
 
 use std::rc::Rc;
 
@@ -11,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use super::space::StateId;
 
-/// The index of a class of unanswered calls with the same input.
+/// Identifies a class of unanswered calls with the same input.
 pub(super) type ClassId = u32;
 
 /// A bit set of open calls, by slot.
@@ -38,23 +39,23 @@ impl Configuration {
         self.done & (1 << slot) != 0
     }
 
-    /// Returns those of `slots` whose calls have not taken effect.
+    /// Returns the subset of `slots` whose calls have not taken effect.
     #[inline]
     pub(super) fn pending_among(&self, slots: Slots) -> Slots {
         slots & !self.done
     }
 }
 
-/// The index in [`PathLog`] of the last step of a path; zero is the empty path.
+/// The index in [`PathLog`] of a path's last step; zero is the empty path.
 pub(super) type PathIndex = u32;
 
-/// The paths to all configurations, as pairs of previous step and call. They grow with the search,
-/// so they are recorded only for a witness.
+/// The paths to all configurations, as (previous step, call) pairs. The log grows with the search,
+/// so we only record it when we need a witness.
 #[derive(Debug, Default)]
 pub(super) struct PathLog(Option<Vec<(PathIndex, usize)>>);
 
 impl PathLog {
-    /// Returns a log that records steps; the default one does not.
+    /// Returns a log that records steps. The default log does not.
     pub(super) fn recording() -> Self {
         // Reserve index zero for the empty path.
         PathLog(Some(vec![(0, usize::MAX)]))
@@ -68,7 +69,7 @@ impl PathLog {
         PathIndex::try_from(steps.len() - 1).unwrap_or(0)
     }
 
-    /// Returns the calls of a path, in order.
+    /// Returns a path's calls, in order.
     pub(super) fn calls(&self, mut trail: PathIndex) -> Vec<usize> {
         let mut calls = Vec::new();
         while let Some((before, call)) = self.0.as_ref().and_then(|steps| steps.get(trail as usize))
@@ -82,9 +83,9 @@ impl PathLog {
     }
 }
 
-/// A set of configurations of which none dominates another. Given the same state and the same
-/// updates, one dominates another if it has used no more unanswered calls of any class and has
-/// completed at least the same reads.
+/// A set of configurations in which none dominates another. Given the same state and the same
+/// updates, one configuration dominates another if it has used no more unanswered calls from any
+/// class, and has completed at least the same reads.
 #[derive(Debug)]
 pub(super) struct Frontier {
     /// The open read-only calls.
@@ -92,11 +93,12 @@ pub(super) struct Frontier {
     /// The configurations, by their state and their completed updates.
     best: FxHashMap<(StateId, Slots), Vec<Variant>>,
     len: usize,
-    /// How many pairs of variants were compared. With many unanswered calls, that is most of a search's work.
+    /// How many variant pairs we compared. With many unanswered calls, this is most of a search's
+    /// work.
     pub(super) comparisons: usize,
 }
 
-/// The part in which configurations with the same state and updates differ.
+/// The fields that distinguish configurations with the same state and updates.
 #[derive(Clone, Debug)]
 struct Variant {
     completed_reads: Slots,
@@ -166,7 +168,8 @@ impl Frontier {
         states
     }
 
-    /// Returns the configurations, those that have used the fewest unanswered calls first.
+    /// Returns the configurations, sorted so that those that used the fewest unanswered calls come
+    /// first.
     pub(super) fn into_configurations(self) -> Vec<Configuration> {
         let mut all = Vec::with_capacity(self.len);
         for ((state, done), variants) in self.best {
@@ -178,7 +181,7 @@ impl Frontier {
             }));
         }
 
-        // Sort, so that the verdict does not depend on the order of the hash map.
+        // Sort, so that the verdict does not depend on the hash map's order.
         all.sort_unstable_by(|a, b| {
             (a.used.len(), a.state, a.done, &a.used).cmp(&(b.used.len(), b.state, b.done, &b.used))
         });

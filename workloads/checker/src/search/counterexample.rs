@@ -1,29 +1,29 @@
-//! Reduces a violation to a counterexample of a few calls.
+//! Reduces a violation to a counterexample with just a few calls.
 //!
-//! The earlier history can be omitted if the state is known at some moment near the violation. An
-//! answer can reveal it: right after a read of 5, a register holds 5. Call such an *anchor* `k`:
+//! We can omit the earlier history if we know the state at some moment near the violation. A
+//! response can reveal it: right after a read returns 5, the register holds 5. We call such a call
+//! an *anchor*, `k`:
 //!
 //! ```text
-//!   ended before k began         |---|                       no part of the proof: took effect before k
+//!   ended before k began         |---|                       not in the proof: took effect before k
 //!   k                                   |--read 5--|
-//!   open while k was                |-----------------|      may have taken effect before k or after it
+//!   open while k was                |-----------------|      may have taken effect before or after k
 //!   began after k ended                              |---|   took effect after k
 //! ```
 //!
-//! If no order explains the answers after `k`, starting from that state and with the calls in the
-//! middle optional, then no order explains the whole history, because its suffix after `k` would be
-//! one. A read in the middle counts as after `k` if no update overlapped both. The nearest anchors
-//! and the start of the history are tried, and the smallest proof wins.
+//! Start from that state, and treat the overlapping calls as optional. If no order explains the
+//! responses after `k`, then no order explains the whole history, because its suffix after `k`
+//! would be such an order. An overlapping read counts as after `k` if no update overlapped both. We
+//! try the nearest anchors and the history's start, and keep the smallest proof.
 //!
-//! Then calls are removed one by one while the rest stays illegal. Removing a write can make a
-//! legal read illegal, so a call is removed only if every legal order of all calls remains legal
-//! without it:
+//! We then remove calls one by one, as long as the rest stays illegal. Removing a write can make a
+//! legal read illegal, so we only remove a call if every legal order would remain legal without it:
 //!
 //! - it is read-only; or
-//! - it explains no other answer, see [`Model::explains`]; or
+//! - it explains no other response (see [`Model::explains`]); or
 //! - every call that it explains began after another call had overwritten it.
 //!
-//! The last call that can explain an answer stays, so that a stale read does not look like a
+//! We keep the last call that can explain a response, so that a stale read does not look like a
 //! phantom.
 
 use std::cell::Cell;
@@ -39,49 +39,51 @@ use crate::search::model::{Call, CallOf, Model};
 /// A small set of calls that has no legal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counterexample {
-    /// The indices of the calls, in order of invocation.
+    /// The calls' indices, in invocation order.
     pub calls: Vec<usize>,
-    /// The dead end of a search of these calls. Its indices refer to all calls.
+    /// The dead end that a search over these calls reaches. Its indices refer to the full call
+    /// list.
     pub dead_end: DeadEnd,
     /// The anchor and the state that it reveals; `None` if the proof starts from the initial state.
     pub since: Option<(usize, String)>,
-    /// Calls that end after this time count as unanswered, because later calls outside the
-    /// counterexample may explain their answers.
+    /// Calls that end after this time count as having no response, because later calls outside the
+    /// counterexample may explain their responses.
     pub until: u64,
-    /// Whether the removal of every call was tried. That takes too long for a large counterexample.
+    /// Whether we tried removing every call. That takes too long for a large counterexample.
     pub is_minimal: bool,
 }
 
-/// The limit on calls and configurations examined for one counterexample over all attempts, about a second of work.
+/// The most calls and configurations to examine for one counterexample, over all attempts. This is
+/// about a second of work.
 const EFFORT_MAX: usize = 2_000_000;
 
-/// The number of nearest anchors that are tried. Beyond them, one is tried at each power of two.
+/// How many nearby anchors we try. Beyond those, we try one at each power of two.
 const NEAREST: usize = 24;
 
-/// The length above which a history is explained from its start only if no anchor works.
+/// If a history is longer than this, we only explain it from the start if no anchor works.
 const WHOLE_MAX: usize = 2000;
 
-/// The limits of each search during minimization, in configurations at once and in all.
+/// The limits for each search during minimization: configurations at once, and in total.
 const MINIMIZE_AT_ONCE: usize = 20_000;
 const MINIMIZE_IN_ALL: u64 = 100_000;
 
-/// The same limits of each search for a proof near a dead end.
+/// The configuration limits for each search for a proof near a dead end.
 const NEARBY_AT_ONCE: usize = 2000;
 const NEARBY_IN_ALL: u64 = 10_000;
 
-/// Reduces calls that [`super::decide`] found impossible to a few that still have no legal order.
-/// `dead_end` is where that search stopped, at the call `dead_end.refused`.
+/// Reduces calls that [`super::decide`] found impossible to a few calls that still have no legal
+/// order. `dead_end` is where that search stopped, at the call `dead_end.refused`.
 ///
 /// # Panics
 ///
-/// If the dead end is not from these calls.
+/// Panics if the dead end is not from these calls.
 pub fn minimize<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     dead_end: &DeadEnd,
     budget: Budget<'_>,
 ) -> Counterexample {
-    // Partitions, such as the keys of a map, are independent. Only that of the refused call matters.
+    // Partitions, such as a map's keys, are independent. Only the refused call's partition matters.
     let partition = model.partition(&calls[dead_end.refused].input);
     let is_in_partition = |index: &usize| model.partition(&calls[*index].input) == partition;
     let mut part: Vec<usize> = (0..calls.len()).filter(is_in_partition).collect();
@@ -92,16 +94,16 @@ pub fn minimize<M: Model + ?Sized>(
     let budget = budget.limited(MINIMIZE_AT_ONCE, MINIMIZE_IN_ALL);
     let context = Context { model, calls, part: &part, effort: &effort, budget };
 
-    // Three attempts, with more calls each time: the calls shortly before the end of the refused one,
-    // all calls up to that end, and all calls.
+    // Make three attempts, with more calls each time: the calls shortly before the refused call
+    // ended, all calls up to that point, and all calls.
     let best = smallest_refutation(context, until)
         .or_else(|| Refutation::since(context, None, until))
         .or_else(|| Refutation::since(context, None, u64::MAX));
 
     match best {
         Some(proof) => proof.into_counterexample(),
-        // These searches have a smaller budget than the main one. If they find no proof, the whole
-        // partition is the counterexample.
+        // These searches have a smaller budget than the main search. If they find no proof, the
+        // whole partition is the counterexample.
         None => Counterexample {
             calls: part,
             dead_end: dead_end.clone(),
@@ -112,7 +114,7 @@ pub fn minimize<M: Model + ?Sized>(
     }
 }
 
-/// Tries the anchors, and then the start of a short history. Returns the smallest refutation.
+/// Tries the anchors and then, if the history is short, its start. Returns the smallest refutation.
 fn smallest_refutation<M: Model + ?Sized>(
     context: Context<'_, M>,
     until: u64,
@@ -140,11 +142,11 @@ fn smallest_refutation<M: Model + ?Sized>(
 struct Context<'c, M: Model + ?Sized> {
     model: &'c M,
     calls: &'c [CallOf<M>],
-    /// The calls of the illegal partition, in order of invocation.
+    /// The illegal partition's calls, in invocation order.
     part: &'c [usize],
     /// The number of calls and configurations examined so far.
     effort: &'c Cell<usize>,
-    /// The budget of each search.
+    /// The budget for each search.
     budget: Budget<'c>,
 }
 
@@ -160,25 +162,26 @@ impl<M: Model + ?Sized> Context<'_, M> {
         self.model.is_read_only(input, output)
     }
 
-    /// Returns the state right after a call, if its answer reveals it.
+    /// Returns the state right after a call, if its response reveals it.
     fn revealed_state(&self, index: usize) -> Option<M::State> {
         let (input, output) = view::<M>(&self.calls[index]);
         self.model.state_after(input, output)
     }
 
-    /// Returns whether `cause` is another call than `seen`, and may have influenced its output.
+    /// Returns whether `cause` is a different call from `seen`, and may have influenced its output.
     fn explains(&self, cause: usize, seen: usize) -> bool {
         cause != seen
             && self.model.explains(view::<M>(&self.calls[cause]), view::<M>(&self.calls[seen]))
     }
 
-    /// Returns the call that best explains the output of `seen`, among those that began in time.
+    /// Returns the call that best explains the output of `seen`, among the calls that began early
+    /// enough.
     fn best_cause(&self, seen: usize) -> Option<usize> {
         let seen_ended = self.calls[seen].ended.unwrap_or(u64::MAX);
         let is_cause =
             |index: &usize| self.calls[*index].began <= seen_ended && self.explains(*index, seen);
 
-        // Prefer an unconditional write, then an answered one, then the latest.
+        // Prefer an unconditional write, then a write that got a response, then the latest write.
         self.part.iter().copied().filter(is_cause).max_by_key(|index| {
             let call = &self.calls[*index];
             let (input, output) = view::<M>(call);
@@ -187,8 +190,8 @@ impl<M: Model + ?Sized> Context<'_, M> {
         })
     }
 
-    /// Adds a cause for each of the `kept` calls that none of them explains, and so on for the
-    /// added calls.
+    /// Adds a cause for each `kept` call that no kept call explains, and repeats this for the added
+    /// calls.
     fn add_causes(&self, kept: &mut Vec<usize>) {
         let mut position = 0;
         while let Some(seen) = kept.get(position).copied() {
@@ -208,7 +211,7 @@ impl<M: Model + ?Sized> Clone for Context<'_, M> {
 
 impl<M: Model + ?Sized> Copy for Context<'_, M> {}
 
-/// Returns the anchors to try that ended before `until`, nearest first.
+/// Returns the anchors to try, nearest first. All of them ended before `until`.
 fn anchors<M: Model + ?Sized>(context: &Context<'_, M>, until: u64) -> Vec<usize> {
     let is_anchor = |index: usize| {
         context.calls[index].output.is_some() && context.revealed_state(index).is_some()
@@ -229,7 +232,7 @@ enum Placement {
     After,
 }
 
-/// The times by which other calls are placed before or after an anchor.
+/// The times that we use to place other calls before or after an anchor.
 #[derive(Clone, Copy)]
 struct AnchorTimes {
     began: u64,
@@ -265,9 +268,10 @@ impl AnchorTimes {
     }
 }
 
-/// Returns the calls between `anchor`, or the start, and the time `until`, with their original indices. An
-/// anchor is a call whose answer reveals the state, such as a read. An update that may also have taken
-/// effect outside that range loses its end, so that a search may apply it or leave it out.
+/// Returns the calls between `anchor` (or the start) and the time `until`, with their original
+/// indices. An anchor is a call whose response reveals the state, such as a read. If an update may
+/// have taken effect outside that range, we clear its end time, so that a search may apply it or
+/// leave it out.
 fn between<M: Model + ?Sized>(
     context: Context<'_, M>,
     anchor: Option<usize>,
@@ -291,7 +295,7 @@ fn between<M: Model + ?Sized>(
             continue;
         }
 
-        // The answer of a call that ends after `until` may depend on calls that are omitted here.
+        // If a call ends after `until`, its response may depend on calls that we omit here.
         let may_be_later = call.ended.is_none_or(|ended| ended > until);
         let may_be_earlier = placement == Placement::BeforeOrAfter;
         let is_optional = may_be_later || may_be_earlier;
@@ -307,9 +311,9 @@ fn between<M: Model + ?Sized>(
     (calls, indices)
 }
 
-/// Tries to prove a violation from the calls shortly before `refused`, at which a beam search was
-/// stuck. This needs [`Model::describes_states`]; otherwise the effect of a call may be unknown
-/// without its answer.
+/// Tries to prove a violation from the calls shortly before `refused`, where a beam search got
+/// stuck. This needs [`Model::describes_states`]; otherwise we may not know a call's effect without
+/// its response.
 pub(super) fn refute_near<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -339,30 +343,31 @@ pub(super) fn refute_near<M: Model + ?Sized>(
 /// Calls that have no legal order from a given state.
 struct Refutation<'c, M: Model + ?Sized> {
     context: Context<'c, M>,
-    /// The calls, of which some have been made unanswered.
+    /// The calls. Some have had their responses removed.
     calls: Vec<CallOf<M>>,
-    /// The original index of each call.
+    /// Each call's original index.
     indices: Vec<usize>,
     /// The anchor and the state that it reveals; `None` for the initial state.
     since: Option<(usize, M::State)>,
     until: u64,
-    /// The indices in `calls` of those that have not been removed.
+    /// The calls that we haven't removed, as indices into `calls`.
     kept: Vec<usize>,
     dead_end: DeadEnd,
     is_minimal: bool,
 }
 
 impl<'c, M: Model + ?Sized> Refutation<'c, M> {
-    /// Returns the refutation that starts at an anchor, or from the initial state, if there is one.
+    /// Returns the refutation that starts from an anchor or from the initial state, if there is
+    /// one.
     fn since(context: Context<'c, M>, anchor: Option<usize>, until: u64) -> Option<Self> {
         let (calls, indices) = between(context, anchor, until);
         let since = anchor.and_then(|anchor| Some((anchor, context.revealed_state(anchor)?)));
         Refutation::minimize(context, calls, indices, since, until)
     }
 
-    /// Removes the calls that the proof does not need, or returns `None` if the search cannot show that
-    /// `calls` have no legal order. `indices` has their original indices. They start from the state in
-    /// `since`, which its anchor call revealed, or else from the initial state.
+    /// Removes the calls that the proof does not need, or returns `None` if the search cannot show
+    /// that `calls` have no legal order. `indices` holds their original indices. The search starts
+    /// from the state that the anchor in `since` revealed, or else from the initial state.
     fn minimize(
         context: Context<'c, M>,
         calls: Vec<CallOf<M>>,
@@ -392,8 +397,8 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
     }
 
     /// Restates the proof from the initial state, so that the reader sees which call wrote each
-    /// value. If calls name their states, the last write of each observed value is enough: earlier
-    /// writes had been overwritten by the anchor.
+    /// value. If calls name their states, we only need each observed value's last write, since
+    /// earlier writes had been overwritten by the time the anchor ran.
     fn with_causes(self) -> Self {
         let Context { model, calls, .. } = self.context;
         let Some(anchor) = self.anchor() else { return self };
@@ -418,12 +423,12 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
         self.since.as_ref().map(|(anchor, _)| *anchor)
     }
 
-    /// Returns the original indices of the kept calls.
+    /// Returns the kept calls' original indices.
     fn kept_indices(&self) -> Vec<usize> {
         self.kept.iter().map(|index| self.indices[*index]).collect()
     }
 
-    /// Returns the smaller refutation, and in a tie the first.
+    /// Returns the smaller refutation, or the first if they tie.
     fn smaller(first: Option<Self>, second: Option<Self>) -> Option<Self> {
         match (first, second) {
             (Some(first), Some(second)) if second.size() < first.size() => Some(second),
@@ -523,13 +528,13 @@ impl<'c, M: Model + ?Sized> Refutation<'c, M> {
         true
     }
 
-    /// Returns whether every legal order of the kept calls stays legal without this one.
+    /// Returns whether every legal order of the kept calls stays legal without this call.
     fn is_removable(&self, index: usize) -> bool {
         if self.is_read(index) {
             return true;
         }
 
-        // Each call that it explains must have begun after it was overwritten, and must keep
+        // Each call that it explains must have begun after it was overwritten, and must still have
         // another cause.
         let overwritten_at = self.overwritten_at(index);
         for seen in self.kept_except(index).filter(|seen| self.explains(index, *seen)) {

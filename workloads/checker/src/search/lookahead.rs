@@ -1,10 +1,14 @@
-//! Lookahead: the upcoming reads rule out every state that cannot become what they return.
+//! Prunes the search by looking ahead: we can drop any state that cannot become what an upcoming
+//! read returns.
+//!
+//! For example, if a string only gets appends, and an upcoming read returns "ab", the state "b" is
+//! hopeless. We keep it only if an overwrite, such as putting "a", could still explain the read.
 
 use super::Completion;
 use super::space::view;
 use crate::search::model::{CallOf, Model};
 
-/// An index of the reads and the overwriting calls of a partition.
+/// An index over a partition's reads and overwriting calls.
 #[derive(Default)]
 pub(super) struct Lookahead {
     /// The read-only calls in order of completion.
@@ -21,18 +25,19 @@ struct Overwrite {
     latest_end: u64,
 }
 
-/// The limit on pending overwrites to consider. With more, lookahead stops.
+/// The most pending overwrites to consider. If there are more, we stop looking ahead.
 const OVERWRITES_MAX: usize = 64;
 
-/// The number of reads to look ahead. More than one per open call does not help.
+/// How many reads to look ahead. More than one per open call does not help.
 const AHEAD_MAX: usize = 64;
 
 impl Lookahead {
-    /// Indexes the answered reads and the overwrites among the calls `part`, which are in order of
-    /// invocation. An overwrite is a call whose result does not depend on the previous state.
+    /// Indexes the completed reads and the overwrites among the calls in `part`, which are in
+    /// invocation order. An overwrite is a call whose result does not depend on the previous state.
     ///
-    /// With this index, the search drops a state that cannot become what an upcoming read returns, unless
-    /// an overwrite can still explain that read. It is empty if the model does not use lookahead.
+    /// The search uses this index to drop any state that cannot become what an upcoming read
+    /// returns, unless an overwrite can still explain that read. The index is empty if the model
+    /// does not use lookahead.
     pub(super) fn new<M: Model + ?Sized>(
         model: &M,
         calls: &[CallOf<M>],
@@ -81,10 +86,10 @@ impl Lookahead {
         upcoming
     }
 
-    /// Returns the calls that can still explain `read`, whatever the state is at `now`. They are the
-    /// overwrites that can take effect between `now` and the end of the read, and whose result can
-    /// become what it returns. An overwrite is a call whose result does not depend on the previous
-    /// state. Returns `None` if there are too many to examine.
+    /// Returns the calls that can still explain `read`, whatever the state is at `now`. These are
+    /// the overwrites that can take effect between `now` and the read's end, and whose result can
+    /// become what the read returns. An overwrite is a call whose result does not depend on the
+    /// previous state. Returns `None` if there are too many to examine.
     fn resets<M: Model + ?Sized>(
         &self,
         model: &M,
@@ -92,8 +97,8 @@ impl Lookahead {
         now: u64,
         read: Completion,
     ) -> Option<Vec<usize>> {
-        // Go back from the last overwrite that begins before the read ends. `latest_end` covers an
-        // overwrite and all earlier ones, so none is left once it is before `now`.
+        // Scan backward from the last overwrite that begins before the read ends. `latest_end`
+        // covers an overwrite and all earlier ones, so we can stop once it is before `now`.
         let begun = self.overwrites.partition_point(|overwrite| overwrite.began <= read.time);
         let newest_first = self.overwrites[..begun].iter().rev();
         let candidates = newest_first.take_while(|overwrite| overwrite.latest_end >= now);
@@ -118,8 +123,8 @@ impl Lookahead {
 
 /// Returns whether the state after `overwrite` can become what `read` returns.
 fn may_lead_to<M: Model + ?Sized>(model: &M, overwrite: &CallOf<M>, read: &CallOf<M>) -> bool {
-    // The result of an overwrite does not depend on the previous state, so any state will do. If the
-    // model refuses the step, the result is unknown, and cannot be ruled out.
+    // An overwrite's result does not depend on the previous state, so any state will do. If the
+    // model rejects the step, we don't know the result, so we can't rule it out.
     let (input, output) = view::<M>(overwrite);
     let after = model.step(&model.initial(), input, output);
     after.is_none_or(|after| model.may_become(&after, view::<M>(read)))

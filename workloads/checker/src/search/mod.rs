@@ -1,25 +1,31 @@
-//! The general search: decides whether concurrent calls are linearizable for any [`Model`].
+//! The general search, which decides whether concurrent calls are linearizable for any [`Model`].
 //!
 //! It handles what the specialized checkers cannot, such as repeated values and deletes. The
-//! problem is NP-complete. The algorithm is just-in-time linearization (G. Lowe, "Testing for
-//! linearizability", Concurrency and Computation 29, 2017): it sweeps over the events and keeps the
-//! set of *configurations*, each a state together with the open calls that have taken effect. Only
-//! a completion forces a call to take effect. Three reductions keep the set small; `sweep` explains
-//! why they are sound:
+//! problem is NP-complete. We use just-in-time linearization (G. Lowe, "Testing for
+//! linearizability", Concurrency and Computation 29, 2017): we sweep over the events, and keep a
+//! set of *configurations*, each consisting of a state and the open calls that have taken effect.
+//! Only a completion forces a call to take effect.
 //!
-//! - unanswered calls with the same input are pooled and only counted;
-//! - of two configurations that differ only in those counts, the one that used fewer is kept;
-//! - read-only calls take effect as early as possible.
+//! For example, suppose `write 1` and `write 2` are both open when a read returns 2. That leaves
+//! two configurations, both holding 2: in one, `write 1` has already taken effect, and in the other
+//! it is still to come. If a completion leaves no configuration, the history is not linearizable.
 //!
-//! If there are too many configurations, a subset usually suffices to find an order, and the few
-//! calls near a dead end usually suffice to prove that there is none.
+//! An *unanswered* call is one that never got a response. Three reductions keep the set small, and
+//! `sweep` explains why they are sound:
 //!
-//! Apart from the calls, memory does not grow with the history. The [`Budget`] counts
-//! configurations, not seconds, so a verdict is the same on every machine. A caller with a clock
+//! - We pool unanswered calls with the same input, and only count them.
+//! - If two configurations differ only in those counts, we keep the one that used fewer calls.
+//! - Read-only calls take effect as early as possible.
+//!
+//! If there are too many configurations, a subset is usually enough to find an order, and the few
+//! calls near a dead end are usually enough to prove that there is none.
+//!
+//! Apart from the calls themselves, memory does not grow with the history. The [`Budget`] counts
+//! configurations, not seconds, so the verdict is the same on every machine. A caller with a clock
 //! can impose a time limit instead ([`Budget::observed`]).
 //!
-//! [`minimize`] reduces a violation to a few calls. Independent partitions, such as the keys of a
-//! map, are judged separately (M. Herlihy and J. Wing, "Linearizability", 1990).
+//! [`minimize`] reduces a violation to a few calls. Independent partitions, such as a map's keys,
+//! are judged separately (M. Herlihy and J. Wing, "Linearizability", 1990).
 
 pub(crate) mod adapter;
 mod budget;
@@ -41,10 +47,11 @@ use crate::search::model::{Call, CallOf, Model};
 pub use self::budget::{Budget, Observer, Progress};
 pub use self::counterexample::{Counterexample, minimize};
 
-/// The limit on concurrent answered calls, so that a set of them fits in a `u128`.
+/// The most calls that can be open at once, not counting calls that never get a response. This lets
+/// a set of open calls fit in a `u128`.
 pub const OPEN_MAX: usize = 128;
 
-/// The result of a search.
+/// A search's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// An order exists.
@@ -60,20 +67,21 @@ pub enum Decision {
 pub struct DeadEnd {
     /// The index of the call that could not take effect before its completion.
     pub refused: usize,
-    /// The last time at which no call was open and the state was certain, and that state; `None`
-    /// for the start. Of the calls before then, only unanswered ones matter.
+    /// The last time at which no call was open and the state was certain, along with that state;
+    /// `None` for the start. Earlier calls only matter if they never got a response.
     pub since: Option<(u64, String)>,
-    /// The states that were possible at that point, at most [`DeadEnd::STATES_MAX`] of them.
+    /// The states that were possible at the dead end, up to [`DeadEnd::STATES_MAX`] of them.
     pub last: Vec<LastState>,
-    /// The number of all such states, listed or not.
+    /// The total number of possible states, whether listed or not.
     pub states: usize,
 }
 
 impl DeadEnd {
-    /// The limit on listed states.
+    /// The most states that we list.
     pub const STATES_MAX: usize = 8;
 
-    /// Translates the indices of a subset of calls back: call `n` becomes `indices[n]`.
+    /// Translates indices within a subset back to the original calls: call `n` becomes
+    /// `indices[n]`.
     pub(crate) fn with_original_indices(mut self, indices: &[usize]) -> DeadEnd {
         self.refused = indices[self.refused];
         for index in self.last.iter_mut().flat_map(|last| &mut last.refuses) {
@@ -88,7 +96,7 @@ impl DeadEnd {
 pub struct LastState {
     /// The state, formatted for reports.
     pub state: String,
-    /// The indices of the calls whose outputs are impossible in this state.
+    /// The calls whose outputs are impossible in this state, by index.
     pub refuses: Vec<usize>,
 }
 
@@ -103,17 +111,17 @@ pub struct UndecidedReason {
     pub why: String,
 }
 
-/// The end of an answered call. Completions are ordered by time, and at equal times by call.
+/// The point where a call got its response. Completions are ordered by time, then by call.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Completion {
     time: u64,
-    /// The index of the call.
+    /// The call's index.
     call: usize,
 }
 
-/// Decides whether calls, given in any order, are linearizable. The time is linear in their number
-/// and, up to the budget, exponential in the number of concurrent updates. A call that ends before
-/// it begins makes the result undecided.
+/// Decides whether calls, given in any order, are linearizable. The running time is linear in the
+/// number of calls and, up to the budget, exponential in the number of concurrent updates. If a
+/// call ends before it begins, the result is undecided.
 pub fn decide<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], budget: Budget<'_>) -> Decision {
     if let Some(overrun) = find_backwards_call::<M>(calls) {
         return Decision::Undecided(overrun);
@@ -133,7 +141,7 @@ pub fn decide<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>], budget: Budget<
 }
 
 /// Returns a linearization of each partition, or the decision if it is not [`Decision::Possible`].
-/// Needs memory for every step of the search.
+/// Needs memory for every search step.
 pub fn witness<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -156,12 +164,12 @@ fn find_backwards_call<M: Model + ?Sized>(calls: &[CallOf<M>]) -> Option<Undecid
     Some(UndecidedReason { from, to, why })
 }
 
-/// Returns the completions of the answered calls in `part`, unsorted.
+/// Returns the completions of the calls in `part` that got a response, unsorted.
 fn completions<I, O>(calls: &[Call<I, O>], part: &[usize]) -> Vec<Completion> {
     part.iter().filter_map(|&call| Some(Completion { time: calls[call].ended?, call })).collect()
 }
 
-/// Sorts indices of calls by invocation. The inner function is compiled only once for all models.
+/// Sorts call indices by invocation. The inner function is compiled only once for all models.
 fn sort_by_invocation<I, O>(indices: &mut [usize], calls: &[Call<I, O>]) {
     fn sort(indices: &mut [usize], began: &dyn Fn(usize) -> u64) {
         indices.sort_by_key(|index| began(*index));
@@ -169,8 +177,8 @@ fn sort_by_invocation<I, O>(indices: &mut [usize], calls: &[Call<I, O>]) {
     sort(indices, &|index| calls[index].began);
 }
 
-/// Returns the indices of the calls of each partition, in order of invocation. Partitions are in
-/// order of first use.
+/// Returns each partition's call indices, in invocation order. Partitions are in order of first
+/// use.
 pub fn parts<M: Model + ?Sized>(model: &M, calls: &[CallOf<M>]) -> Vec<Vec<usize>> {
     let mut positions: FxHashMap<Option<&Key>, usize> = FxHashMap::default();
     let mut parts: Vec<Vec<usize>> = Vec::new();

@@ -1,30 +1,32 @@
-//! Numbers the states of a model and the kinds of calls, and caches the transitions.
+//! Assigns numbers to a model's states and call kinds, and caches the transitions between states.
+//! For example, once we know that `write 2` leads from state 0 to state 1, we never ask the model
+//! that again.
 
 use rustc_hash::FxHashMap;
 
 use crate::search::model::{CallOf, CallView, Model};
 
-/// Index of a state of the model.
+/// Identifies a model state.
 pub(super) type StateId = u32;
 
-/// The index of a kind of call: a distinct pair of input and output.
+/// Identifies a call kind: a distinct pair of input and output.
 pub(super) type KindId = u32;
 
 /// A step that the model does not allow.
 pub(super) const NOT_ALLOWED: StateId = StateId::MAX;
 
-/// The limit on comparisons, about a tenth of a second, for finding irrelevant unanswered calls.
-/// Beyond it all are kept.
+/// The most comparisons to spend on finding irrelevant unanswered calls (about a tenth of a
+/// second). If it would take more, we keep them all.
 const COMPARISONS_MAX: usize = 20_000_000;
 
-/// Returns a call's input and output. The output of a call that never ended is unknown.
+/// Returns a call's input and output. If the call never ended, its output is unknown.
 pub(super) fn view<M: Model + ?Sized>(call: &CallOf<M>) -> CallView<'_, M> {
     let output = if call.ended.is_some() { call.output.as_ref() } else { None };
     (&call.input, output)
 }
 
-/// Returns, for each kind, whether it is unanswered and can affect the output of any call. `kinds`
-/// has one call of each kind.
+/// Returns, for each kind, whether it is unanswered and can affect any call's output. `kinds` holds
+/// one call of each kind.
 fn find_relevant_kinds<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -36,7 +38,7 @@ fn find_relevant_kinds<M: Model + ?Sized>(
     let mut is_relevant = vec![false; kinds.len()];
     for (kind, index) in kinds.iter().enumerate() {
         let call = &calls[*index];
-        // An unanswered read constrains nothing.
+        // A read with no response constrains nothing.
         if call.ended.is_some() || model.is_read_only(&call.input, None) {
             continue;
         }
@@ -48,7 +50,7 @@ fn find_relevant_kinds<M: Model + ?Sized>(
     is_relevant
 }
 
-/// The states and transitions that the search has met.
+/// The states and transitions that the search has encountered.
 pub(super) struct StateSpace<'c, M: Model + ?Sized> {
     pub(super) model: &'c M,
     calls: &'c [CallOf<M>],
@@ -56,17 +58,17 @@ pub(super) struct StateSpace<'c, M: Model + ?Sized> {
     index: FxHashMap<M::State, StateId>,
     /// One call of each kind.
     pub(super) kinds: Vec<usize>,
-    /// The kind of each call of the partition, by index.
+    /// The kind of each call in the partition, by call index.
     kind_of: FxHashMap<usize, KindId>,
-    /// For each kind, whether an unanswered call of it can matter.
+    /// For each kind, whether an unanswered call of that kind can matter.
     pub(super) is_relevant: Vec<bool>,
     /// The cached results of [`StateSpace::step`].
     pub(super) steps: FxHashMap<(StateId, KindId), StateId>,
 }
 
 impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
-    /// Groups the calls `part` into kinds: calls of one kind have the same input and output. States and
-    /// steps are added later, as the search meets them.
+    /// Groups the calls in `part` into kinds, where calls of the same kind have the same input and
+    /// output. States and steps are added later, as the search encounters them.
     pub(super) fn new(model: &'c M, calls: &'c [CallOf<M>], part: &[usize]) -> Self {
         let mut kind_ids: FxHashMap<CallView<'_, M>, KindId> = FxHashMap::default();
         let mut kinds = Vec::new();
@@ -74,7 +76,8 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
         kind_of.reserve(part.len());
         for index in part {
             let call = &calls[*index];
-            // The first call of a kind represents it, and its position in `kinds` is the ID.
+            // The first call of each kind represents it, and its position in `kinds` is the kind's
+            // ID.
             let kind = *kind_ids.entry(view::<M>(call)).or_insert_with(|| {
                 kinds.push(*index);
                 kinds.len() as KindId - 1
@@ -82,7 +85,8 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
             kind_of.insert(*index, kind);
         }
 
-        // The search omits an unanswered call unless its kind is relevant: it can affect some output.
+        // The search omits an unanswered call unless its kind is relevant, meaning that it can
+        // affect some output.
         let is_relevant = find_relevant_kinds(model, calls, &kinds);
         StateSpace {
             model,
@@ -100,7 +104,7 @@ impl<'c, M: Model + ?Sized> StateSpace<'c, M> {
         self.kind_of[&call]
     }
 
-    /// Returns the number of a state, and assigns the next one if the state is new.
+    /// Returns a state's ID, assigning the next ID if the state is new.
     pub(super) fn intern(&mut self, state: M::State) -> StateId {
         if let Some(id) = self.index.get(&state) {
             return *id;

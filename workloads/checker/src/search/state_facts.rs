@@ -1,10 +1,11 @@
-//! Facts about single states, computed before the sweep: which calls require a state, whether it
-//! occurs only once, and which calls exclude it.
+//! Facts about individual states, computed before the sweep: which calls require a state, whether
+//! it occurs only once, and which calls exclude it.
 //!
 //! This applies to models whose calls name their states, such as registers
-//! ([`Model::describes_states`]). It cuts a long history into windows: while a state that occurs
-//! only once is required by a later call, the search has no choice. `sweep` explains why each use
-//! is sound.
+//! ([`Model::describes_states`]). The facts cut a long history into windows: as long as a later
+//! call requires a state that only occurs once, the search has no choices to make. For example, if
+//! 7 is written only once and a later read returns 7, no other write can take effect between the
+//! two. `sweep` explains why each use is sound.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -12,15 +13,16 @@ use super::Completion;
 use super::space::view;
 use crate::search::model::{CallOf, Model};
 
-/// The number of nearby calls that are examined for one that provides a different state.
+/// How many nearby calls we examine when looking for one that provides a different state.
 const NEARBY_MAX: usize = 64;
 
-/// The facts about the states of one partition.
+/// The facts about one partition's states.
 pub(super) struct StateFacts<M: Model + ?Sized> {
     states: FxHashMap<M::State, StateInfo>,
-    /// The times of the hazards, in order of completion.
+    /// The hazards' times, in completion order.
     hazard_times: Vec<HazardTimes>,
-    /// The calls that exclude a state, and for which no other call obviously provides another.
+    /// The hazards: calls that exclude a state, when no other call obviously provides a different
+    /// state.
     hazards: FxHashSet<usize>,
     /// The states that hazards exclude.
     avoided: FxHashSet<M::State>,
@@ -29,22 +31,22 @@ pub(super) struct StateFacts<M: Model + ?Sized> {
 /// The facts about one state.
 #[derive(Default)]
 struct StateInfo {
-    /// The number of times that it can occur, including as the initial state.
+    /// How many times the state can occur, including as the initial state.
     times: usize,
-    /// The earliest time at which it can occur.
+    /// The earliest time at which the state can occur.
     from: u64,
-    /// The answered calls that require it, in order of completion.
+    /// The completed calls that require the state, in completion order.
     needed_by: Vec<Completion>,
-    /// The last invocation among them.
+    /// The last invocation among the calls in `needed_by`.
     last_begin: u64,
-    /// Whether an update requires it, as a compare-and-set does.
+    /// Whether an update, such as a compare-and-set, requires the state.
     is_updated_from: bool,
-    /// `None` if no answered call writes or requires it.
+    /// The state's zone; `None` if no completed call writes or requires it.
     zone: Option<Zone>,
 }
 
-/// The first completion and the last invocation among the accesses of a state. If the state occurs
-/// only once, it certainly lasts from the one to the other.
+/// The first completion and the last invocation among the calls that access a state. If the state
+/// occurs only once, it certainly lasts from that completion to that invocation.
 #[derive(Clone, Copy)]
 struct Zone {
     first_end: u64,
@@ -56,11 +58,11 @@ struct Zone {
 struct HazardTimes {
     /// The hazard's completion.
     ended: u64,
-    /// The earliest time at which a state that it or a later hazard excludes can occur.
+    /// The earliest time at which any state excluded by this hazard or a later one can occur.
     excluded_from: u64,
 }
 
-/// The index and the times of an answered call.
+/// The index and times of a call that got a response.
 #[derive(Clone, Copy)]
 struct AnsweredCall {
     index: usize,
@@ -126,10 +128,10 @@ impl<M: Model + ?Sized> StateFacts<M> {
         }
     }
 
-    /// Records the hazards. Some answers exclude one state: if `cas 1->2` was refused, the register was
-    /// not 1. Such a call is a *hazard* unless another call obviously provides a different state while
-    /// it is open. A write whose value no call reads may be needed to explain a hazard, so the search
-    /// must not skip such writes near one.
+    /// Records the hazards. Some responses exclude one state: if `cas 1->2` failed, the register
+    /// was not 1. Such a call is a *hazard* unless another call obviously provides a different
+    /// state while it is open. We may need a write whose value no call reads to explain a hazard,
+    /// so the search must not skip unread writes near a hazard.
     fn find_hazards(&mut self, model: &M, calls: &[CallOf<M>], part: &[usize]) {
         let mut writes: Vec<AnsweredCall> = Vec::new();
         let mut exclusions: Vec<(AnsweredCall, M::State)> = Vec::new();
@@ -150,7 +152,8 @@ impl<M: Model + ?Sized> StateFacts<M> {
         // The periods in which the state is known for certain.
         let zones = certain_zones(&self.states);
         for (call, excluded) in exclusions {
-            // The earliest time at which the excluded state can occur. `times` counts how often it can.
+            // The earliest time at which the excluded state can occur. `times` says how often it
+            // can occur.
             let excluded_from = match self.states.get(&excluded) {
                 Some(info) if info.times > 0 => info.from,
                 // The excluded state never occurs.
@@ -164,14 +167,15 @@ impl<M: Model + ?Sized> StateFacts<M> {
             if !is_safe {
                 self.hazards.insert(call.index);
                 self.hazard_times.push(HazardTimes { ended: call.ended, excluded_from });
-                // Other writes of unread values are interchangeable, but not a write of this state.
+                // Writes with unread values are normally interchangeable, but a write of this state
+                // is not.
                 self.avoided.insert(excluded);
             }
         }
     }
 
-    /// Sorts the hazards by completion, and lowers each `excluded_from` to the minimum of the later
-    /// ones, so that one lookup covers all pending hazards.
+    /// Sorts the hazards by completion, and lowers each `excluded_from` to the minimum over the
+    /// later hazards, so that one lookup covers all pending hazards.
     fn sort_hazard_times(&mut self) {
         self.hazard_times.sort_unstable();
 
@@ -211,8 +215,8 @@ impl<M: Model + ?Sized> StateFacts<M> {
             .is_some_and(|info| info.last_begin <= now && !info.is_updated_from && !has_hazard)
     }
 
-    /// Returns whether no call requires a state, so that it can only help a call that excludes
-    /// another.
+    /// Returns whether no call requires a state. If so, the state can only help a call that
+    /// excludes some other state.
     pub(super) fn is_unread(&self, state: &M::State) -> bool {
         let info = self.states.get(state);
         info.is_some_and(|info| info.needed_by.is_empty() && !info.is_updated_from)
@@ -230,12 +234,12 @@ impl<M: Model + ?Sized> StateFacts<M> {
 }
 
 impl StateInfo {
-    /// Returns the facts about a state with no write so far.
+    /// Returns the facts for a state that nothing has written yet.
     fn unwritten() -> StateInfo {
         StateInfo { from: u64::MAX, ..StateInfo::default() }
     }
 
-    /// Adds an answered access to the zone.
+    /// Extends the zone with an access that got a response.
     fn extend_zone(&mut self, began: u64, ended: u64) {
         let zone = self.zone.get_or_insert(Zone { first_end: ended, last_begin: began });
         zone.first_end = zone.first_end.min(ended);
@@ -243,8 +247,8 @@ impl StateInfo {
     }
 }
 
-/// Returns the periods in which a state is certainly present, each with that state, sorted by
-/// their start.
+/// Returns the periods in which some state is certainly present, each with its state, sorted by
+/// start time.
 fn certain_zones<S>(states: &FxHashMap<S, StateInfo>) -> Vec<(Zone, &S)> {
     let mut zones = Vec::new();
     for (state, info) in states {
@@ -260,7 +264,7 @@ fn certain_zones<S>(states: &FxHashMap<S, StateInfo>) -> Vec<(Zone, &S)> {
     zones
 }
 
-/// Returns whether `call` overlaps a nearby one of the [`certain_zones`] whose state is not
+/// Returns whether `call` overlaps a nearby zone from [`certain_zones`] whose state is not
 /// `excluded`.
 fn overlaps_other_state<S: Eq>(call: AnsweredCall, excluded: &S, zones: &[(Zone, &S)]) -> bool {
     let begun = zones.partition_point(|(zone, _)| zone.first_end < call.ended);
@@ -269,8 +273,8 @@ fn overlaps_other_state<S: Eq>(call: AnsweredCall, excluded: &S, zones: &[(Zone,
     })
 }
 
-/// Returns whether a nearby write of another state than `excluded` begins and ends while `call` is
-/// open. `writes` is in order of invocation.
+/// Returns whether a nearby write of a state other than `excluded` begins and ends while `call` is
+/// open. `writes` is in invocation order.
 fn encloses_other_write<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],

@@ -1,5 +1,5 @@
-//! Compares the general search with the brute force for registers, and with a direct search of all
-//! orders for the other models.
+//! Compares the general search with the brute-force checker for registers, and with a direct search
+//! over all orders for the other models.
 
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
@@ -30,12 +30,13 @@ fn register_calls(history: &History) -> (Vec<OperationId>, Vec<CallOf<Register>>
     register::calls(history, &ids).into_iter().unzip()
 }
 
-/// Judges one random history of registers with repeated values. Returns whether it is illegal.
+/// Judges one random register history with repeated values. Returns whether it is illegal.
 pub(crate) fn repeats_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     searched(random(stream, testing::Model::Repeats { keys: 1 + case % 2 }), case)
 }
 
-/// Like [`repeats_case`], but with unique values, deletes and silent refusals.
+/// Like [`repeats_case`], but with unique values, deletes, and failed compare-and-sets that don't
+/// say what they saw.
 pub(crate) fn residue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     searched(random(stream, testing::Model::Residue { keys: 1 + case % 2 }), case)
 }
@@ -104,7 +105,7 @@ fn repeated_values_agree_with_the_brute_force() {
     agree("repeats", *CASES, repeats_case);
 }
 
-/// Returns whether the calls outside the bit set `done` have a legal order. Tries all of them.
+/// Returns whether the calls outside the bit set `done` have a legal order, by trying every order.
 pub(crate) fn any_order<M: Model, H>(
     reference: &impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>,
     calls: &[CallOf<M>],
@@ -120,7 +121,7 @@ pub(crate) fn any_order<M: Model, H>(
     })
 }
 
-/// Generates the calls of a correct object.
+/// Generates calls against a correct object.
 pub(crate) fn random_calls<M: Model>(
     stream: &mut Stream,
     model: &M,
@@ -160,7 +161,7 @@ pub(crate) fn random_calls<M: Model>(
     calls
 }
 
-/// Moves one end of a call, alters an answer, or leaves a call out.
+/// Moves a call's start or end, alters a response, or leaves a call out.
 pub(crate) fn edit<M: Model>(
     stream: &mut Stream,
     calls: &mut Vec<CallOf<M>>,
@@ -189,9 +190,8 @@ pub(crate) fn edit<M: Model>(
     }
 }
 
-/// Judges random calls, and returns whether they are illegal. `reference` is an independent
-/// implementation of the model: it returns the state after a call, or `None` if the output is
-/// wrong.
+/// Judges random calls, and returns whether they are illegal. `reference` implements the model
+/// independently: it returns the state after a call, or `None` if the output is wrong.
 fn case<M: Model, H>(
     stream: &mut Stream,
     model: &M,
@@ -204,7 +204,7 @@ where
 {
     let any_order = |calls: &[CallOf<M>]| any_order::<M, H>(&reference, calls, 0, &empty);
     let mut calls = random_calls(stream, model, &input, &outputs);
-    // Edit seven of eight histories until they just become illegal.
+    // Edit seven out of eight histories until they just become illegal.
     if stream.random_range(0..8) > 0 {
         for _ in 0..32 {
             edit::<M>(stream, &mut calls, &outputs);
@@ -420,7 +420,7 @@ fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
         _ if order == Order::FirstIn => queue::Input::Dequeue(None),
         _ => queue::Input::Dequeue(Some(element(stream))),
     };
-    // A string of one letter for each element.
+    // Represent the queue as a string with one letter per element.
     let reference = |held: &String, input: &queue::Input, output: Option<&queue::Output>| {
         let mut held = held.clone();
         match (input, output) {
@@ -531,7 +531,7 @@ fn a_thousand_unanswered_writes_of_four_values_need_a_small_budget() {
 #[test]
 fn a_search_over_budget_reports_its_window() {
     let mut calls = vec![write(0, 1, 0, Some(1)), read(0, 1, 2, 3)];
-    // Each value twice, and read at the end, so that any of them may still be needed.
+    // Write each value twice and read it at the end, so that any write may still be needed.
     for i in 0..40 {
         calls.push(write(10 + i, i64::from(i % 20), 10, Some(100 + u64::from(i))));
     }

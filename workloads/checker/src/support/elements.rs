@@ -1,17 +1,19 @@
 //! Translates sets to registers, one per element, so that every consistency level applies to them.
-//! An add is a write of its element's register, and a read of a set is a transaction that reads all
-//! its registers.
 //!
-//! [`crate::linearizable::check_set`] is faster, but decides only linearizability.
+//! An add becomes a write to its element's register, and a set read becomes a transaction that
+//! reads all the set's registers. For example, if 1 and 2 were added and a read returns `{1}`, the
+//! transaction finds `s/1=1`, and `s/2` absent.
+//!
+//! [`crate::linearizable::check_set`] is faster, but only decides linearizability.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 use splitbrain_history::{History, Kind, Operation};
 
-/// The limit on reads of single elements, which take some hundred megabytes.
+/// The most single-element reads that we generate. They take a few hundred megabytes.
 const READS_MAX: usize = 1 << 22;
 
-/// The sets that a history reads, identified by key prefix, in order of their first reads.
+/// The sets that a history reads, identified by key prefix, in the order they are first read.
 pub(crate) struct Prefixes<'h> {
     all: Vec<&'h Key>,
     indices: FxHashMap<&'h str, usize>,
@@ -39,7 +41,8 @@ impl<'h> Prefixes<'h> {
         self.indices[prefix.as_str()]
     }
 
-    /// Returns the index of the set with the longest prefix of `element`, if any such set was read.
+    /// Returns the index of the set that `element` belongs to (the longest matching prefix), if any
+    /// such set was read.
     pub(crate) fn set_of(&self, element: &Key) -> Option<usize> {
         let element = element.as_str();
         if let [only] = *self.all {
@@ -50,15 +53,15 @@ impl<'h> Prefixes<'h> {
         ends.find_map(|end| self.indices.get(&element[..end]).copied())
     }
 
-    /// Returns the key whose reads show `key`: the prefix of its set, or else `key` itself.
+    /// Returns the key that reads would show `key` under: its set's prefix, or else `key` itself.
     pub(crate) fn read_key(&self, key: &'h Key) -> &'h Key {
         self.set_of(key).map_or(key, |set| self.all[set])
     }
 }
 
-/// Translates a history of sets to one with a register per element. Each read of a set becomes a
-/// transaction that reads the selected elements. Operations keep their IDs. Fails if that takes more
-/// than [`READS_MAX`] reads of registers, or if an element has several keys.
+/// Translates a set history to a history with one register per element. Each set read becomes a
+/// transaction that reads the selected elements. Operations keep their IDs. Fails if that takes
+/// more than [`READS_MAX`] register reads, or if an element has several keys.
 pub(crate) fn as_registers(
     history: &History,
     is_selected: impl Fn(&Key) -> bool,
@@ -87,8 +90,8 @@ pub(crate) fn as_registers(
     Ok(history.translated(Kind::RwRegister, operations))
 }
 
-/// Returns the elements that were added to or read from each set, in the order of `prefixes`. Fails if a
-/// value was added under several keys, because a read of the set does not say which of them it saw.
+/// Returns the elements that were added to or read from each set, in the same order as `prefixes`.
+/// Fails if a value was added under several keys, because a set read does not say which key it saw.
 fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Result<Vec<Elements>, String> {
     let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
     for operation in &history.operations {
@@ -116,7 +119,7 @@ fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Result<Vec<El
     Ok(sets)
 }
 
-/// Returns the `elements`, in order, without one occurrence for each in `removed`.
+/// Returns `elements` in order, minus one occurrence for each entry in `removed`.
 pub(crate) fn multiset_difference(elements: &[Value], removed: &[Value]) -> Vec<Value> {
     let mut counts: FxHashMap<Value, u32> = FxHashMap::default();
     for value in removed {
@@ -133,13 +136,13 @@ pub(crate) fn multiset_difference(elements: &[Value], removed: &[Value]) -> Vec<
     difference
 }
 
-/// The elements of one set.
+/// One set's elements.
 #[derive(Default)]
 struct Elements {
     keys: FxHashMap<Value, Key>,
-    /// The number of reads of the set.
+    /// How many times the set was read.
     reads: usize,
-    /// A read of each element, sorted by key, and the index of each value's read.
+    /// One read step per element, sorted by key. `indices` maps each value to its step.
     steps: Vec<Step>,
     indices: FxHashMap<Value, usize>,
 }
@@ -153,7 +156,7 @@ impl Elements {
         self.indices = sorted.iter().zip(0..).map(|((value, _), index)| (**value, index)).collect();
     }
 
-    /// Turns a read of this set into a transaction that reads the register of each element.
+    /// Turns a read on this set into a transaction that reads each element's register.
     fn translate_read(&self, read: &mut Operation) {
         if read.op.is_local() {
             read.outcome = Outcome::Info(Reason::new("local"));

@@ -1,7 +1,8 @@
-//! Extracts the few operations that prove an anomaly as a history of their own.
+//! Extracts the few operations that prove an anomaly, as a separate history.
 //!
-//! Reads of sets, lists and queues are restricted to the elements whose adds are in the proof. That
-//! is sound: removing an element from the adds and the reads of a legal order leaves a legal order.
+//! We restrict set, list and queue reads to the elements whose adds are in the proof. For example,
+//! if the proof only includes `append 3`, a read of `[1 2 3]` becomes `[3]`. This is sound, because
+//! removing an element from both the adds and the reads in a legal order leaves a legal order.
 
 use std::collections::BTreeSet;
 
@@ -18,17 +19,17 @@ pub(crate) fn named_operations(anomaly: &Anomaly) -> BTreeSet<OperationId> {
     anomaly.operations.iter().chain(&anomaly.swaps).copied().collect()
 }
 
-/// Returns the history of only the operations that an anomaly names.
+/// Returns a history with only the operations that an anomaly names.
 pub(crate) fn part(history: &History, anomaly: &Anomaly) -> History {
     restrict(history, &named_operations(anomaly), &disputed_elements(history, anomaly), false)
 }
 
-/// Returns a small history that shows a violation of a consistency level. It has the operations that the
-/// anomaly names (the proof), and the writers of the values that they read.
+/// Returns a small history that shows a consistency level violation. It has the operations that the
+/// anomaly names (the proof), plus the writers of the values that they read.
 ///
-/// Transactions of the proof keep only their steps on the anomaly's key and on keys that several of its
-/// operations use. The added writers keep only the writes that the proof reads. Neither omission can
-/// create a violation.
+/// Transactions in the proof only keep their steps on the anomaly's key, and on keys that several
+/// proof operations use. The added writers only keep the writes that the proof reads. Neither
+/// omission can create a violation.
 pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
     let proof = named_operations(anomaly);
     let mut shared_keys = keys_used_by_several(history, &proof);
@@ -55,7 +56,8 @@ pub(crate) fn for_level(history: &History, anomaly: &Anomaly) -> History {
         }
     }
 
-    // Omit the steps that the proof does not need. `part` has new IDs, but is in the order of `ids`.
+    // Omit the steps that the proof does not need. `part` has new IDs, but is in the same order as
+    // `ids`.
     let part = restrict(history, &ids, &disputed_elements(history, anomaly), false);
     let mut operations = part.operations.into_vec();
     for (operation, id) in operations.iter_mut().zip(&ids) {
@@ -91,7 +93,7 @@ fn keys_used_by_several<'h>(
     shared
 }
 
-/// An access to a key, as far as [`for_level`] needs it.
+/// An access to a key, with just the detail that [`for_level`] needs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Access {
     Read(Option<Value>),
@@ -122,8 +124,8 @@ fn accesses(operation: &Operation) -> Vec<(&Key, Access)> {
     }
 }
 
-/// Returns the conditions that held as reads, and then the steps of the branch that ran. A transaction
-/// without a reply counts as successful.
+/// Returns the conditions that held, as reads, followed by the steps in the branch that ran. A
+/// transaction without a reply counts as successful.
 fn accesses_of_transaction<'t>(
     transaction: &'t Transaction,
     reply: Option<&Reply>,
@@ -152,7 +154,7 @@ fn accesses_of_transaction<'t>(
     accesses
 }
 
-/// Removes all reads of an operation, and the writes that `is_kept` rejects.
+/// Removes all reads from an operation, and any writes that `is_kept` rejects.
 fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) -> bool) {
     if let Op::CompareAndSet { key, value, .. } = &operation.op {
         operation.op = Op::Write { key: key.clone(), value: *value };
@@ -168,12 +170,12 @@ fn keep_writes(operation: &mut Operation, is_kept: impl Fn(&Key, Option<Value>) 
     });
 }
 
-/// Removes the steps of a transaction that `is_kept` rejects. Conditions count as reads.
+/// Removes the transaction steps that `is_kept` rejects. Conditions count as reads.
 fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     let Op::Transaction(transaction) = &mut operation.op else { return };
     transaction.conditions.retain(|Condition(key, _)| is_kept(&Step::Read(key.clone())));
 
-    // The results go first, while they still line up with the steps.
+    // Filter the results first, while they still line up with the steps.
     if let Outcome::Ok(Reply::Transacted { succeeded, results }) = &mut operation.outcome {
         let mut steps = transaction.side(*succeeded).iter();
         results.retain(|_| steps.next().is_some_and(&is_kept));
@@ -182,10 +184,10 @@ fn retain_steps(operation: &mut Operation, is_kept: impl Fn(&Step) -> bool) {
     transaction.otherwise.retain(&is_kept);
 }
 
-/// Returns the history of only the operations `ids`, renumbered. Reads of sets, lists and queues keep
-/// only the elements that these operations add, because any other would look like a phantom. They also
-/// keep those in `disputed`, which the anomaly is about. With `are_queues_whole`, reads of queues keep
-/// all elements.
+/// Returns a history with only the operations in `ids`, renumbered. Set, list and queue reads only
+/// keep the elements that these operations add, because any other element would look like a
+/// phantom. They also keep the `disputed` elements, which the anomaly is about. If
+/// `are_queues_whole` is set, queue reads keep all their elements.
 pub(crate) fn restrict(
     history: &History,
     ids: &BTreeSet<OperationId>,
@@ -234,7 +236,7 @@ fn added<'o>(op: &'o Op, reply: Option<&Reply>) -> Vec<(&'o Key, Value)> {
     }
 }
 
-/// Returns the lists of elements in an operation's reply.
+/// Returns the element lists in an operation's reply.
 fn listed(operation: &Operation) -> Vec<&[Value]> {
     match operation.reply() {
         Some(Reply::Listed(values)) => vec![values.as_slice()],
@@ -249,7 +251,7 @@ fn listed(operation: &Operation) -> Vec<&[Value]> {
     }
 }
 
-/// Like [`listed`], for changing them.
+/// Like [`listed`], but mutable.
 fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
     match outcome {
         Outcome::Ok(Reply::Listed(values)) => vec![values],
@@ -264,8 +266,9 @@ fn listed_mut(outcome: &mut Outcome) -> Vec<&mut Vec<Value>> {
     }
 }
 
-/// Returns the elements that reads must keep although the proof has no add for them: a phantom, an
-/// element that one of two nodes lacks, or the first two that the nodes order differently.
+/// Returns the elements that reads must keep even though the proof has no add for them: a phantom,
+/// an element that only one of two nodes has, or the first two elements that the nodes order
+/// differently.
 pub(crate) fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Value> {
     let mut lists = anomaly.operations.iter().flat_map(|id| listed(history.operation(*id)));
     match anomaly.kind {
@@ -282,8 +285,8 @@ pub(crate) fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Val
     }
 }
 
-/// Returns the first element in a reply that no operation adds to the set, list or queue from which it was
-/// read. An add of the same value under another key does not explain it.
+/// Returns the first element in a reply that no operation adds to the set, list or queue that it
+/// was read from. Adding the same value under another key does not explain it.
 fn first_phantom(history: &History, op: &Op, reply: &Reply) -> Option<Value> {
     match (op, reply) {
         (Op::Once { op, .. }, _) => first_phantom(history, op, reply),
@@ -315,7 +318,8 @@ fn first_not_added(
     values.iter().copied().find(|value| !elements.contains(value))
 }
 
-/// Returns an element that one of two lists lacks, or else the first two that they order differently.
+/// Returns an element that is missing from one of two lists, or else the first two elements that
+/// they order differently.
 fn first_disagreement(left: &[Value], right: &[Value]) -> Vec<Value> {
     let only_left = multiset_difference(left, right);
     let only_right = multiset_difference(right, left);

@@ -1,4 +1,4 @@
-//! Renders an operation as a clause of an explanation, with its client, node and times.
+//! Renders an operation as a clause in an explanation, with its client, node and times.
 //!
 //! For example: "c3 wrote r1=17 at n1, acknowledged at 4.112 s".
 
@@ -8,7 +8,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_history::{Micros, Operation};
 
-/// Formats a time since the start of the run.
+/// Formats a time since the run started.
 pub(crate) fn at(time: Micros) -> String {
     format!("{:.3} s", time.as_secs_f64())
 }
@@ -27,8 +27,8 @@ pub(crate) fn operation(operation: &Operation) -> String {
     }
 }
 
-/// Describes what a read, a transaction or a compare-and-set observed, as a clause with its client, node
-/// and times. Of any other operation, and of an unanswered one, it says only what was sent.
+/// Describes what a read, transaction or compare-and-set observed, as a clause with its client,
+/// node and times. For any other operation, or one with no response, it only says what was sent.
 pub(crate) fn saw(operation: &Operation) -> String {
     let client = operation.client;
     let node_suffix = node_suffix(operation);
@@ -89,7 +89,7 @@ pub(crate) fn set(prefix: &Key) -> &str {
     }
 }
 
-/// Returns the name of the register, set or list that a read is about.
+/// Names the register, set or list that a read accesses.
 pub(crate) fn object_name(read: &Operation) -> Key {
     match &read.op {
         Op::List { prefix, .. } => Key::new(set(prefix)),
@@ -106,7 +106,7 @@ pub(crate) fn added(operation: &Operation, prefix: &Key, times: Times) -> String
     with_outcome(operation, &happened, &sent, times)
 }
 
-/// The times that the description of an acknowledged update includes.
+/// Which times to include when describing an acknowledged update.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Times {
     /// Only the completion.
@@ -139,14 +139,15 @@ fn describe_request(op: &Op) -> Option<String> {
         // Both add to a counter. An increment returns the new sum, and an add does not.
         Op::Increment { key, by } => format!("sent an increment of {key} by {by}"),
         Op::Add { key, by } => format!("sent an add of {by} to {key}"),
-        // `over` names the values that the write replaces: those that its client had read.
+        // `over` names the values that the write replaces, which are the values that its client had
+        // read.
         Op::WriteSiblings { key, value, seen } => format!("sent {key}={value}{}", over(seen)),
         Op::Append { key, value } => format!("sent an append of {value} to {key}"),
         Op::Send { log, value } => format!("sent {value} to {log}"),
         Op::Enqueue { queue, value, .. } => format!("sent an enqueue of {value} to {queue}"),
         Op::Dequeue { queue, .. } => format!("sent a dequeue of {queue}"),
         Op::Transaction(transaction) => format!("sent \"{transaction}\""),
-        // `op` under an idempotency key.
+        // This wraps `op` with an idempotency key.
         Op::Once { op, .. } => return describe_request(op),
         Op::Acquire { lock, ttl_ms, .. } => format!("asked for {lock} for {ttl_ms} ms"),
         Op::Renew { lock, token, .. } => format!("asked to renew {lock} under token {token}"),
@@ -165,12 +166,13 @@ fn describe_request(op: &Op) -> Option<String> {
     })
 }
 
-/// Says what an update did: "wrote r1=17". For one that failed or got no answer, and for a refused
-/// compare-and-set, enqueue or dequeue, the text is wrong or empty; `with_outcome` does not use it then.
+/// Says what an update did: "wrote r1=17". The text is wrong or empty if the update failed or got
+/// no response, or is a rejected compare-and-set, enqueue or dequeue. `with_outcome` does not use
+/// it in those cases.
 fn describe_effect(operation: &Operation) -> String {
     match (&operation.op, operation.reply()) {
-        // Registers and counters. An increment returns the new sum, and an add does not. `over` names the
-        // values that a write of siblings replaces.
+        // Registers and counters. An increment returns the new sum, and an add does not. `over`
+        // names the values that a sibling write replaces.
         (Op::Write { key, value }, _) => format!("wrote {key}={value}"),
         (Op::CompareAndSet { key, expect, value }, _) => {
             let from = self::value(*expect);
@@ -228,21 +230,21 @@ fn over(seen: &Siblings) -> String {
     if seen.values.is_empty() { String::new() } else { format!(" over {seen}") }
 }
 
-/// Describes an update with its client, node and times. `happened` says what it did ("wrote r1=17"),
-/// and `sent` what it asked for ("sent r1=17"), which is used if it was refused, failed or got no
-/// answer.
+/// Describes an update with its client, node and times. `happened` says what it did ("wrote
+/// r1=17"). `sent` says what it asked for ("sent r1=17"), and is used if the update was rejected,
+/// failed or got no response.
 fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times) -> String {
     let client = operation.client;
     let node_suffix = node_suffix(operation);
     let invoked = at(operation.invoked.at);
 
     match (&operation.outcome, operation.completed) {
-        // `Missed` refuses an enqueue or a dequeue whose position in the queue was outdated.
+        // `Missed` rejects an enqueue or dequeue whose queue position was outdated.
         (Outcome::Ok(Reply::Compared { swapped: false, .. } | Reply::Missed { .. }), _) => {
             format!("{client} {sent}{node_suffix} at {invoked}, which was refused")
         }
-        // The reply tells what state the update found, as that of a dequeue or a denied lock does. Like a
-        // read, it is shown with its whole interval.
+        // The reply reveals what state the update found, as with a dequeue or a denied lock. We
+        // show its whole interval, as we do for a read.
         (Outcome::Ok(reply), Some(_)) if is_observation(reply) => {
             format!("{client} {happened}{node_suffix} {}", interval(operation))
         }
@@ -264,8 +266,8 @@ fn with_outcome(operation: &Operation, happened: &str, sent: &str, times: Times)
     }
 }
 
-/// Returns whether the reply to an update tells what state it found. Like a read, such an update
-/// is described with its whole interval.
+/// Returns whether an update's reply reveals what state it found. We describe these updates with
+/// their whole interval, like reads.
 fn is_observation(reply: &Reply) -> bool {
     matches!(
         reply,
@@ -273,7 +275,7 @@ fn is_observation(reply: &Reply) -> bool {
     )
 }
 
-/// Formats a list, or the end of a long one: `[1 2 3]`, `[.. 98 99]`.
+/// Formats a list, showing only the end if it is long: `[1 2 3]`, `[.. 98 99]`.
 pub(crate) fn list(values: &[Value]) -> String {
     const SHOWN_MAX: usize = 8;
     let from = values.len().saturating_sub(SHOWN_MAX);

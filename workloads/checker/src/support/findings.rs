@@ -1,8 +1,9 @@
 //! Collects a checker's anomalies, at most one per kind and culprit, and builds its judgement.
 //!
-//! A broken store can produce an anomaly per operation, and explaining one can be expensive.
-//! Checkers therefore record small candidates, and only those that the judgement lists are
-//! explained.
+//! A broken store can produce an anomaly for every operation, and explaining one can be expensive.
+//! So checkers record small candidates, and we only explain the ones that the judgement lists. For
+//! example, if there are 10,000 stale reads, we count them all, but only explain those with the
+//! smallest proofs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,8 @@ use splitbrain_history::OperationId;
 use splitbrain_history::operation::Key;
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 
-/// The limit on [`Anomaly::swaps`] over all listed anomalies, except the first of each kind. A
-/// chain that spans a whole run would otherwise be copied into a hundred anomalies.
+/// The limit on [`Anomaly::swaps`] over all listed anomalies, except the first of each kind.
+/// Otherwise, a chain that spans a whole run would be copied into a hundred anomalies.
 const SWAPS_MAX: usize = 10_000;
 
 /// An anomaly that has not been explained yet.
@@ -21,7 +22,7 @@ pub(crate) struct Candidate<P> {
     pub(crate) kind: AnomalyKind,
     pub(crate) culprit: OperationId,
     pub(crate) rank: Rank,
-    /// The data that the checker needs to explain it.
+    /// The data that the checker needs to explain the anomaly.
     pub(crate) proof: P,
 }
 
@@ -46,17 +47,17 @@ impl<P> Candidate<P> {
     }
 }
 
-/// The size of a counterexample. Smaller ones are easier to read and are listed first.
+/// A counterexample's size. Smaller counterexamples are easier to read, so we list them first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
-    /// The approximate number of its operations, including swaps.
+    /// Roughly how many operations the counterexample has, including swaps.
     pub(crate) operations: u64,
-    /// The number of events that it spans.
+    /// How many events the counterexample spans.
     pub(crate) span: u64,
 }
 
 impl Rank {
-    /// Returns the rank of a counterexample with this many operations, whatever it spans.
+    /// Returns the rank of a counterexample with this many operations, ignoring its span.
     pub(crate) fn operations(operations: u64) -> Rank {
         Rank { operations, span: 0 }
     }
@@ -79,7 +80,8 @@ impl<P: Copy> Findings<P> {
         Findings { best: FxHashMap::default() }
     }
 
-    /// Records an anomaly. Of two with the same kind and culprit, keeps the one of lower rank.
+    /// Records an anomaly. If two have the same kind and culprit, keeps the one with the lower
+    /// rank.
     pub(crate) fn push(&mut self, candidate: Candidate<P>) {
         self.best
             .entry((candidate.kind, candidate.culprit))
@@ -91,7 +93,7 @@ impl<P: Copy> Findings<P> {
             .or_insert(candidate);
     }
 
-    /// Like [`Findings::push`], from the parts of a candidate.
+    /// Like [`Findings::push`], but takes the candidate's fields separately.
     pub(crate) fn add(
         &mut self,
         kind: AnomalyKind,
@@ -119,12 +121,12 @@ impl<P: Copy> Findings<P> {
         self.best.len()
     }
 
-    /// Returns the anomaly of the lowest rank.
+    /// Returns the lowest-ranked anomaly.
     pub(crate) fn clearest(self) -> Option<Candidate<P>> {
         self.best.into_values().min_by_key(|found| (found.rank, found.culprit, found.kind))
     }
 
-    /// Builds the judgement, which counts all anomalies and explains those of the lowest rank.
+    /// Builds the judgement, which counts all anomalies and explains the lowest-ranked ones.
     /// `clean_verdict` and `summary` apply if there is no anomaly.
     pub(crate) fn judge(
         self,
@@ -142,10 +144,11 @@ impl<P: Copy> Findings<P> {
     }
 }
 
-/// Counts all candidates, and explains the simplest ones. Without any, `clean_verdict` and `summary` apply.
+/// Counts all candidates, and explains the simplest ones. If there are none, `clean_verdict` and
+/// `summary` apply.
 ///
-/// This is the body of [`Findings::judge`], with indices in place of proofs so that it is compiled only
-/// once.
+/// This is the body of [`Findings::judge`], with indices in place of proofs so that it is compiled
+/// only once.
 fn judge(
     checker: &str,
     clean_verdict: Verdict,
@@ -154,13 +157,13 @@ fn judge(
     explain: &mut dyn FnMut(&Candidate<usize>) -> Anomaly,
 ) -> Judgement {
     let mut judgement = Judgement::unknown(checker, summary);
-    // In this order, `count` only appends to its sorted lists.
+    // With the candidates in this order, `count` only has to append to its sorted lists.
     candidates.sort_unstable_by_key(|candidate| candidate.culprit);
     for candidate in &candidates {
         judgement.count(candidate.kind, candidate.culprit);
     }
 
-    // Only a limited number is listed: those of the lowest rank, and at least one of each kind.
+    // We only list a limited number: the lowest-ranked candidates, and at least one of each kind.
     candidates.sort_by_key(listing_order);
     truncate_keeping_each_kind(&mut candidates, |candidate| candidate.kind);
     let mut anomalies: Vec<Anomaly> = candidates.iter().map(explain).collect();
@@ -168,7 +171,7 @@ fn judge(
     // Sort again by the real size: the rank only estimated how many compare-and-sets (`swaps`) a proof
     // needs. The sort is stable, so the rank still breaks ties.
     anomalies.sort_by_key(|anomaly| anomaly.operations.len() + anomaly.swaps.len());
-    // Drop further anomalies once the listed proofs have too many compare-and-sets in all.
+    // Drop further anomalies once the listed proofs have too many compare-and-sets in total.
     limit_swaps(&mut anomalies);
 
     if anomalies.is_empty() {
@@ -181,10 +184,11 @@ fn judge(
     judgement
 }
 
-/// Returns the sort key of a candidate. Culprit and kind make the order independent of the hash map.
+/// Returns a candidate's sort key. Including the culprit and kind makes the order independent of
+/// hashing.
 fn listing_order(candidate: &Candidate<usize>) -> (Rank, OperationId, AnomalyKind) {
-    // Lost writes are listed in order of invocation: all their proofs end with the same final read,
-    // and the reader wants to see where the loss began.
+    // List lost writes in invocation order: all their proofs end with the same final read, and the
+    // reader wants to see where the loss began.
     let rank = match candidate.kind {
         AnomalyKind::LostWrite => Rank::operations(candidate.rank.operations),
         _ => candidate.rank,
@@ -192,7 +196,8 @@ fn listing_order(candidate: &Candidate<usize>) -> (Rank, OperationId, AnomalyKin
     (rank, candidate.culprit, candidate.kind)
 }
 
-/// Keeps the first anomaly of each kind, and the others until the swaps exceed [`SWAPS_MAX`].
+/// Keeps the first anomaly of each kind, and further anomalies until the swaps exceed
+/// [`SWAPS_MAX`].
 fn limit_swaps(anomalies: &mut Vec<Anomaly>) {
     let mut swaps = 0;
     let mut kinds = BTreeSet::new();
@@ -203,8 +208,8 @@ fn limit_swaps(anomalies: &mut Vec<Anomaly>) {
     });
 }
 
-/// Keeps the first anomaly of each kind, and then the first others up to
-/// [`Judgement::ANOMALIES_MAX`].
+/// Keeps the first anomaly of each kind, and then fills up to [`Judgement::ANOMALIES_MAX`] with the
+/// rest, in order.
 fn truncate_keeping_each_kind<T>(found: &mut Vec<T>, kind: impl Fn(&T) -> AnomalyKind) {
     let mut kinds: BTreeSet<AnomalyKind> = found.iter().map(&kind).collect();
     let mut room = Judgement::ANOMALIES_MAX - kinds.len();
@@ -222,7 +227,7 @@ pub(crate) fn summarize(found: &BTreeMap<AnomalyKind, u64>) -> String {
     parts.join(", ")
 }
 
-/// Adds anomalies that are already explained, such as those of the general search.
+/// Adds anomalies that are already explained, such as anomalies from the general search.
 pub(crate) fn with_anomalies(mut judgement: Judgement, anomalies: Vec<Anomaly>) -> Judgement {
     if anomalies.is_empty() {
         return judgement;
@@ -237,7 +242,8 @@ pub(crate) fn with_anomalies(mut judgement: Judgement, anomalies: Vec<Anomaly>) 
     judgement
 }
 
-/// Translates an anomaly of a derived history back: its operation `n` is `original[n]`.
+/// Translates an anomaly in a derived history back to the original: operation `n` becomes
+/// `original[n]`.
 pub(crate) fn restore_anomaly_ids(anomaly: &mut Anomaly, original: &[OperationId]) {
     let ids = anomaly.operations.iter_mut().chain(&mut anomaly.swaps).chain([&mut anomaly.culprit]);
     ids.for_each(|id| *id = original[id.0 as usize]);

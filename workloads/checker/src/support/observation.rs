@@ -1,5 +1,6 @@
-//! The operation type of the log, job and watch checkers. Imported histories of these models have
-//! requests that [`splitbrain_history::operation::Op`] lacks, so the histories of runs are converted to it.
+//! The operation type for the log, job and watch checkers. Imported histories for these models have
+//! requests that [`splitbrain_history::operation::Op`] can't express, so we convert our own runs'
+//! histories to this type instead.
 
 use splitbrain_history::operation::{ClientId, Outcome};
 use splitbrain_history::{History, Operation, OperationId};
@@ -9,9 +10,9 @@ use splitbrain_history::{History, Operation, OperationId};
 pub struct Observation<T> {
     /// The calling client.
     pub client: ClientId,
-    /// The sequence number of the invocation.
+    /// The invocation's sequence number.
     pub began: u64,
-    /// The sequence number of the completion; `None` if the outcome is unknown.
+    /// The completion's sequence number; `None` if the outcome is unknown.
     pub ended: Option<u64>,
     /// Whether the operation definitely had no effect.
     pub is_failed: bool,
@@ -36,7 +37,8 @@ impl<T> Observation<T> {
     }
 }
 
-/// Converts the operations for which `convert` has an action. Also returns their IDs in `history`.
+/// Converts the operations for which `convert` returns an action. Also returns their IDs in
+/// `history`.
 pub(crate) fn observe<T>(
     history: &History,
     mut convert: impl FnMut(&Operation) -> Option<T>,
@@ -64,7 +66,7 @@ pub(crate) fn numbered<T>(
     (0..).map(OperationId).zip(operations)
 }
 
-/// Returns the suffix that marks a failed or indeterminate operation in reports.
+/// Returns the suffix that reports use to mark a failed operation, or one with an unknown outcome.
 pub(crate) fn outcome<T>(operation: &Observation<T>) -> &'static str {
     match (operation.is_failed, operation.ended) {
         (true, _) => " (failed)",

@@ -1,10 +1,13 @@
-//! Compressed sparse rows: many short lists in one allocation. A `Vec` for each of a million
-//! transactions would cost more than the check itself.
+//! Compressed sparse rows, which store many short lists in one allocation. With a million
+//! transactions, a separate `Vec` for each would cost more than the check itself.
+//!
+//! For example, the rows `[a b]`, `[]` and `[c]` are stored as the items `[a b c]`, with the
+//! offsets `[0 2 2 3]`.
 
 /// A list of items for each row number.
 #[derive(Debug, Default)]
 pub(crate) struct Rows<T> {
-    /// The offset of each row in `items`, followed by the total length.
+    /// Each row's offset in `items`, followed by the total length.
     starts: Vec<u32>,
     items: Vec<T>,
 }
@@ -14,22 +17,22 @@ impl<T: Copy> Rows<T> {
     ///
     /// # Panics
     ///
-    /// If there are 2^32 items or more, or if a row number is not below `rows`.
+    /// Panics if there are 2^32 items or more, or if a row number is not below `rows`.
     pub(crate) fn from_pairs(rows: usize, pairs: &[(u32, T)]) -> Rows<T> {
         Rows::collect(rows, pairs.iter().copied())
     }
 
     /// Like [`Rows::from_pairs`], but iterates over the pairs twice instead of storing them.
     pub(crate) fn collect(rows: usize, pairs: impl Iterator<Item = (u32, T)> + Clone) -> Rows<T> {
-        // Count each row two places to the right. After summing up, `starts[row + 1]` is the start
-        // of `row`.
+        // Store each row's count two places to the right. After summing, `starts[row + 1]` is where
+        // `row` starts.
         let mut starts = vec![0_u32; rows + 2];
         pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
         for row in 2..starts.len() {
             starts[row] = starts[row].checked_add(starts[row - 1]).expect("fewer than 2^32 items");
         }
 
-        // Filling a row advances `starts[row + 1]` to its end, which is the start of the next row.
+        // Filling a row advances `starts[row + 1]` to its end, which is where the next row starts.
         let count = starts[rows + 1] as usize;
         let mut items = pairs.clone().next().map_or_else(Vec::new, |(_, first)| vec![first; count]);
         pairs.for_each(|(row, item)| {

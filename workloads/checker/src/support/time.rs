@@ -1,19 +1,19 @@
-//! Logical time: checkers order operations by the sequence numbers of events, never by clocks.
+//! Logical time. Checkers order operations by event sequence numbers, never by clocks.
 
 use splitbrain_history::{Operation, OperationId};
 
 /// An event's sequence number plus one. Zero precedes all events, and [`NEVER`] follows them.
 pub(crate) type LogicalTime = u64;
 
-/// The end of an operation whose outcome is unknown.
+/// The end time of an operation whose outcome is unknown.
 pub(crate) const NEVER: LogicalTime = LogicalTime::MAX;
 
-/// Returns the time of an operation's invocation.
+/// Returns an operation's invocation time.
 pub(crate) fn begin(operation: &Operation) -> LogicalTime {
     operation.invoked.seq.saturating_add(1)
 }
 
-/// Returns the time of an operation's completion, or [`NEVER`] if its outcome is unknown.
+/// Returns an operation's completion time, or [`NEVER`] if its outcome is unknown.
 pub(crate) fn end(operation: &Operation) -> LogicalTime {
     operation.ended().map_or(NEVER, |seq| seq.saturating_add(1))
 }
@@ -32,12 +32,13 @@ impl Interval {
     }
 }
 
-/// Compares an order that the replies force with the order of real time, in one pass.
+/// Compares an order that the replies force with the real-time order, in one pass.
 ///
-/// The caller pushes groups of operations in the forced order; within a group any order is allowed.
-/// The two orders are compatible if no operation ends before one of an earlier group begins.
+/// The caller pushes groups of operations in the forced order; within a group, any order is
+/// allowed. The two orders are compatible if no operation ends before an operation in an earlier
+/// group begins.
 pub(crate) struct ForcedOrder<T> {
-    /// The operation of all earlier groups that began last, with the caller's data.
+    /// The operation that began last among all earlier groups, with the caller's data.
     latest: Option<(Interval, T)>,
 }
 
@@ -46,13 +47,13 @@ impl<T: Copy> ForcedOrder<T> {
         ForcedOrder { latest: None }
     }
 
-    /// Returns an operation of the groups so far that began after `end`.
+    /// Returns an operation that began after `end`, from the groups pushed so far.
     pub(crate) fn began_after(&self, end: LogicalTime) -> Option<(Interval, T)> {
         self.latest.filter(|(latest, _)| end < latest.begin)
     }
 
     /// Appends a group. Calls `on_inversion(member, other)` for each member that ended before
-    /// `other`, of an earlier group, began.
+    /// `other`, from an earlier group, began.
     pub(crate) fn push_group(
         &mut self,
         group: impl IntoIterator<Item = (Interval, T)>,

@@ -1,4 +1,4 @@
-//! The histories that no checker may pass.
+//! Identifies histories that no checker may pass.
 
 use splitbrain_history::History;
 use splitbrain_history::names::counted;

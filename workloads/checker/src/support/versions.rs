@@ -1,9 +1,11 @@
-//! The versions of one register: which operation wrote each value, and which operations saw it.
+//! Tracks one register's versions: which operation wrote each value, and which operations saw it.
 //!
-//! Written values are unique, so every observation identifies its writer, and successful
-//! compare-and-sets link versions into chains whose order is forced.
+//! Written values are unique, so every observation identifies its writer. Successful
+//! compare-and-sets link versions into chains, whose order is forced. For example, `write 1`, `cas
+//! 1->2` and `read 2` give the versions absent, 1 and 2, where 1 is the parent of 2. If the
+//! compare-and-set timed out, the read proves that it took effect.
 //!
-//! This module finds only observations that are invalid in any order. Its users check the order.
+//! This module only finds observations that are invalid in any order. Its callers check the order.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
@@ -11,7 +13,7 @@ use splitbrain_history::{History, Operation, OperationId};
 
 use super::time::{LogicalTime, NEVER, begin, end};
 
-/// The index of a version in [`Versions::versions`].
+/// A version's index in [`Versions::versions`].
 pub(crate) type VersionId = usize;
 
 /// The initial version, in which the key is absent.
@@ -24,16 +26,16 @@ pub(crate) enum Parent {
     None,
     /// A compare-and-set expected this version.
     From(VersionId),
-    /// A compare-and-set expected a value that was never written, or succeeded although it saw
-    /// another.
+    /// A compare-and-set expected a value that was never written, or succeeded even though it saw a
+    /// different value.
     Impossible,
 }
 
-/// One value of a key.
+/// One value that a key held.
 #[derive(Clone, Debug)]
 pub(crate) struct Version {
     pub(crate) value: Option<Value>,
-    /// The operation that wrote it; `None` for the initial version.
+    /// The operation that wrote this version; `None` for the initial version.
     pub(crate) writer: Option<OperationId>,
     /// The writer's invocation.
     pub(crate) begin: LogicalTime,
@@ -42,7 +44,7 @@ pub(crate) struct Version {
     pub(crate) parent: Parent,
     /// Whether the write certainly took effect, because it was acknowledged or observed.
     pub(crate) effective: bool,
-    /// The operation whose observation proves that an unanswered write took effect.
+    /// If the write got no response, the operation whose observation proves that it took effect.
     pub(crate) witness: Option<OperationId>,
     /// The read of this version that ended first.
     pub(crate) first_read_end: (LogicalTime, Option<OperationId>),
@@ -55,12 +57,12 @@ pub(crate) struct Version {
 pub(crate) enum InvalidObservation {
     /// An operation saw a value that was never written, or only by the write `failed`.
     Unwritten { seen_by: OperationId, failed: Option<OperationId> },
-    /// An operation saw a value that descends from an unanswered compare-and-set whose expected
-    /// value was never written.
+    /// An operation saw a value that descends from a compare-and-set that got no response, and
+    /// whose expected value was never written.
     FromUnwritten { seen_by: OperationId, swap: OperationId },
-    /// A compare-and-set was refused although it saw what it expected.
+    /// A compare-and-set failed even though it saw what it expected.
     RefusedMatch { operation: OperationId },
-    /// A compare-and-set succeeded although it saw another value than it expected.
+    /// A compare-and-set succeeded even though it saw a different value than it expected.
     SwappedMismatch { operation: OperationId },
 }
 
@@ -72,13 +74,13 @@ pub(crate) struct Versions<'h> {
     pub(crate) operations: Vec<OperationId>,
     pub(crate) versions: Vec<Version>,
     pub(crate) invalid_observations: Vec<InvalidObservation>,
-    /// The number of compare-and-sets that were refused without reporting the value that they saw.
+    /// How many compare-and-sets failed without reporting the value that they saw.
     pub(crate) silent_mismatches: u64,
     by_value: FxHashMap<Value, VersionId>,
     failed: FxHashMap<Value, OperationId>,
 }
 
-/// The reason why values do not identify the versions of a key.
+/// The reason why a key's values do not identify its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnsupportedKey {
     #[error("a value was written more than once")]
@@ -89,14 +91,15 @@ pub(crate) enum UnsupportedKey {
     BeyondRegisters,
 }
 
-/// Returns a reason for `unknown` if the history has an operation that registers do not have.
+/// Returns a reason for `unknown` if the history has an operation that registers don't support.
 pub(crate) fn beyond_registers(history: &History) -> Option<String> {
     let beyond = history.operations.iter().find(|operation| is_beyond_registers(&operation.op))?;
     Some(format!("registers with \"{}\" are undecided", beyond.op))
 }
 
-/// Whether an operation makes a history unfit for the checkers of registers. They accept plain reads,
-/// writes, compare-and-sets and deletes, and also `List`, which only reads all registers with a prefix.
+/// Returns whether an operation makes a history unsuitable for the register checkers. They accept
+/// plain reads, writes, compare-and-sets and deletes, and also `List`, which just reads all
+/// registers with a prefix.
 fn is_beyond_registers(op: &Op) -> bool {
     match op {
         Op::Increment { .. }
@@ -126,7 +129,7 @@ fn is_beyond_registers(op: &Op) -> bool {
     }
 }
 
-/// Groups operations by key, in order of first use. Omits local reads, and reads of a prefix, which
+/// Groups operations by key, in order of first use. Omits local reads, and also prefix reads, which
 /// belong to no single key.
 pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
     let mut index: FxHashMap<&str, usize> = FxHashMap::default();
@@ -146,7 +149,7 @@ pub(crate) fn by_key(history: &History) -> Vec<(Key, Vec<OperationId>)> {
 }
 
 impl<'h> Versions<'h> {
-    /// Builds the versions of one key from its operations: one for the initial absence, and one for each
+    /// Builds one key's versions from its operations: one for the initial absence, and one for each
     /// write that may have taken effect. Fails if a value does not identify its write.
     pub(crate) fn build(
         history: &'h History,
@@ -176,8 +179,8 @@ impl<'h> Versions<'h> {
             failed: FxHashMap::default(),
         };
 
-        // All writes come first, because an operation may have seen one that was invoked after it. `link`
-        // connects each compare-and-set to the version that it expected.
+        // Record all writes first, because an operation may have seen a write that was invoked
+        // after it. `link` connects each compare-and-set to the version that it expected.
         for id in operations {
             versions.record_write(history.operation(*id))?;
         }
@@ -193,7 +196,7 @@ impl<'h> Versions<'h> {
         self.history.operation(id)
     }
 
-    /// Returns the version with this value, or `None` if no operation can have written it.
+    /// Returns the version with this value, or `None` if no operation could have written it.
     pub(crate) fn version_of(&self, value: Option<Value>) -> Option<VersionId> {
         match value {
             None => Some(ABSENT),
@@ -226,8 +229,8 @@ impl<'h> Versions<'h> {
     }
 
     /// Adds the version that an operation may have written. A write that certainly had no effect is
-    /// recorded apart, so that a read of its value can be traced to it. Fails if the operation makes it
-    /// impossible to identify versions by their values.
+    /// recorded separately, so that we can trace a read of its value back to it. Fails if the
+    /// operation makes it impossible to identify versions by their values.
     fn record_write(&mut self, operation: &Operation) -> Result<(), UnsupportedKey> {
         if is_beyond_registers(&operation.op) {
             return Err(UnsupportedKey::BeyondRegisters);
@@ -235,7 +238,7 @@ impl<'h> Versions<'h> {
         let has_failed = matches!(operation.outcome, Outcome::Fail(_));
         let value = match &operation.op {
             Op::Write { value, .. } | Op::CompareAndSet { value, .. } => *value,
-            // After a delete, a read of an absent key no longer identifies the initial version.
+            // After a delete, finding the key absent no longer identifies the initial version.
             Op::Delete { .. } if !has_failed => return Err(UnsupportedKey::Deletes),
             _ => return Ok(()),
         };
@@ -254,9 +257,10 @@ impl<'h> Versions<'h> {
             writer: Some(operation.id),
             begin: begin(operation),
             end: end(operation),
-            // `link` sets the parent of a compare-and-set.
+            // For a compare-and-set, `link` sets the parent.
             parent: Parent::None,
-            // Whether it certainly took effect. An unanswered write is marked later, if its value was seen.
+            // Whether the write certainly took effect. A write with no response is marked later, if
+            // its value was seen.
             effective: matches!(operation.outcome, Outcome::Ok(_)),
             witness: None,
             first_read_end: (NEVER, None),

@@ -1,13 +1,16 @@
-//! The classes of dependency cycles, and their names (A. Adya, "Weak Consistency", 1999; with the variants
-//! of Elle for session order and real time).
+//! Classifies and names dependency cycles (A. Adya, "Weak Consistency", 1999, with Elle's variants
+//! for session order and real time).
+//!
+//! For example, a cycle with only ww edges is G0, and a cycle with exactly one rw edge is G-single.
+//! If that cycle also needs a real-time edge, it is G-single-realtime.
 
 use splitbrain_history::level::{Cycles, Order, RwEdges};
 use splitbrain_history::verdict::AnomalyKind::{self, *};
 
 use super::graph::{Dependency, Step};
 
-/// Whether a class allows wr edges, and which rw edges; the most severe class first. Each includes those
-/// before it.
+/// For each class, whether it allows wr edges, and which rw edges it allows. The most severe class
+/// comes first, and each class includes the classes before it.
 const BY_SEVERITY: [(bool, RwEdges); 5] = [
     (false, RwEdges::None),
     (true, RwEdges::None),
@@ -21,13 +24,13 @@ fn severity(class: Cycles) -> usize {
     position.expect("a class with rw edges has wr edges")
 }
 
-/// Returns whether every cycle of the class `inner` is one of `outer`.
+/// Returns whether every cycle in the class `inner` is also in `outer`.
 pub(super) fn includes(outer: Cycles, inner: Cycles) -> bool {
     severity(inner) <= severity(outer) && inner.order <= outer.order
 }
 
-/// Returns the classes that `forbidden` includes: first those of dependencies alone, then those with session
-/// order, then those with real time, and each group by severity.
+/// Returns the classes that `forbidden` includes: first the classes with dependencies alone, then
+/// with session order, then with real time. Each group is sorted by severity.
 pub(super) fn within(forbidden: Cycles) -> impl Iterator<Item = Cycles> {
     let orders = [Order::Dependencies, Order::Sessions, Order::RealTime];
     let all = orders
@@ -63,7 +66,7 @@ pub(super) fn classify(steps: &[Step]) -> Cycles {
     Cycles { reads, rw_edges, order }
 }
 
-/// Returns the name of a class.
+/// Returns a class's anomaly name.
 pub(super) fn anomaly(class: Cycles) -> AnomalyKind {
     let names = match class.order {
         Order::Dependencies => [G0, G1c, GSingle, GNonadjacent, G2],

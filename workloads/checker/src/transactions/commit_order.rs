@@ -1,18 +1,23 @@
-//! Read uncommitted, read committed, monotonic atomic view, read atomic and causal convergence, in
-//! polynomial time and without a search.
+//! Checks read uncommitted, read committed, monotonic atomic view, read atomic and causal
+//! convergence, in polynomial time and without a search.
 //!
-//! Each of these levels asks for one order of all commits in which a writer comes before its readers, and:
+//! Each of these levels requires a single commit order in which a writer comes before its readers,
+//! and:
 //!
 //! ```text
 //!   T3 read x from T1,  T2 also wrote x,  T2 is visible to T3     =>     T2 commits before T1
 //! ```
 //!
-//! The levels differ in what is [`VisibleWriters`]. That never depends on the order itself, so all such
-//! dependencies can be listed, and an order exists exactly if they have no cycle (R. Biswas and C. Enea,
-//! "On the complexity of checking transactional consistency", 2019). Only those are listed that do not
-//! follow from others (L. Møldrup and A. Pavlogiannis, "AWDIT: an optimal weak database isolation tester",
-//! 2025): for n steps of registers this takes O(n^1.5 log n) time, and for the causal past O(n k log n)
-//! with k sessions.
+//! For example, suppose T1 and T2 both write x and y, and T3 reads x from T1 but y from T2. Under
+//! read atomic, both writers are visible to T3, so each must commit before the other, which is a
+//! cycle.
+//!
+//! The levels differ in which writers are visible ([`VisibleWriters`]). That never depends on the
+//! order itself, so we can list all these dependencies, and an order exists if and only if they
+//! have no cycle (R. Biswas and C. Enea, "On the complexity of checking transactional consistency",
+//! 2019). We only list the dependencies that do not follow from others (L. Møldrup and A.
+//! Pavlogiannis, "AWDIT: an optimal weak database isolation tester", 2025). For n register steps,
+//! this takes O(n^1.5 log n) time, or O(n k log n) for the causal past with k sessions.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::level::VisibleWriters;
@@ -24,10 +29,11 @@ use super::paths::{Paths, SessionPosition, Sessions};
 use super::{Cycle, Holds};
 use crate::support::rows::Rows;
 
-/// The number of vector clock entries in memory: 64 MB. More sessions take several passes.
+/// How many vector clock entries we keep in memory (64 MB). With more sessions, we make several
+/// passes.
 const CLOCKS_MAX: usize = 1 << 24;
 
-/// Checks that transactions overwrite each other in one order (no G0).
+/// Checks that transactions overwrite each other in a single order (no G0).
 pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
     let mut order = CommitOrder::new(transactions);
     order.add_overwrites();
@@ -35,25 +41,28 @@ pub(super) fn check_writes(transactions: &Transactions<'_>) -> Holds {
         return order.refuted(steps, Vec::new());
     }
 
-    // A store that installs writes at the commit may order a write before the uncommitted value that its
-    // transaction had read. One that writes in place may not, so such a cycle decides nothing.
+    // A store that installs writes at commit time may order a write before the uncommitted value
+    // that its transaction had read. A store that writes in place may not, so such a cycle decides
+    // nothing.
     order.add_reads_before_writes();
     if order.has_cycle(&[]) { Holds::Unknown } else { Holds::Yes }
 }
 
-/// Checks that a commit order exists in which no read misses a write that is `visible` to it. With
-/// `sessions`, it must respect session order. The result is unknown only if time runs out.
+/// Checks that a commit order exists in which no read misses a write that is `visible` to it. If
+/// `sessions` is set, the order must respect session order. The result is only unknown if time runs
+/// out.
 ///
-/// Such an order exists if two kinds of dependencies together have no cycle. The *direct* ones are the
-/// order of list elements, a writer before its readers, and session order. The *inferred* ones follow from
-/// visibility: if T3 read x from T1, and T2 also wrote x and is visible to T3, then T2 precedes T1.
+/// The order exists if two kinds of dependencies together have no cycle. *Direct* dependencies are
+/// the list element order, a writer before its readers, and session order. *Inferred* dependencies
+/// follow from visibility: if T3 read x from T1, and T2 also wrote x and is visible to T3, then T2
+/// precedes T1.
 pub(super) fn check(
     transactions: &Transactions<'_>,
     visible: VisibleWriters,
     sessions: bool,
 ) -> Holds {
     let mut order = CommitOrder::new(transactions);
-    // The stages are ww, then wr, then session dependencies. A proof uses as few of them as it can.
+    // The stages are ww, then wr, then session dependencies. A proof uses as few stages as it can.
     let stages = order.add_direct_dependencies(sessions);
 
     // If no writer has to be visible, there is nothing to infer.
@@ -78,15 +87,15 @@ pub(super) fn check(
         return Holds::Yes;
     }
 
-    // There is a cycle, or the inference stopped early. In both cases, look first for a cycle of direct
-    // dependencies alone, which is the simpler proof.
+    // Either there is a cycle, or the inference stopped early. In both cases, first look for a
+    // cycle with only direct dependencies, which is the simpler proof.
     if let Some(refuted) = order.refute_directly(&stages) {
         return refuted;
     }
     match inferred {
         Ok(inferred) => order.refute_with_inferred(inferred, past.as_ref(), sessions),
-        // `missed` leads from a reader to a visible writer whose newer version it missed. The path leads
-        // back.
+        // `missed` leads from a reader to a visible writer whose newer version it missed. The path
+        // leads back to the reader.
         Err(Stop::Missed(missed)) => {
             let path = order.visibility_path(past.as_ref(), missed.to, missed.from);
             order.refuted([vec![missed], path].concat(), Vec::new())
@@ -95,7 +104,7 @@ pub(super) fn check(
     }
 }
 
-/// The reason why the inference of dependencies ended early.
+/// Why we stopped inferring dependencies early.
 enum Stop {
     /// A read missed a visible version that is known to be newer than what it returned.
     Missed(Step),
@@ -115,18 +124,18 @@ struct ObjectWrite {
     version: Version,
 }
 
-/// A version, and the position of its writer.
+/// A version, and its writer's position.
 #[derive(Clone, Copy)]
 struct SessionWrite {
     position: SessionPosition,
     version: Version,
 }
 
-/// The constraints on the order of commits.
+/// The constraints on the commit order.
 struct CommitOrder<'t, 'h> {
     transactions: &'t Transactions<'h>,
     sessions: Sessions,
-    /// The index of each version in its object's version order.
+    /// Each version's index in its object's version order.
     positions: Vec<usize>,
     /// For each transaction, the objects that it wrote and their versions, sorted.
     writes: Rows<ObjectWrite>,
@@ -135,7 +144,7 @@ struct CommitOrder<'t, 'h> {
 }
 
 impl<'t, 'h> CommitOrder<'t, 'h> {
-    /// Starts with the ww dependencies that the order of list elements gives.
+    /// Starts with the ww dependencies that follow from the list element order.
     fn new(transactions: &'t Transactions<'h>) -> Self {
         let sessions = Sessions::new(transactions);
 
@@ -179,7 +188,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// Adds the wr dependencies of the reads of a register that precede a write of it in their transaction.
+    /// Adds wr dependencies for reads that are followed by a write to the same register in the same
+    /// transaction.
     fn add_reads_before_writes(&mut self) {
         let transactions = self.transactions;
         for reader in self.sessions.nodes.iter().copied() {
@@ -196,8 +206,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// Adds the wr dependencies, and with `sessions` those of session order. Returns where each kind ends,
-    /// beginning with the ww dependencies.
+    /// Adds the wr dependencies and, if `sessions` is set, the session dependencies. Returns where
+    /// each kind ends, starting with the ww dependencies.
     fn add_direct_dependencies(&mut self, sessions: bool) -> Vec<Stage> {
         let mut stages = vec![Stage { end: self.steps.len(), has_sessions: false }];
 
@@ -221,7 +231,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// Returns whether the dependencies have a cycle, together with the `inferred` ones.
+    /// Returns whether the direct and `inferred` dependencies together have a cycle.
     fn has_cycle(&self, inferred: &[Step]) -> bool {
         let edges = self.steps.iter().chain(inferred).map(|step| (step.from, step.to));
         !strongly_connected(&Rows::collect(self.transactions.is_included.len(), edges)).is_empty()
@@ -235,8 +245,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Some(self.refute_directly(stages).expect("the last stage has all dependencies"))
     }
 
-    /// Looks for a cycle of direct dependencies. One kind of dependency is added at a time, so that a
-    /// cycle is named after the fewest kinds it needs.
+    /// Looks for a cycle among the direct dependencies. We add one kind of dependency at a time, so
+    /// that a cycle is named after the fewest kinds it needs.
     fn refute_directly(&self, stages: &[Stage]) -> Option<Holds> {
         for stage in stages {
             let sessions = stage.has_sessions.then_some(&self.sessions);
@@ -247,7 +257,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         None
     }
 
-    /// Finds the cycle that the `inferred` dependencies close, and the reason for each of them in it.
+    /// Finds the cycle that the `inferred` dependencies close, and the reason for each inferred
+    /// dependency in it.
     fn refute_with_inferred(
         &self,
         mut inferred: Vec<Step>,
@@ -268,7 +279,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     }
 
     /// Returns the dependencies that make `writer` visible to `reader`: a path through the causal
-    /// `past`, or a single step for the levels without one.
+    /// `past`, or a single step for levels that don't use the causal past.
     fn visibility_path(&self, past: Option<&Rows<Step>>, writer: Node, reader: Node) -> Vec<Step> {
         let Some(past) = past else { return vec![self.direct_step(writer, reader)] };
 
@@ -292,7 +303,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             return Ok(None);
         }
 
-        // If the order of the two versions is open, the read decides it.
+        // If the two versions' order is still open, the read decides it.
         let visible_position = self.positions[visible as usize];
         let read_position = self.positions[read as usize];
         if visible_position.min(read_position) >= object.known {
@@ -306,15 +317,15 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
     }
 
-    /// Infers dependencies for the levels without a causal past: a reader must not miss the writes of a
-    /// transaction that it read from, nor, if the level says so, the earlier writes of its own session.
-    /// Each dependency orders such a write before the version that the reader got instead.
+    /// Infers dependencies for the levels without a causal past. A reader must not miss writes from
+    /// a transaction that it read from, nor (if the level says so) earlier writes from its own
+    /// session. Each dependency orders such a write before the version that the reader got instead.
     ///
-    /// Under `VisibleWriters::ReadFrom` (read atomic), a transaction that one read saw is visible to all
-    /// reads of the reader. Otherwise it is visible only to the later ones.
+    /// Under `VisibleWriters::ReadFrom` (read atomic), a transaction that one read saw is visible
+    /// to all the reader's reads. Otherwise, it is only visible to later reads.
     ///
-    /// Stops with an error if time runs out, or if a visible write is known to be newer than the version
-    /// that was read, which is a violation by itself.
+    /// Stops with an error if time runs out, or if a visible write is known to be newer than the
+    /// version that was read, which is a violation in itself.
     fn infer_from_reads(&self, visible: VisibleWriters, sessions: bool) -> Result<Vec<Step>, Stop> {
         // Only read atomic with `sessions` makes the session's earlier writes visible.
         let sees_session = sessions && visible == VisibleWriters::ReadFrom;
@@ -328,7 +339,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         };
 
         for reader in self.sessions.nodes.iter().copied() {
-            // The time limit is checked only now and then.
+            // Only check the time limit occasionally.
             if reader % 256 == 255 && self.transactions.budget.is_time_over() {
                 return Err(Stop::TimeOver);
             }
@@ -337,7 +348,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             if sees_session {
                 inference.compare_with_session(reader)?;
             }
-            // Only a second read can miss a write of the transaction that one read saw.
+            // It takes a second read to miss a write from the transaction that the first read saw.
             if inference.reads.len() >= 2 {
                 inference.compare_repeated_reads(reader)?;
                 inference.compare_with_writers(reader)?;
@@ -375,15 +386,15 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         by_source(self.transactions, &steps)
     }
 
-    /// Infers the dependencies of causal convergence: a write in the causal past of a reader precedes the
-    /// version of the same object that the reader got. `past` has the edges of the causal order, which are
-    /// the wr and session dependencies.
+    /// Infers the dependencies for causal convergence: a write in a reader's causal past precedes
+    /// the version that the reader got for the same object. `past` holds the causal order's edges,
+    /// which are the wr and session dependencies.
     fn infer_from_past(&self, past: &Rows<Step>) -> Result<Vec<Step>, Stop> {
         let order = topological_order(past);
         let writes = self.writes_by_object();
 
-        // The causal past of a transaction is a vector clock with one entry per session. Each pass covers
-        // `width` sessions: as many as fit into memory, but at least 8 if there are that many.
+        // A transaction's causal past is a vector clock with one entry per session. Each pass
+        // covers `width` sessions: as many as fit in memory, but at least 8 if there are that many.
         let session_count = self.sessions.count();
         let width = (CLOCKS_MAX / past.len().max(1)).max(8).min(session_count.max(1) as usize);
         let mut clocks = VectorClocks { first_session: 0, width, entries: Vec::new() };
@@ -396,7 +407,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             for (index, object) in (0..).zip(&self.transactions.objects) {
                 let by_session = clocks.group_by_session(writes.get(index));
                 for version in &object.order {
-                    // The time limit is checked only now and then.
+                    // Only check the time limit occasionally.
                     if version % 1024 == 0 && self.transactions.budget.is_time_over() {
                         return Err(Stop::TimeOver);
                     }
@@ -407,7 +418,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Ok(steps)
     }
 
-    /// Returns the writes of each object, sorted by session and by index in the session.
+    /// Returns each object's writes, sorted by session and then by index in the session.
     fn writes_by_object(&self) -> Rows<SessionWrite> {
         let sessions = &self.sessions;
         let members = (0..sessions.count()).flat_map(|session| sessions.members.get(session));
@@ -420,11 +431,11 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         Rows::collect(self.transactions.objects.len(), writes)
     }
 
-    /// Adds to `steps` the dependencies that order other writes of its object before `version`, because a
-    /// reader of `version` had them in its causal past. `by_session` has each session's writes of the
-    /// object, in order. Only the last such write of a session needs a dependency, as its others precede
-    /// it. The error is such a write that is known to be newer than `version`, so that the reader missed
-    /// it.
+    /// Adds dependencies to `steps` that order other writes to the same object before `version`,
+    /// because a reader of `version` had those writes in its causal past. `by_session` holds each
+    /// session's writes to the object, in order. Only a session's last such write needs a
+    /// dependency, since its other writes precede that one. Fails if one of these writes is known
+    /// to be newer than `version`, which means that the reader missed it.
     fn infer_for_version(
         &self,
         version: Version,
@@ -439,8 +450,8 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
         }
 
         for writes in by_session {
-            // A clock counts the transactions of the session that are in the causal past. Only the
-            // reader that saw the most of them matters.
+            // A clock counts how many transactions from the session are in the causal past. Only
+            // the reader that saw the most matters.
             let session = writes[0].position.session;
             let seen = readers.iter().map(|reader| (clocks.get(*reader, session), *reader));
             let (seen_by_reader, reader) = seen.max().expect("the version has a reader");
@@ -452,7 +463,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
             let seen_count = writes.partition_point(|write| write.position.index < seen_by_reader);
             let Some(last_seen) = writes[..seen_count].last() else { continue };
 
-            // A write in the causal past of `writer` precedes `version` already.
+            // A write in `writer`'s causal past already precedes `version`.
             let is_in_past_of_writer = last_seen.position.index < seen_by_writer;
             if !is_in_past_of_writer {
                 steps.extend(self.infer(last_seen.version, reader, version)?);
@@ -462,7 +473,7 @@ impl<'t, 'h> CommitOrder<'t, 'h> {
     }
 }
 
-/// A read of one transaction. Sorts by object, and then in step order.
+/// One read in a transaction. Sorts by object, and then in step order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ObjectRead {
     object: u32,
@@ -471,16 +482,16 @@ struct ObjectRead {
     version: Version,
 }
 
-/// The state of [`CommitOrder::infer_from_reads`], which takes one reader after the other.
+/// The state of [`CommitOrder::infer_from_reads`], which processes one reader at a time.
 struct ReadInference<'o, 't, 'h> {
     order: &'o CommitOrder<'t, 'h>,
-    /// Whether a writer is also visible to the reads before the first one that saw it.
+    /// Whether a writer is also visible to reads that precede the first read that saw it.
     is_visible_to_all_reads: bool,
     /// For each transaction, the last reader that was compared with it.
     last_compared: Vec<Node>,
     /// For each session and object, the last version that the session wrote.
     last_of_session: FxHashMap<(u32, u32), Version>,
-    /// The reads of the current reader, sorted.
+    /// The current reader's reads, sorted.
     reads: Vec<ObjectRead>,
     /// The dependencies inferred so far.
     steps: Vec<Step>,
@@ -500,7 +511,8 @@ impl ReadInference<'_, '_, '_> {
         self.reads.sort_unstable();
     }
 
-    /// Compares each read with the session's last write of its object, and then records the reader's writes.
+    /// Compares each read with the session's last write to the same object, and then records the
+    /// reader's writes.
     fn compare_with_session(&mut self, reader: Node) -> Result<(), Stop> {
         let order = self.order;
         let session = order.sessions.position(reader).session;
@@ -516,8 +528,8 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// Orders the versions of successive reads of one object. With these dependencies, a writer needs
-    /// to be compared only with the next read of each object.
+    /// Orders the versions that successive reads on one object saw. With these dependencies, we
+    /// only need to compare a writer with each object's next read.
     fn compare_repeated_reads(&mut self, reader: Node) -> Result<(), Stop> {
         for pair in self.reads.windows(2).filter(|pair| pair[0].object == pair[1].object) {
             self.steps.extend(self.order.infer(pair[0].version, reader, pair[1].version)?);
@@ -525,7 +537,7 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// Compares the reads with the writes of each transaction that the reader read from.
+    /// Compares the reads with the writes from each transaction that the reader read from.
     fn compare_with_writers(&mut self, reader: Node) -> Result<(), Stop> {
         let order = self.order;
         let transactions = order.transactions;
@@ -547,9 +559,9 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// For each object that `writer` wrote and `reader` read, infers that this write precedes the version
-    /// that was read. `self.reads` has the reads of `reader`, and `writer` is visible only to those whose
-    /// index in their transaction is at least `since`.
+    /// For each object that `writer` wrote and `reader` read, infers that this write precedes the
+    /// version that was read. `self.reads` holds `reader`'s reads, and `writer` is only visible to
+    /// reads whose index in the transaction is at least `since`.
     fn compare_with_writer(
         &mut self,
         writer: Node,
@@ -559,9 +571,10 @@ impl ReadInference<'_, '_, '_> {
         let order = self.order;
         let writes = order.writes.get(writer);
 
-        // Both branches match each written object with its first read from `since` on. Later reads need
-        // no dependency, because `compare_repeated_reads` orders their versions after that of the first.
-        // Iterating over the shorter list keeps the whole check within O(n^1.5 log n) time.
+        // Both branches match each written object with its first read from `since` on. Later reads
+        // need no dependency, because `compare_repeated_reads` orders their versions after the
+        // first read's version. Iterating over the shorter list keeps the whole check within
+        // O(n^1.5 log n) time.
         if writes.len() <= self.reads.len() {
             for write in writes {
                 if let Some(read) = self.next_read(write.object, since) {
@@ -580,15 +593,15 @@ impl ReadInference<'_, '_, '_> {
         Ok(())
     }
 
-    /// Returns the version of the first read of `object` from the index `since` on.
+    /// Returns the version seen by the first read of `object` at or after index `since`.
     fn next_read(&self, object: u32, since: usize) -> Option<Version> {
         let next = self.reads.partition_point(|read| (read.object, read.index) < (object, since));
         self.reads.get(next).filter(|read| read.object == object).map(|read| read.version)
     }
 }
 
-/// For each transaction and each of `width` sessions from `first_session` on: how many transactions of
-/// the session are in its causal past.
+/// For each transaction, and each of `width` sessions starting at `first_session`, counts how many
+/// transactions from that session are in its causal past.
 struct VectorClocks {
     first_session: u32,
     width: usize,
@@ -605,7 +618,7 @@ impl VectorClocks {
         self.entries[node as usize * self.width + (session - self.first_session) as usize]
     }
 
-    /// Computes the vector clocks, each a row of `width` entries. In topological `order`, every
+    /// Computes the vector clocks, each a row with `width` entries. In topological `order`, every
     /// transaction passes its clock on to its successors in `past`, which keep the maximum of each
     /// entry.
     fn compute(&mut self, sessions: &Sessions, past: &Rows<Step>, order: &[Node]) {
@@ -617,8 +630,8 @@ impl VectorClocks {
         for node in order.iter().filter(|node| !past.get(**node).is_empty()) {
             passed_on.copy_from_slice(&self.entries[*node as usize * width..][..width]);
 
-            // The past of the successors also has the transaction itself. It has an entry only if these
-            // clocks cover its session.
+            // The successors' past also includes the transaction itself. It only has an entry if
+            // these clocks cover its session.
             let SessionPosition { session, index } = sessions.position(*node);
             if let Some(column) = session.checked_sub(self.first_session)
                 && let Some(entry) = passed_on.get_mut(column as usize)
@@ -633,7 +646,8 @@ impl VectorClocks {
         }
     }
 
-    /// Returns the writes of each session that these clocks cover. `writes` must be sorted by session.
+    /// Returns the writes of each session that these clocks cover. `writes` must be sorted by
+    /// session.
     fn group_by_session<'w>(&self, writes: &'w [SessionWrite]) -> Vec<&'w [SessionWrite]> {
         let start_of =
             |session: u32| writes.partition_point(|write| write.position.session < session);
@@ -645,14 +659,14 @@ impl VectorClocks {
     }
 }
 
-/// Returns the ww dependencies that the order of list elements gives.
+/// Returns the ww dependencies that follow from the list element order.
 fn list_order_steps(transactions: &Transactions<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     for list in
         transactions.objects.iter().filter(|object| object.is_list && !object.is_incompatible)
     {
         for (position, later) in list.order.iter().enumerate().skip(1) {
-            // Elements that no read saw come after the last one that some read saw.
+            // Elements that no read saw come after the last element that some read saw.
             let earlier = list.order[position.min(list.known) - 1];
             steps.extend(transactions.write_step(earlier, *later));
         }

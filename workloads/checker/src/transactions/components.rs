@@ -1,5 +1,8 @@
-//! Strongly connected components in linear time (R. Tarjan, "Depth-first search and linear graph
-//! algorithms", SIAM Journal on Computing 1, 1972).
+//! Finds strongly connected components in linear time (R. Tarjan, "Depth-first search and linear
+//! graph algorithms", SIAM Journal on Computing 1, 1972).
+//!
+//! Every cycle lies within one component, so we only have to look for cycles there. For example,
+//! the edges 1->2, 2->1 and 2->3 give the component {1, 2}, and we can ignore node 3.
 
 use crate::support::rows::Rows;
 
@@ -28,27 +31,27 @@ pub(super) fn strongly_connected(edges: &Rows<u32>) -> Vec<Vec<u32>> {
     tarjan.components
 }
 
-/// The state of the depth-first search.
+/// The depth-first search's state.
 struct Tarjan<'e> {
     edges: &'e Rows<u32>,
     /// For each node, how many nodes were visited before it.
     index: Vec<u32>,
-    /// For each node, the lowest index of an unassigned node that it is known to reach.
+    /// For each node, the lowest index among the unassigned nodes that it is known to reach.
     low_link: Vec<u32>,
     /// For each node, whether its component is complete.
     is_assigned: Vec<bool>,
     next_index: u32,
-    /// The visited nodes whose component is not complete, in order of their visit.
+    /// The visited nodes whose component is not complete, in visit order.
     unassigned: Vec<u32>,
     /// An explicit call stack, because recursion would overflow on long histories.
     path: Vec<Frame>,
     components: Vec<Vec<u32>>,
 }
 
-/// A node on the current path of the search.
+/// A node on the current search path.
 struct Frame {
     node: u32,
-    /// The number of its edges that have been followed.
+    /// How many of the node's edges we have followed.
     followed: u32,
 }
 
@@ -89,7 +92,7 @@ impl Tarjan<'_> {
             self.lower_link(parent, low_link);
         }
 
-        // A node that reaches no earlier one is the root of a component.
+        // A node that reaches no earlier node is a component's root.
         if low_link == self.index[node as usize] {
             self.complete_component(node);
         }
@@ -100,7 +103,7 @@ impl Tarjan<'_> {
         *low_link = index.min(*low_link);
     }
 
-    /// Makes a component of `root` and the unassigned nodes that were visited after it.
+    /// Forms a component from `root` and the unassigned nodes that were visited after it.
     fn complete_component(&mut self, root: u32) {
         let position = self.unassigned.iter().rposition(|node| *node == root);
         let component = self.unassigned.split_off(position.expect("a root is on the stack"));

@@ -1,9 +1,10 @@
-//! Doubly linked lists whose items can be removed and restored in constant time, if they are
-//! restored in reverse order (D. Knuth, "Dancing links", 2000).
+//! Doubly linked lists whose items can be removed and restored in constant time, as long as they
+//! are restored in reverse order (D. Knuth, "Dancing links", 2000). For example, when we take b
+//! from a-b-c, b still points to a and c, so it knows where to go when we put it back.
 
 /// Several circular lists over one set of numbered items.
 pub(super) struct DancingLinks {
-    /// Indexed by item; the list heads follow after the last item.
+    /// Indexed by item; the list heads come after the last item.
     next: Vec<u32>,
     previous: Vec<u32>,
     /// The number of items.

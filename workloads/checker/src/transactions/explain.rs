@@ -1,5 +1,7 @@
-//! Explains an anomaly of transactions in sentences: what each did, and why it must precede the
-//! next.
+//! Explains a transaction anomaly in plain sentences: what each transaction did, and why it must
+//! precede the next.
+//!
+//! For example: "T1 must come before T2, because T1 read y without 1, which T2 appended."
 
 use splitbrain_history::operation::{Key, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind};
@@ -12,7 +14,7 @@ use super::orders::ForcedOrder;
 use crate::support::explanation;
 use crate::support::findings::Candidate;
 
-/// A cycle of dependencies, with its anomaly kind and the other operations needed to prove it.
+/// A dependency cycle, with its anomaly kind and the other operations needed to prove it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cycle {
     pub(crate) kind: AnomalyKind,
@@ -20,7 +22,8 @@ pub(crate) struct Cycle {
     pub(crate) witnesses: Vec<OperationId>,
     /// The version orders that the steps need, if they follow from other dependencies.
     pub(super) orders: Vec<ForcedOrder>,
-    /// Whether there are no steps because each version order of the witnesses has another cycle.
+    /// Whether this is a proof by cases. It then has no steps, because each version order of the
+    /// witnesses has a different cycle.
     pub(super) is_by_cases: bool,
     /// For each [`Dependency::Superseded`], the path by which its first transaction is visible to the
     /// reader.
@@ -65,14 +68,14 @@ impl Cycle {
         self.steps.iter().chain(self.reasons.iter().chain(paths).flatten())
     }
 
-    /// Returns all operations of the proof, possibly with duplicates.
+    /// Returns all operations in the proof, possibly with duplicates.
     pub(super) fn operations(&self) -> Vec<OperationId> {
         let nodes = self.all_steps().flat_map(|step| [step.from, step.to]).map(OperationId);
         nodes.chain(self.witnesses.iter().copied()).collect()
     }
 
-    /// Returns the version whose key the anomaly is filed under: one that was read although it was
-    /// superseded, or else the first in the cycle.
+    /// Returns the version whose key the anomaly is filed under: a version that was read even
+    /// though it was superseded, or else the first version in the cycle.
     fn main_version(&self) -> Option<Version> {
         let superseded = self.steps.iter().find_map(|step| match step.how {
             Dependency::Superseded { read, .. } => Some(read),
@@ -135,7 +138,7 @@ impl Transactions<'_> {
         explanation::value(self.versions[version as usize].value)
     }
 
-    /// Explains a candidate. `cycles` are those that its evidence may refer to.
+    /// Explains a candidate. Its evidence may refer to one of `cycles`.
     pub(super) fn to_anomaly(
         &self,
         cycles: &[Cycle],
@@ -177,9 +180,9 @@ impl Transactions<'_> {
         }
     }
 
-    /// Returns the operations that prove an anomaly, possibly with duplicates. Unless the proof is one of
-    /// `cycles`, it is about a single read: `reader` is the anomaly's culprit, and `by` the writer of the
-    /// value.
+    /// Returns the operations that prove an anomaly, possibly with duplicates. Unless the proof is
+    /// one of `cycles`, it is about a single read: `reader` is the anomaly's culprit, and `by`
+    /// wrote the value.
     fn operations_of_evidence(
         &self,
         cycles: &[Cycle],
@@ -192,14 +195,15 @@ impl Transactions<'_> {
             TxnEvidence::Twice { by, .. }
             | TxnEvidence::Aborted { by, .. }
             | TxnEvidence::Intermediate { by, .. } => vec![by, reader],
-            // `read` saw two appends of `by` in the wrong order. Here the culprit is `by`, not the read.
+            // `read` saw two appends from `by` in the wrong order. Here the culprit is `by`, not
+            // the read.
             TxnEvidence::Swapped { by, read, .. } => vec![by, read],
-            // The read contradicts an earlier step of its own transaction. `between` has the writers of
-            // the expected and of the returned value, where there are any.
+            // The read contradicts an earlier step in its own transaction. `between` holds the
+            // writers of the expected and the returned value, if they have any.
             TxnEvidence::Internal { between, .. } => {
                 between.into_iter().flatten().chain([reader]).collect()
             }
-            // Two reads of a list continue with different `values`, whose writers belong to the proof.
+            // Two list reads diverge at these `values`, so their writers are part of the proof.
             TxnEvidence::Forked { object, other, values } => {
                 let writers = self
                     .versions
@@ -212,8 +216,8 @@ impl Transactions<'_> {
         }
     }
 
-    /// Returns the sentences that explain an anomaly: those of its cycle, or one about the read of
-    /// `culprit`.
+    /// Returns the sentences that explain an anomaly: either its cycle's sentences, or one sentence
+    /// about `culprit`'s read.
     fn explain_evidence(
         &self,
         cycles: &[Cycle],
@@ -275,7 +279,7 @@ impl Transactions<'_> {
         sentences
     }
 
-    /// Lists the operations of a counterexample that a search found, client by client.
+    /// Lists the operations in a counterexample that a search found, client by client.
     fn explain_without_steps(&self, cycle: &Cycle) -> Vec<String> {
         let mut operations: Vec<&Operation> =
             cycle.witnesses.iter().map(|id| self.history.operation(*id)).collect();
@@ -288,8 +292,8 @@ impl Transactions<'_> {
         lines.chain([end.to_string()]).collect()
     }
 
-    /// Returns the version that both transactions of a lost update read before writing its object.
-    /// For a list this applies only if no later read shows which append came first.
+    /// Returns the version that both transactions in a lost update read before writing its object.
+    /// For a list, this only applies if no later read shows which append came first.
     pub(super) fn both_updated(&self, steps: &[Step]) -> Option<Version> {
         let [first, second] = steps else { return None };
         let Dependency::Rw(missed) = first.how else { return None };
@@ -309,7 +313,7 @@ impl Transactions<'_> {
             .find(|read| self.object_index(*read) == object && reads_of_second.contains(read))
     }
 
-    /// Returns the last version that `node` wrote to the object of `version`.
+    /// Returns the last version that `node` wrote to the same object as `version`.
     fn version_by(&self, node: Node, version: Version) -> Version {
         let object = self.object_index(version);
         let own = self.writes.get(node).iter().rfind(|own| self.object_index(**own) == object);
@@ -341,10 +345,10 @@ impl Transactions<'_> {
         }
     }
 
-    /// Summarizes a cycle in one clause, by the write that a reader missed.
+    /// Summarizes a cycle in one clause, by naming the write that a reader missed.
     fn brief_missed_version(&self, cycle: &Cycle, missed: MissedVersion) -> String {
-        // Only an initial version has no value, and a missed version was written, so the default is not
-        // used.
+        // Only an initial version has no value, and a missed version was written, so the default is
+        // never used.
         let value = self.versions[missed.version as usize].value.unwrap_or(Value(0));
         let key = self.key_of(missed.version);
         let reader = self.client(missed.reader);
@@ -358,7 +362,7 @@ impl Transactions<'_> {
             format!("{reader} missed {key}={value}")
         };
 
-        // In a cycle of two steps, the other step says why the reader had to see the version.
+        // In a two-step cycle, the other step says why the reader had to see the version.
         let is_pair = cycle.steps.len() == 2 && cycle.reasons.is_empty();
         let from_writer = cycle.steps.iter().find(|step| step.from == missed.writer);
         match from_writer.map(|step| step.how) {
@@ -378,7 +382,7 @@ impl Transactions<'_> {
 struct CycleExplainer<'a, 'h> {
     txns: &'a Transactions<'h>,
     cycle: &'a Cycle,
-    /// The transactions that are called T1, T2 and so on.
+    /// The transactions that we call T1, T2 and so on.
     numbered: Vec<Node>,
     /// For a lost update, the version that both transactions read.
     both_updated: Option<Version>,
@@ -449,7 +453,7 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
         format!("Both read {key}={value} and then wrote {key}, so one of the two updates is lost.")
     }
 
-    /// Explains why the last transaction of a path must see the first; `None` for an empty path.
+    /// Explains why the last transaction on a path must see the first; `None` for an empty path.
     fn why_visible(&self, path: &[Step]) -> Option<String> {
         let writer = self.name(path.first()?.from);
         let reader = self.name(path.last()?.to);
@@ -479,7 +483,7 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
         clauses.join(", and ")
     }
 
-    /// Explains in one clause why the source of a step precedes its target.
+    /// Explains in one clause why a step's source precedes its target.
     fn why(&self, step: &Step) -> String {
         let txns = self.txns;
         let source = self.name(step.from);
@@ -580,14 +584,14 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
             );
         }
 
-        // The order of the appends comes from the longest read.
+        // The append order comes from the longest read.
         let reader = self.name(object.read_by().expect("a read has the order").0);
         format!(
             "{reader} read {key} with {earlier} from {source} directly before {next} from {target}"
         )
     }
 
-    /// Returns the version before `later` that the source of the dependency wrote or read.
+    /// Returns the version before `later` that the dependency's source wrote or read.
     fn earlier_version(&self, step: &Step, later: Version) -> Option<Version> {
         let txns = self.txns;
         let of_source =

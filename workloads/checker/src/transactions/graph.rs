@@ -1,4 +1,4 @@
-//! The dependency graph of transactions, and the search for cycles in it (A. Adya, "Weak
+//! Builds the dependency graph between transactions, and searches it for cycles (A. Adya, "Weak
 //! Consistency", 1999).
 //!
 //! ```text
@@ -7,11 +7,14 @@
 //!   rw  T1 read a version of x, T2 wrote the next one (an anti-dependency)
 //! ```
 //!
-//! Session order and real-time order are dependencies too. They are not stored as edges, because
+//! For example, if T1 wrote x and y, and T2 saw the new x but the old y, then T1 precedes T2 (wr)
+//! and T2 precedes T1 (rw). That is a G-single cycle.
+//!
+//! Session order and real-time order are dependencies too. We don't store them as edges, because
 //! they relate each transaction to all later ones.
 //!
 //! Versions whose order is unknown ([`super::orders`]) follow all versions whose order is known. So
-//! the writer and the readers of the last known version precede each of their writers.
+//! the last known version's writer and readers precede all the unknown versions' writers.
 
 use std::collections::VecDeque;
 
@@ -27,24 +30,24 @@ use crate::support::time::NEVER;
 /// The reason why one transaction (the source) must precede another (the target).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dependency {
-    /// The source wrote a version before this one, which the target wrote.
+    /// The target wrote this version, and the source wrote an earlier one.
     Ww(Version),
     /// The source wrote this version, and the target read it.
     Wr(Version),
-    /// An anti-dependency: the source read a version before this one, which the target wrote.
+    /// An anti-dependency: the target wrote this version, and the source read an earlier one.
     Rw(Version),
     /// One client ran the source and then the target.
     Session,
-    /// The source wrote the same object and was visible to `reader`, which read the target's
+    /// The source wrote the same object and was visible to `reader`, but `reader` read the target's
     /// version `read`.
     Superseded { reader: Node, read: Version },
-    /// After its last write of a register, the source read this version of the target.
+    /// After its last write to a register, the source read this version, which the target wrote.
     Overwritten(Version),
     /// The source completed before the target was invoked.
     RealTime,
 }
 
-/// An edge of a cycle or path: `from` must precede `to`.
+/// An edge in a cycle or path: `from` must precede `to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(super) from: Node,
@@ -93,20 +96,20 @@ impl Edge {
     }
 }
 
-/// How many versions of unknown order get an edge from the last known version. The rest follows
-/// from the assumed order, and more edges would grow quadratically.
+/// How many versions with unknown order get an edge from the last known version. The rest follows
+/// from the assumed order, and adding more edges would be quadratic.
 const JOINED_MAX: usize = 64;
 
-/// The limit of edges that a cycle search may visit: a few seconds.
+/// The most edges that a cycle search may visit. This takes a few seconds.
 const EDGES_MAX: u64 = 10_000_000;
 
-/// The number of start nodes tried for a short cycle. More starts could only shorten the cycle.
+/// How many start nodes we try when looking for a short cycle. More could only shorten the cycle.
 pub(super) const STARTS_MAX: usize = 64;
 
-/// The limit of edges that these further starts may visit.
+/// The most edges that we may visit while trying further start nodes for a shorter cycle.
 const EDGES_FOR_SHORTER_MAX: u64 = 1_000_000;
 
-/// A view of the dependencies that can be part of a cycle, under the version orders of the schedule. All
+/// A view of the dependencies that can be part of a cycle, under the schedule's version orders. All
 /// levels share the underlying [`Dependencies`].
 pub(super) struct Graph<'t, 'h> {
     transactions: &'t Transactions<'h>,
@@ -116,29 +119,29 @@ pub(super) struct Graph<'t, 'h> {
     edges: &'t Rows<Edge>,
 }
 
-/// The nodes and edges of a [`Graph`].
+/// A [`Graph`]'s nodes and edges.
 pub(super) struct Dependencies {
     /// The transactions that can be part of a cycle, ordered by invocation.
     nodes: Vec<Node>,
     sessions: FxHashMap<ClientId, Vec<Node>>,
-    /// The index of each transaction in `nodes`. Meaningless for other transactions.
+    /// Each transaction's index in `nodes`. Meaningless for transactions that aren't in `nodes`.
     positions: Vec<u32>,
     /// The outgoing edges, by index in `nodes`.
     edges: Rows<Edge>,
 }
 
-/// The scratch memory and remaining budget of a cycle search. All start nodes share it, because
-/// clearing it for each would be quadratic.
+/// A cycle search's scratch memory and remaining budget. All start nodes share it, because clearing
+/// it for each would be quadratic.
 pub(super) struct SearchMemory {
     /// The number of edges that may still be visited.
     edges_left: u64,
-    /// By node index: the number of the last component that contained the node.
+    /// For each node index, the ID of the last component that contained the node.
     component_of: Vec<u32>,
-    /// The number of the current component.
+    /// The current component's ID.
     component: u32,
-    /// By [`Graph::visit_index`]: the edge by which the latest search reached the node.
+    /// For each [`Graph::visit_index`], the edge by which the latest search reached the node.
     reached: Vec<Predecessor>,
-    /// The number of the current breadth-first search.
+    /// The current breadth-first search's ID.
     round: u32,
 }
 
@@ -146,7 +149,8 @@ pub(super) struct SearchMemory {
 #[derive(Clone, Copy, PartialEq)]
 struct Visit {
     node: Node,
-    /// Whether no anti-dependency may follow: directly ([`RwEdges::Apart`]) or at all ([`RwEdges::One`]).
+    /// Whether anti-dependencies are barred from here on: as the next edge ([`RwEdges::Apart`]), or
+    /// entirely ([`RwEdges::One`]).
     is_rw_barred: bool,
 }
 
@@ -158,7 +162,7 @@ struct Predecessor {
     how: Dependency,
 }
 
-/// The result of a cycle search.
+/// A cycle search's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum CycleSearch {
     Acyclic,
@@ -204,7 +208,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         self.nodes
     }
 
-    /// Returns the index of a transaction in [`Graph::nodes`].
+    /// Returns a transaction's index in [`Graph::nodes`].
     #[inline]
     fn position(&self, node: Node) -> u32 {
         self.positions[node as usize]
@@ -245,7 +249,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         }
     }
 
-    /// Returns the strongly connected components of the edges that `cycles` may use.
+    /// Returns the strongly connected components formed by the edges that `cycles` may use.
     pub(super) fn components(&self, cycles: Cycles) -> Vec<Vec<Node>> {
         let mut expanded = ExpandedGraph::new(self, cycles);
         expanded.add_dependencies(cycles);
@@ -260,22 +264,22 @@ impl<'t, 'h> Graph<'t, 'h> {
         components.iter().map(|component| expanded.transactions_of(component)).collect()
     }
 
-    /// Finds a short cycle of the class `cycles` within one strongly connected component. It searches
-    /// from one node after the other, and keeps the shortest cycle until further tries are not worth
-    /// their cost.
+    /// Finds a short cycle in the class `cycles` within one strongly connected component. We search
+    /// from each node in turn and keep the shortest cycle, until further tries aren't worth the
+    /// cost.
     pub(super) fn shortest(
         &self,
         cycles: Cycles,
         component: &[Node],
         search: &mut SearchMemory,
     ) -> CycleSearch {
-        // A dependency that contradicts real time is a cycle of two steps, and needs no search.
+        // A dependency that contradicts real time forms a two-step cycle, and needs no search.
         if let Some(pair) = component.iter().find_map(|node| self.cycle_back_in_time(cycles, *node))
         {
             return CycleSearch::Cycle(pair);
         }
 
-        // Mark the nodes of the component with a new number, so that the searches stay within it.
+        // Mark the component's nodes with a new ID, so that the searches stay within it.
         search.component += 1;
         for node in component {
             search.component_of[self.position(*node) as usize] = search.component;
@@ -285,7 +289,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         let edges_at_first = search.edges_left;
         let mut best: Option<Vec<Step>> = None;
         for (tried, start) in component.iter().enumerate() {
-            // The first start is tried even if the time is over.
+            // Always try the first start node, even if time is up.
             if search.edges_left == 0 || (tried > 0 && self.transactions.budget.is_time_over()) {
                 return best.map_or(CycleSearch::OverBudget, CycleSearch::Cycle);
             }
@@ -299,8 +303,8 @@ impl<'t, 'h> Graph<'t, 'h> {
             if best.as_ref().is_none_or(|best| steps.len() < best.len()) {
                 best = Some(steps);
             }
-            // No cycle is shorter than two steps. Of the cycles with one anti-dependency (G-single), the
-            // first one found is taken.
+            // No cycle is shorter than two steps. For cycles with one anti-dependency (G-single),
+            // we take the first one we find.
             if best.as_ref().is_some_and(|best| best.len() == 2 || is_single_rw) {
                 break;
             }
@@ -308,16 +312,16 @@ impl<'t, 'h> Graph<'t, 'h> {
 
         match best {
             Some(steps) => CycleSearch::Cycle(steps),
-            // A component for G-single is formed with any number of anti-dependencies, so it may have
-            // no cycle with only one. That is certain once every start node was tried within the
-            // budget.
+            // We form the components for G-single with any number of anti-dependencies, so a
+            // component may have no cycle with exactly one. We know that for sure once we have
+            // tried every start node within the budget.
             None if is_single_rw && search.edges_left > 0 => CycleSearch::Acyclic,
             None => CycleSearch::OverBudget,
         }
     }
 
-    /// Finds a dependency of `node` on a transaction that completed before `node` was invoked. Such
-    /// a pair can join a long history into one component, which would be slow to search.
+    /// Finds a dependency from `node` to a transaction that completed before `node` was invoked.
+    /// Such a pair can join a long history into one component, which would be slow to search.
     fn cycle_back_in_time(&self, cycles: Cycles, node: Node) -> Option<Vec<Step>> {
         if cycles.order != Order::RealTime {
             return None;
@@ -336,8 +340,8 @@ impl<'t, 'h> Graph<'t, 'h> {
         ]))
     }
 
-    /// Finds a shortest cycle of the class `cycles` through `start`, by breadth-first search within the
-    /// component that `search` has marked. The edges that it visits are charged to `search`.
+    /// Finds a shortest cycle in the class `cycles` through `start`, by breadth-first search within
+    /// the component that `search` has marked. The visited edges are charged to `search`.
     fn cycle_through(
         &self,
         cycles: Cycles,
@@ -350,7 +354,8 @@ impl<'t, 'h> Graph<'t, 'h> {
         let first = Visit { node: start, is_rw_barred: cycles.rw_edges == RwEdges::Apart };
         let mut queue = VecDeque::from([first]);
         let mut later = LaterTransactions::new(self, cycles.order);
-        // A new number for this search makes all that earlier searches have reached count as unreached.
+        // Giving this search a new ID makes everything that earlier searches reached count as
+        // unreached.
         search.round += 1;
 
         while let Some(from) = queue.pop_front() {
@@ -361,7 +366,7 @@ impl<'t, 'h> Graph<'t, 'h> {
             for (to, how) in successors {
                 let component = search.component_of[self.position(to.node) as usize];
                 let reached = &mut search.reached[self.visit_index(to)];
-                // Skip what is outside the component, or was already reached in this search.
+                // Skip nodes that are outside the component, or that this search already reached.
                 if component != search.component || reached.round == search.round {
                     continue;
                 }
@@ -376,19 +381,20 @@ impl<'t, 'h> Graph<'t, 'h> {
         None
     }
 
-    /// Returns the steps by which a cycle of the class `cycles` can continue: the stored edges that it
-    /// allows, and those of session or real-time order.
+    /// Returns the steps that can continue a cycle in the class `cycles`: the stored edges that the
+    /// class allows, plus session or real-time edges.
     ///
-    /// A class allows no anti-dependencies (rw edges), `One`, any that are `Apart` (never two in a row), or
-    /// `Any`. To keep to that, `is_rw_barred` says of each target that the next step must not be one.
+    /// A class allows either no anti-dependencies (rw edges), `One`, any number that are `Apart`
+    /// (never two in a row), or `Any`. To enforce this, `is_rw_barred` marks the targets whose next
+    /// step must not be an anti-dependency.
     fn successors(
         &self,
         cycles: Cycles,
         from: Visit,
         later: &mut LaterTransactions<'_, '_, '_>,
     ) -> Vec<(Visit, Dependency)> {
-        // After an edge that is not rw, an rw edge is allowed again, unless the cycle may have only one and
-        // has used it.
+        // After a non-rw edge, an rw edge is allowed again, unless the cycle may have only one and
+        // has already used it.
         let stays_barred = from.is_rw_barred && cycles.rw_edges == RwEdges::One;
 
         let mut successors = Vec::new();
@@ -410,7 +416,7 @@ impl<'t, 'h> Graph<'t, 'h> {
         successors
     }
 
-    /// Numbers the two ways in which each transaction can be reached.
+    /// Returns an index for a visit. Each transaction has two, one for each way it can be reached.
     fn visit_index(&self, visit: Visit) -> usize {
         2 * self.position(visit.node) as usize + usize::from(visit.is_rw_barred)
     }
@@ -433,19 +439,22 @@ impl<'t, 'h> Graph<'t, 'h> {
     }
 }
 
-/// The state in which every edge but an anti-dependency enters a transaction of an [`ExpandedGraph`].
+/// The state in which every edge except an anti-dependency enters a transaction in an
+/// [`ExpandedGraph`].
 const PLAIN: u32 = 0;
 
-/// The state in which an anti-dependency enters it, if two of them must not be adjacent.
+/// The state in which an anti-dependency enters a transaction, when two anti-dependencies must not
+/// be adjacent.
 const AFTER_RW: u32 = 1;
 
-/// A plain graph for the search for components, with explicit edges for session order or real time.
+/// A plain graph for finding components, with explicit edges for session order or real time.
 ///
-/// To forbid adjacent anti-dependencies, each transaction has a second state that an rw edge enters
-/// and no rw edge leaves. Each state is a vertex, and the completions of real time follow after them.
+/// To forbid adjacent anti-dependencies, each transaction has a second state that rw edges enter
+/// and no rw edge leaves. Each state is a vertex. After them come the completion vertices that
+/// encode real time.
 struct ExpandedGraph<'g, 't, 'h> {
     graph: &'g Graph<'t, 'h>,
-    /// The number of states of each transaction.
+    /// The number of states per transaction.
     states: u32,
     vertex_count: u32,
     edges: Vec<(u32, u32)>,
@@ -496,14 +505,15 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         }
     }
 
-    /// Adds real-time order: a path from each transaction to all that were invoked after it completed.
+    /// Adds real-time order: a path from each transaction to all transactions invoked after it
+    /// completed.
     ///
-    /// Direct edges would need quadratic space, so each completion gets a vertex of its own. It has an
-    /// edge from its transaction, one to the next completion, and one to each transaction that was
-    /// invoked between these two completions.
+    /// Direct edges would need quadratic space, so each completion gets its own vertex. That vertex
+    /// has an edge from its transaction, an edge to the next completion, and an edge to each
+    /// transaction that was invoked between these two completions.
     ///
-    /// If rw edges must not be adjacent, a transaction has two vertices: one that rw edges enter, and
-    /// `PLAIN` for all other edges. Real time leaves from both.
+    /// If rw edges must not be adjacent, a transaction has two vertices: one that rw edges enter,
+    /// and `PLAIN` for all other edges. Real-time edges leave from both.
     fn add_real_time(&mut self) {
         let graph = self.graph;
         let Transactions { begins, ends, .. } = graph.transactions;
@@ -513,7 +523,8 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         completed.sort_unstable_by_key(|node| ends[*node as usize]);
         let Some(first_end) = completed.first().map(|node| ends[*node as usize]) else { return };
 
-        // The nodes are ordered by invocation. Those invoked before the first completion follow no other.
+        // The nodes are ordered by invocation. A node invoked before the first completion follows
+        // no other node.
         let invoked = graph.nodes.iter().copied();
         let mut invoked = invoked.skip_while(|node| begins[*node as usize] < first_end).peekable();
 
@@ -535,8 +546,8 @@ impl<'g, 't, 'h> ExpandedGraph<'g, 't, 'h> {
         self.vertex_count += completed.len() as u32;
     }
 
-    /// Returns the transactions of some vertices, sorted. Drops the completions, and merges the two
-    /// states of a transaction.
+    /// Returns the transactions of some vertices, sorted. Drops the completion vertices, and merges
+    /// each transaction's two states.
     fn transactions_of(&self, vertices: &[u32]) -> Vec<Node> {
         let positions = vertices.iter().map(|vertex| (vertex / self.states) as usize);
         let mut nodes: Vec<Node> =
@@ -560,8 +571,9 @@ impl Transactions<'_> {
         objects
     }
 
-    /// Calls `each` with the source and the edge of every ww, wr and rw dependency that the version order
-    /// of an object gives. A list whose reads contradict each other has no such order, and gives none.
+    /// Calls `each` with the source and edge of every ww, wr and rw dependency that follows from an
+    /// object's version order. A list whose reads contradict each other has no such order, so it
+    /// has no dependencies.
     fn each_dependency(&self, object: u32, mut each: impl FnMut(Node, Edge)) {
         assert!(self.versions.len() < 1 << 30, "a version fits beside the kind of an edge");
         let object = &self.objects[object as usize];
@@ -582,8 +594,9 @@ impl Transactions<'_> {
                 emit(writer, *reader, WR, version);
             }
 
-            // Only the first `object.known` versions have a certain order, and that of the rest is assumed.
-            // The last certain one precedes all of the rest, so it gets edges to many of them.
+            // Only the first `object.known` versions have a certain order; for the rest, the order
+            // is assumed. The last certain version precedes all the rest, so it gets edges to many
+            // of them.
             let is_last_known = position + 1 == object.known;
             let successor_count = if is_last_known { JOINED_MAX } else { 1 };
             for next in object.order[position + 1..].iter().copied().take(successor_count) {
@@ -606,8 +619,8 @@ impl Transactions<'_> {
         }
     }
 
-    /// Computes the difference array of backward edges: +1 where one's span begins, -1 after its
-    /// end.
+    /// Computes the difference array of backward edges: +1 where an edge's span begins, and -1
+    /// after it ends.
     fn backward_edges(&self) -> Vec<i32> {
         let mut differences = vec![0; self.schedule.len() + 1];
         for object in 0..self.objects.len() as u32 {
@@ -627,11 +640,12 @@ impl Transactions<'_> {
         differences
     }
 
-    /// Counts a real-time edge from each transaction to the first one in the schedule that was invoked
-    /// after it completed. That edge spans its other backward real-time edges.
+    /// Counts a real-time edge from each transaction to the first transaction in the schedule that
+    /// was invoked after it completed. That edge spans its other backward real-time edges.
     fn count_backward_real_time(&self, differences: &mut [i32]) {
         let begin = |node: &Node| self.begins[*node as usize];
-        // The scheduled transactions that were invoked later than all before them.
+        // The scheduled transactions that were invoked later than all their predecessors in the
+        // schedule.
         let mut latest: Vec<Node> = Vec::new();
 
         for node in &self.schedule {
@@ -649,10 +663,10 @@ impl Transactions<'_> {
 }
 
 /// Returns the transactions that can be part of a cycle, ordered by invocation. Usually there are
-/// few.
+/// only a few.
 ///
-/// Every cycle has an edge that points backwards in the trial schedule. Only transactions that such
-/// an edge spans can be in a cycle.
+/// Every cycle has an edge that points backward in the trial schedule, so a transaction can only be
+/// in a cycle if such an edge spans it.
 fn candidates(transactions: &Transactions<'_>) -> Vec<Node> {
     let mut candidates = Vec::new();
     let mut spanning_edges = 0;
@@ -675,12 +689,13 @@ pub(super) fn rotated(mut steps: Vec<Step>) -> Vec<Step> {
     steps
 }
 
-/// Enumerates the successors by session or real-time order. Each is returned once per value of
-/// [`Visit::is_rw_barred`], which keeps a search linear.
+/// Enumerates a transaction's successors in session or real-time order. Each is returned once per
+/// [`Visit::is_rw_barred`] value, which keeps a search linear.
 struct LaterTransactions<'g, 't, 'h> {
     graph: &'g Graph<'t, 'h>,
     order: Order,
-    /// For each session (`None` for real time) and `is_rw_barred`: the index from which all were returned.
+    /// For each session (`None` for real time) and `is_rw_barred` value, the index from which we
+    /// have already returned all transactions.
     returned_from: FxHashMap<(Option<ClientId>, bool), usize>,
 }
 
@@ -689,9 +704,9 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
         LaterTransactions { graph, order, returned_from: FxHashMap::default() }
     }
 
-    /// Calls `each` with the transactions that follow `node` in its session or in real time, except
-    /// those that an earlier call with the same `is_rw_barred` has returned. A search can reach each
-    /// transaction once for each value of that flag, so leaving out the repeats keeps it linear.
+    /// Calls `each` with the transactions that follow `node` in its session or in real time,
+    /// skipping any that an earlier call with the same `is_rw_barred` returned. A search can only
+    /// reach each transaction once per flag value, so skipping repeats keeps it linear.
     fn each_after(
         &mut self,
         node: Node,
@@ -699,8 +714,8 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
         mut each: impl FnMut(Node, Dependency),
     ) {
         let txns = self.graph.transactions;
-        // The successors of `node` are the transactions of `session`, or of all sessions if that is `None`,
-        // that were invoked after the time `after`.
+        // `node`'s successors are the transactions in `session` (or in all sessions, if that is
+        // `None`) that were invoked after the time `after`.
         let (session, after, how) = match self.order {
             Order::Dependencies => return,
             Order::Sessions => {
@@ -713,7 +728,7 @@ impl<'g, 't, 'h> LaterTransactions<'g, 't, 'h> {
             None => self.graph.nodes,
         };
 
-        // The successors are those from `first` on. Earlier calls have returned all from `end` on.
+        // The successors start at `first`. Earlier calls already returned everything from `end` on.
         let first = by_invocation.partition_point(|other| txns.begins[*other as usize] <= after);
         let end = self.returned_from.entry((session, is_rw_barred)).or_insert(by_invocation.len());
         for other in by_invocation.get(first..*end).unwrap_or_default() {

@@ -1,5 +1,8 @@
-//! Decides a consistency level by its own rule or by implication: refuting a level refutes every
-//! stronger one, and proving a level proves every weaker one.
+//! Decides a consistency level, either by its own rule or by implication: refuting a level refutes
+//! every stronger level, and proving a level proves every weaker level.
+//!
+//! For example, deciding serializability can take a long search. But if the fast read committed
+//! check already finds a cycle, we know that the history isn't serializable either.
 
 use splitbrain_history::level::{self, Cycles, LEVELS, LevelSpec, Rule};
 use splitbrain_history::names::counted;
@@ -10,7 +13,7 @@ use super::orders::Forbidden;
 use super::{Analysis, Cycle, Holds, STRICT, commit_order, lost_updates};
 use crate::support::findings::Candidate;
 
-/// Returns the weakest level that forbids an anomaly of a single read.
+/// Returns the weakest level that forbids a single-read anomaly.
 pub(crate) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec {
     match kind {
         AnomalyKind::Phantom | AnomalyKind::Duplicate => &level::READ_UNCOMMITTED,
@@ -19,7 +22,7 @@ pub(crate) fn forbidden_by(kind: AnomalyKind) -> &'static LevelSpec {
     }
 }
 
-/// Whether a level forbids an anomaly of a single read.
+/// Returns whether a level forbids a single-read anomaly.
 pub(crate) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
     match row.rule {
         Rule::Session(_) => matches!(
@@ -34,13 +37,13 @@ pub(crate) fn forbids(row: &LevelSpec, kind: AnomalyKind) -> bool {
 }
 
 fn forbids_read(row: &LevelSpec, single: &Candidate<TxnEvidence>) -> bool {
-    // Read committed allows reads that do not repeat, but not to miss an own write.
+    // Read committed allows non-repeatable reads, but a transaction must still see its own writes.
     let misses_own_write =
         matches!(single.proof, TxnEvidence::Internal { misses_own_write: true, .. });
     forbids(row, single.kind) || misses_own_write && row.implies(&level::READ_COMMITTED)
 }
 
-/// Returns a note on the definition used, for level names that have several in the literature.
+/// Returns a note on which definition we use, for level names that have several in the literature.
 fn definition(row: &LevelSpec) -> &'static str {
     if *row == level::READ_COMMITTED {
         " (Adya's PL-2; for AWDIT's and Plume's definition, use awdit-read-committed)"
@@ -55,16 +58,16 @@ fn is_searched(row: &LevelSpec) -> bool {
     matches!(row.rule, Rule::Cycles(_) | Rule::Linearizable)
 }
 
-/// A selection of levels by how they are decided.
+/// Selects levels by how they are decided.
 #[derive(Clone, Copy, PartialEq)]
 enum Method {
-    /// Those that need no search for version orders.
+    /// The levels that need no search for version orders.
     Fast,
     Search,
 }
 
 impl Analysis<'_> {
-    /// Judges the history by one level.
+    /// Judges the history at one level.
     pub(crate) fn judge_level(&mut self, row: &'static LevelSpec) -> Judgement {
         let cycles = self.counterexamples(row);
 
@@ -72,8 +75,8 @@ impl Analysis<'_> {
         self.judge(row.name, cycles, |single| !forbids_read(row, single), &proven)
     }
 
-    /// Returns the cycles that refute a level; none if it holds apart from single reads. The error
-    /// explains why the level is undecided.
+    /// Returns the cycles that refute a level, or no cycles if it holds apart from single-read
+    /// anomalies. The error explains why the level is undecided.
     pub(super) fn counterexamples(
         &mut self,
         row: &'static LevelSpec,
@@ -81,7 +84,7 @@ impl Analysis<'_> {
         let (holds, cycles) = match row.rule {
             Rule::Cycles(cycles) => self.search_all(row, cycles),
             Rule::Linearizable => self.search_all(row, STRICT),
-            // Report cycles in addition to the anomalies of single reads.
+            // Report cycles in addition to the single-read anomalies.
             Rule::WriteOrder | Rule::CommitOrder { .. } if self.forbidden_read(row).is_some() => {
                 (self.decide_by_rule(row), Vec::new())
             }
@@ -168,15 +171,15 @@ impl Analysis<'_> {
         self.decide_by_other_levels(row, holds)
     }
 
-    /// Tries the fast algorithms of weaker levels first, because a search without real time may use
+    /// Tries the weaker levels' fast algorithms first, because a search without real time may use
     /// up the time limit.
     fn refuted_without_search(&mut self, row: &LevelSpec) -> Option<Cycle> {
         let is_slow = is_searched(row) && !row.needs_real_time() && !self.is_serial();
         if is_slow { self.refuted_below(row, Method::Fast) } else { None }
     }
 
-    /// Decides a level by single reads and its own rule, and caches the result. A proof also covers
-    /// all weaker levels.
+    /// Decides a level from the single-read anomalies and its own rule, and caches the result. A
+    /// proof also covers all weaker levels.
     fn decide_directly(&mut self, row: &'static LevelSpec) -> Holds {
         if let Some(holds) = self.known.get(row.name) {
             return holds.clone();
@@ -220,14 +223,14 @@ impl Analysis<'_> {
         Holds::Unknown
     }
 
-    /// Returns a cycle that refutes a weaker level, among those that `method` decides.
+    /// Returns a cycle that refutes a weaker level, among the levels that `method` decides.
     fn refuted_below(&mut self, row: &LevelSpec, method: Method) -> Option<Cycle> {
         let weaker =
             LEVELS.iter().copied().filter(|other| other.name != row.name && row.implies(other));
         let wants_search = method == Method::Search;
 
-        // Start with the strongest level, whose proof covers all below it. Report the weakest
-        // refuted one.
+        // Start with the strongest level, whose proof covers all levels below it. Report the
+        // weakest refuted level.
         let mut refuted: Option<(&LevelSpec, Cycle)> = None;
         for other in weaker.filter(|other| is_searched(other) == wants_search) {
             if let Holds::No(cycle) = self.decide_directly(other)
@@ -249,19 +252,19 @@ impl Analysis<'_> {
         forbidden.map(|single| single.kind).min()
     }
 
-    /// Downgrades a proof to unknown if parts of the history were left out, since these may refute
-    /// it.
+    /// Downgrades a proof to unknown if we left out parts of the history, since those parts may
+    /// refute it.
     fn unless_incomplete(&self, holds: Holds) -> Holds {
         if holds == Holds::Yes && self.no_pass_reason().is_some() { Holds::Unknown } else { holds }
     }
 
-    /// Decides a level by its own rule, ignoring the anomalies of single reads.
+    /// Decides a level by its own rule, ignoring single-read anomalies.
     fn decide_by_rule(&mut self, row: &'static LevelSpec) -> Holds {
         let holds = self.run_algorithm(row);
         self.unless_incomplete(holds)
     }
 
-    /// Runs the algorithm of a level's rule on the reads that identify their writer.
+    /// Runs the algorithm for a level's rule on the reads that identify their writer.
     fn run_algorithm(&mut self, row: &LevelSpec) -> Holds {
         match row.rule {
             // Some reads do not identify their writer, or the level needs real time and the history has
@@ -274,12 +277,12 @@ impl Analysis<'_> {
             Rule::CommitOrder { visible, sessions } => {
                 commit_order::check(&self.transactions, visible, sessions)
             }
-            // A shortcut: a serial order that respects real time was found, which proves every level.
+            // As a shortcut, a serial order that respects real time proves every level.
             Rule::Session(_) if self.is_proven_by_schedule() => Holds::Yes,
             Rule::LostUpdates => self.keeps_cursor_stability(),
             Rule::Session(guarantee) => match self.check_guarantee(guarantee) {
-                // `findings` has the anomalies of single reads. The check skips a read whose value matches
-                // no version, so with any of them a pass proves nothing.
+                // `findings` holds the single-read anomalies. The check skips reads whose value
+                // matches no version, so if there are any such anomalies, a pass proves nothing.
                 Holds::Yes if !self.findings.is_empty() => Holds::Unknown,
                 holds => holds,
             },

@@ -1,5 +1,8 @@
-//! Finds the lost updates that need no search for version orders. An update is a transaction that reads
-//! a version of an object and also writes that object.
+//! Finds the lost updates that need no search for version orders.
+//!
+//! An update is a transaction that reads an object and also writes it. For example, if T1 and T2
+//! both read `x=1`, and then write `x=2` and `x=3`, whichever came second overwrote a value that it
+//! never saw.
 
 use splitbrain_history::verdict::AnomalyKind;
 
@@ -7,8 +10,8 @@ use super::graph::{Dependency, Step};
 use super::objects::{Node, Transactions, Version};
 use super::{Cycle, Holds};
 
-/// Checks that no two transactions read the same version of an object and then both wrote it. The result
-/// is unknown if the loss of an update depends on the version orders.
+/// Checks that no two transactions read the same version and then both wrote its object. The result
+/// is unknown if it depends on the version orders whether an update was lost.
 pub(super) fn check(txns: &Transactions<'_>) -> Holds {
     let positions = txns.positions();
     let mut is_undecided = false;
@@ -33,9 +36,9 @@ pub(super) fn check(txns: &Transactions<'_>) -> Holds {
     if is_undecided { Holds::Unknown } else { Holds::Yes }
 }
 
-/// Checks one read for a lost update: if the transaction `node` read a list up to the version `read`
-/// and then appended to it, its element must directly follow that version. Any other read passes.
-/// `positions` has the index of each version in the order of its object.
+/// Checks one read for a lost update: if the transaction `node` read a list up to the version
+/// `read` and then appended to it, its element must directly follow that version. Any other read
+/// passes. `positions` holds each version's index in its object's version order.
 fn check_append_after_read(
     txns: &Transactions<'_>,
     positions: &[usize],
@@ -48,8 +51,9 @@ fn check_append_after_read(
     }
     let Some(appended) = txns.first_write(node, txns.object_index(read)) else { return Holds::Yes };
 
-    // From the position `list.known` on are the elements that were never read, whose order is unknown. If
-    // only those follow the read, one of another transaction may have come before the append.
+    // The elements from position `list.known` on were never read, so their order is unknown. If
+    // only those elements follow the read, another transaction's element may have come before the
+    // append.
     let after_read = positions[read as usize] + 1;
     if after_read >= list.known {
         let unread = &list.order[after_read..];
@@ -57,7 +61,7 @@ fn check_append_after_read(
         return if has_other_writer { Holds::Unknown } else { Holds::Yes };
     }
 
-    // The update is lost if the element of another transaction lies between the read and the append. An
+    // The update is lost if another transaction's element lies between the read and the append. An
     // append before the read does not count.
     let missed = list.order[after_read];
     if txns.writer(missed) != node && positions[appended as usize] > after_read {
@@ -66,7 +70,7 @@ fn check_append_after_read(
     Holds::Yes
 }
 
-/// Returns the versions that the readers of a version wrote to the same object, in version order.
+/// Returns the versions that a version's readers wrote to the same object, in version order.
 fn updates_of(txns: &Transactions<'_>, positions: &[usize], version: Version) -> Vec<Version> {
     let object = txns.object_index(version);
     let readers = txns.readers.get(version).iter();
@@ -78,9 +82,9 @@ fn updates_of(txns: &Transactions<'_>, positions: &[usize], version: Version) ->
     updates
 }
 
-/// Whether a version of a register has an update, and the register has more than one write. It is then
-/// unknown whether a blind write came in between, and whether the loss-free orders of several registers
-/// are compatible.
+/// Returns whether a register version has an update, and the register has more than one write. In
+/// that case, we don't know whether a blind write came in between, or whether the loss-free orders
+/// of several registers are compatible.
 fn depends_on_version_order(txns: &Transactions<'_>, version: Version) -> bool {
     let object = txns.object_of(version);
     if object.is_list || object.order.len() <= 2 {

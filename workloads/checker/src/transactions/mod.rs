@@ -1,17 +1,21 @@
-//! The transaction checker: decides whether one serial order explains every answer, and if not,
-//! which weaker levels hold.
+//! The transaction checker. It decides whether one serial order explains every response, and if
+//! not, which weaker levels hold.
 //!
 //! ```text
 //! objects -> schedule -> one serial order            strictly serializable, and this is the proof
 //!                     -> none: graph                 a cycle of certain dependencies, or no cycle
-//!                           -> neither: orders       prune and search the orders of the versions
-//!                                    -> explain      why each transaction of a cycle comes first
+//!                           -> neither: orders       prune and search the version orders
+//!                                    -> explain      why each transaction in a cycle comes first
 //! ```
 //!
-//! It accepts transactions over lists and registers with unique values, and treats single
-//! operations as transactions of one step. Lists are checked as in Elle (K. Kingsbury and P.
-//! Alvaro, "Elle: inferring isolation anomalies from experimental observations", 2020). For
-//! registers the unknown version orders are searched, so a pass is a proof for both.
+//! For example, suppose T1 reads x and writes y, T2 reads y and writes x, and neither sees the
+//! other's write. The scheduler finds no serial order, and the graph has a cycle with two rw edges.
+//! We report G2, which serializability forbids but snapshot isolation allows.
+//!
+//! We accept transactions over lists and registers with unique values, and treat single operations
+//! as one-step transactions. Lists are checked as in Elle (K. Kingsbury and P. Alvaro, "Elle:
+//! inferring isolation anomalies from experimental observations", 2020). For registers, we search
+//! the unknown version orders, so a pass is a proof for both.
 //!
 //! [`levels`] decides the weaker levels for [`super::check::level`]. Most of them need no search:
 //! see [`commit_order`].
@@ -54,10 +58,11 @@ use orders::{Forbidden, OrderSearch, Orders};
 use schedule::Span;
 pub(crate) use session_guarantees::MissedWrite;
 
-/// The name of the checker.
+/// The checker's name.
 pub(crate) const NAME: &str = "transactions";
 
-/// The cycles that strict serializability forbids: all of them, including real-time edges.
+/// The cycles that strict serializability forbids: all of them, including cycles with real-time
+/// edges.
 pub(crate) const STRICT: Cycles =
     Cycles { reads: true, rw_edges: RwEdges::Any, order: Order::RealTime };
 
@@ -69,7 +74,8 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
         .map_or_else(|why| Judgement::unknown(NAME, why), |(judgement, _)| judgement)
 }
 
-/// Checks each list and the transactions over them. Also returns the analysis, for other levels.
+/// Checks each list, and the transactions over the lists. Also returns the analysis, for checking
+/// other levels.
 pub(crate) fn check_lists<'h>(
     history: &'h History,
     budget: Budget<'h>,
@@ -86,8 +92,8 @@ pub(crate) fn check_lists<'h>(
     }
 }
 
-/// Like [`check`], and also returns the analysis. The error explains why reads do not identify
-/// their writers; only the general search can then decide.
+/// Like [`check`], but also returns the analysis. If reads do not identify their writers, the error
+/// explains why, and only the general search can decide.
 pub(crate) fn check_unique<'h>(
     history: &'h History,
     budget: Budget<'h>,
@@ -104,9 +110,9 @@ pub(crate) fn check_unique<'h>(
 /// be checked.
 pub(crate) struct Analysis<'h> {
     transactions: Transactions<'h>,
-    /// The anomalies of single reads.
+    /// The single-read anomalies.
     findings: Findings<TxnEvidence>,
-    /// The span of each version. Empty until the scheduler has run.
+    /// Each version's span. Empty until the scheduler has run.
     spans: Vec<Span>,
     /// The cached result of [`Analysis::is_serial`].
     is_serial: Option<bool>,
@@ -118,14 +124,14 @@ pub(crate) struct Analysis<'h> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Holds {
     Yes,
-    /// Refuted by this cycle. An anomaly of a single read has no steps.
+    /// Refuted by this cycle. For a single-read anomaly, the cycle has no steps.
     No(Cycle),
     /// Undecided.
     Unknown,
 }
 
 impl<'h> Analysis<'h> {
-    /// Parses a history of registers and lists, or explains why it is not one. Reads that do not
+    /// Parses a history with registers and lists, or explains why we can't. Reads that do not
     /// identify their writer are left out; see [`Analysis::ambiguity`].
     pub(crate) fn parse(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
         let (transactions, findings) = objects::parse(history, budget)?;
@@ -133,8 +139,8 @@ impl<'h> Analysis<'h> {
         Ok(Analysis { transactions, findings, spans: Vec::new(), is_serial: None, known })
     }
 
-    /// Like [`Analysis::parse`], but rejects ambiguous reads if the general search can judge them by real
-    /// time.
+    /// Like [`Analysis::parse`], but rejects ambiguous reads if the history has real time, since
+    /// the general search can then judge them.
     fn with_unique_values(
         history: &'h History,
         budget: Budget<'h>,
@@ -148,7 +154,7 @@ impl<'h> Analysis<'h> {
         Ok(analysis)
     }
 
-    /// Explains why some reads do not identify their writer, if any do not.
+    /// If some reads do not identify their writer, explains why.
     pub(crate) fn ambiguity(&self) -> Option<&str> {
         self.transactions.ambiguity.as_deref()
     }
@@ -158,8 +164,8 @@ impl<'h> Analysis<'h> {
         self.transactions.budget = self.transactions.budget.brief();
     }
 
-    /// Whether the scheduler found a serial order that respects real time. `true` is a proof,
-    /// `false` is not.
+    /// Returns whether the scheduler found a serial order that respects real time. `true` is a
+    /// proof, but `false` is not.
     fn is_serial(&mut self) -> bool {
         self.is_serial.unwrap_or_else(|| self.run_scheduler())
     }
@@ -174,8 +180,8 @@ impl<'h> Analysis<'h> {
         *self.is_serial.insert(schedule.is_serial && !is_incompatible)
     }
 
-    /// Checks each list by itself. Only lists with an anomalous read or a part in a cycle need the
-    /// full list checker.
+    /// Checks each list on its own. We only need the full list checker for lists that have an
+    /// anomalous read or are involved in a cycle.
     fn judge_lists(&mut self) -> Judgement {
         let is_serial = self.is_serial();
         let txns = &self.transactions;
@@ -197,7 +203,8 @@ impl<'h> Analysis<'h> {
         counts.judge_some(txns.history, &keys, &self.operations_on(&lists))
     }
 
-    /// Returns the lists with an invalid read, and those used by a transaction that may be in a cycle.
+    /// Returns the lists that have an invalid read, or are used by a transaction that may be in a
+    /// cycle.
     fn suspect_lists(&self, is_serial: bool) -> Vec<&Object<'h>> {
         let txns = &self.transactions;
         let mut is_suspect: Vec<bool> = txns.objects.iter().map(Object::has_invalid_read).collect();
@@ -218,7 +225,7 @@ impl<'h> Analysis<'h> {
     fn operations_on(&self, lists: &[&Object<'_>]) -> Vec<Node> {
         let txns = &self.transactions;
 
-        // The readers and writers of a list are known, unless it has invalid elements.
+        // We know a list's readers and writers, unless it has invalid elements.
         if lists.iter().any(|list| list.has_invalid_read()) {
             return (0..txns.is_included.len() as Node).collect();
         }
@@ -251,11 +258,11 @@ impl<'h> Analysis<'h> {
         self.judge(NAME, cycles, is_reported, "one order of {} explains every response")
     }
 
-    /// Explains why this history cannot prove any level, if it cannot.
+    /// If this history cannot prove any level, explains why.
     pub(crate) fn no_pass_reason(&self) -> Option<String> {
         let txns = &self.transactions;
 
-        // If the objects that were left out are why nothing remains, that is the better explanation.
+        // If nothing remains because we left objects out, that is the better explanation.
         if txns.has_left_out_objects && (txns.answered == 0 || txns.answered_reads == 0) {
             return txns.no_pass_reason.clone();
         }
@@ -276,9 +283,10 @@ impl<'h> Analysis<'h> {
         ))
     }
 
-    /// Builds the judgement. It fails if there is a cycle, or an anomaly of a single read that is not
-    /// allowed. Otherwise it is unknown if `cycles` is an error, which says why, and else a pass.
-    /// `proven` is the summary of a pass, with `{}` for the number of transactions.
+    /// Builds the judgement. It fails if there is a cycle, or a single-read anomaly that is not
+    /// allowed. Otherwise it passes, unless `cycles` is an error, in which case it is unknown for
+    /// that reason. `proven` is the summary for a pass, with `{}` standing for the number of
+    /// transactions.
     fn judge(
         &self,
         name: &str,
@@ -312,7 +320,7 @@ impl<'h> Analysis<'h> {
             return Holds::Yes;
         }
 
-        // Try the version orders of the schedule first. Only an uncertain cycle needs the search.
+        // Try the schedule's version orders first. We only need to search if a cycle is uncertain.
         let positions = self.transactions.positions();
         let mut is_acyclic = true;
         for found in Graph::new(&self.transactions).find(forbidden) {
@@ -327,7 +335,7 @@ impl<'h> Analysis<'h> {
         if is_acyclic { Holds::Yes } else { self.search_orders(forbidden.into()) }
     }
 
-    /// Decides a level by a search for version orders. The scheduler must have run.
+    /// Decides a level by searching for version orders. The scheduler must have run.
     fn search_orders(&self, forbidden: Forbidden) -> Holds {
         let orders = Orders::new(&self.transactions);
         match orders.decide(forbidden) {
@@ -342,8 +350,9 @@ impl<'h> Analysis<'h> {
         self.transactions.is_certain(step, positions, &self.spans, cycles)
     }
 
-    /// Returns a cycle of the schedule's version orders as a counterexample, if all its steps are certain.
-    /// It is named after the most severe class that also includes the reasons for those orders.
+    /// Turns a cycle under the schedule's version orders into a counterexample, if all its steps
+    /// are certain. We name it after the most severe class that also includes the reasons for those
+    /// orders.
     fn certain_cycle(
         &self,
         steps: Vec<Step>,
@@ -392,8 +401,9 @@ impl<'h> Analysis<'h> {
         self.transactions.brief(cycle)
     }
 
-    /// Returns the cycles that refute a level: a certain one of the most severe class for each strongly
-    /// connected component, or else the one of the search. Returns `None` if the budget ended first.
+    /// Returns the cycles that refute a level: for each strongly connected component, a certain
+    /// cycle in the most severe class, or else the cycle that the search found. Returns `None` if
+    /// the budget ran out first.
     fn cycles(&mut self, forbidden: Cycles) -> Option<Vec<Cycle>> {
         let first = match self.keeps(forbidden) {
             Holds::Yes => return Some(Vec::new()),
@@ -405,10 +415,10 @@ impl<'h> Analysis<'h> {
         if certain.is_empty() { first.map(|cycle| vec![cycle]) } else { Some(certain) }
     }
 
-    /// Finds forbidden cycles that are certain, which means that they do not depend on a guessed
-    /// version order. Tries the classes of cycles that `forbidden` includes (G0, G1c and so on), the most
-    /// severe first, and reports at most one cycle for each strongly connected component. Stops early if
-    /// time runs out.
+    /// Finds forbidden cycles that are certain, meaning that they do not depend on a guessed
+    /// version order. Tries the cycle classes that `forbidden` includes (G0, G1c and so on), the
+    /// most severe first, and reports at most one cycle per strongly connected component. Stops
+    /// early if time runs out.
     fn certain_cycles(&self, forbidden: Cycles) -> Vec<Cycle> {
         let positions = self.transactions.positions();
         let graph = Graph::new(&self.transactions);
@@ -416,13 +426,14 @@ impl<'h> Analysis<'h> {
         let mut is_reported = vec![false; self.transactions.is_included.len()];
         let mut cycles = Vec::new();
 
-        // The order of a class says which edges it has beside ww, wr and rw: none, those of sessions, or
-        // those of real time. Only the classes with none, or with those of `forbidden`, are tried.
+        // A class's order says which edges it has besides ww, wr and rw: none, session edges, or
+        // real-time edges. We only try the classes with none, or with the same edges as
+        // `forbidden`.
         let tried_orders = [Order::Dependencies, forbidden.order];
         for class in classes::within(forbidden).filter(|class| tried_orders.contains(&class.order))
         {
-            // A shortcut: a class without rw edges has no cycle if the widest class of the same order has
-            // none.
+            // As a shortcut, a class without rw edges has no cycle if the widest class with the
+            // same order has none.
             let widest = Cycles { order: class.order, ..forbidden };
             if class.rw_edges == RwEdges::None && graph.components(widest).is_empty() {
                 continue;
@@ -438,9 +449,9 @@ impl<'h> Analysis<'h> {
 
                 let found = graph.shortest(class, &component, &mut search);
                 let CycleSearch::Cycle(mut steps) = found else { continue };
-                // The graph uses guessed version orders. Replace each step that depends on an order by a
-                // wr edge between the same transactions, if there is one. A cycle that still needs a
-                // guess is dropped.
+                // The graph uses guessed version orders. Replace each step that depends on an order
+                // with a wr edge between the same transactions, if there is one. Drop any cycle
+                // that still needs a guess.
                 self.prefer_wr_steps(&mut steps, &positions);
                 if let Some(cycle) = self.certain_cycle(steps, forbidden, &positions) {
                     for node in &component {
@@ -453,8 +464,8 @@ impl<'h> Analysis<'h> {
         cycles
     }
 
-    /// Replaces a step that depends on an inferred version order by a wr dependency between the
-    /// same transactions, which is a more direct proof.
+    /// Replaces each step that depends on an inferred version order with a wr dependency between
+    /// the same transactions, if there is one. That makes the proof more direct.
     fn prefer_wr_steps(&self, steps: &mut [Step], positions: &[usize]) {
         let txns = &self.transactions;
         let without_times = Cycles { order: Order::Dependencies, ..STRICT };
@@ -473,7 +484,7 @@ impl<'h> Analysis<'h> {
 }
 
 impl Holds {
-    /// A refutation with only the kind of its anomaly.
+    /// Returns a refutation that only has an anomaly kind.
     pub(crate) fn named(kind: AnomalyKind) -> Holds {
         Holds::No(Cycle::named(kind))
     }

@@ -1,5 +1,5 @@
-//! Sessions, the dependencies that reads and sessions give directly, and short paths and cycles among
-//! dependencies.
+//! Groups transactions into sessions, derives the dependencies that follow directly from reads and
+//! sessions, and finds short paths and cycles among dependencies.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
@@ -13,16 +13,16 @@ use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::search::Budget;
 use crate::support::rows::Rows;
 
-/// The maximum number of start nodes tried for a shorter cycle.
+/// The most start nodes that we try when looking for a shorter cycle.
 const STARTS_MAX: usize = 16;
 
 /// The transactions grouped by session.
 pub(super) struct Sessions {
     /// All transactions, ordered by invocation.
     pub(super) nodes: Vec<Node>,
-    /// Indexed by transaction.
+    /// Each transaction's position in its session, indexed by transaction.
     positions: Vec<SessionPosition>,
-    /// The transactions of each session, in order.
+    /// Each session's transactions, in order.
     pub(super) members: Rows<Node>,
 }
 
@@ -60,7 +60,7 @@ impl Sessions {
         self.members.len() as u32
     }
 
-    /// Returns the dependency from each transaction to the next one of its session.
+    /// Returns the dependency from each transaction to the next one in its session.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step> {
         let pairs = (0..self.count()).flat_map(|session| self.members.get(session).windows(2));
         pairs.map(|pair| Step { from: pair[0], to: pair[1], how: Dependency::Session })
@@ -76,8 +76,8 @@ impl Transactions<'_> {
         &object.order[first..=last]
     }
 
-    /// Returns the wr dependency of a read, unless the reader wrote the version itself or it is
-    /// initial.
+    /// Returns a read's wr dependency, unless the reader wrote the version itself or it is the
+    /// initial version.
     pub(super) fn read_step(&self, version: Version, reader: Node) -> Option<Step> {
         let from = self.writer(version);
         if from == NO_TRANSACTION || from == reader {
@@ -86,7 +86,7 @@ impl Transactions<'_> {
         Some(Step { from, to: reader, how: Dependency::Wr(version) })
     }
 
-    /// Returns the wr dependencies of one session. A list element gets one only to its first
+    /// Returns one session's wr dependencies. A list element only gets a dependency to its first
     /// reader, because session order implies the rest.
     pub(super) fn reads_of_session(&self, members: &[Node], positions: &[usize]) -> Vec<Step> {
         let mut steps = Vec::new();
@@ -110,7 +110,7 @@ impl Transactions<'_> {
         steps
     }
 
-    /// Returns the reads that prove the order of the list elements in these steps.
+    /// Returns the reads that prove the list element order in these steps.
     pub(super) fn readers_of_lists(&self, steps: &[Step]) -> Vec<OperationId> {
         let reader = |step: &Step| match step.how {
             Dependency::Ww(version) => self.object_of(version).read_by(),
@@ -132,9 +132,9 @@ impl Transactions<'_> {
 
 /// A graph for path searches, given by a successor function.
 pub(super) struct Paths<'a> {
-    /// If set, each transaction also has an edge to every later one of its session.
+    /// If set, each transaction also has an edge to every later transaction in its session.
     pub(super) sessions: Option<&'a Sessions>,
-    /// Appends the outgoing edges of a transaction.
+    /// Appends a transaction's outgoing edges.
     pub(super) steps_from: &'a dyn Fn(Node, &mut Vec<Step>),
 }
 
@@ -142,7 +142,7 @@ impl Paths<'_> {
     /// Finds a shortest non-empty path by breadth-first search. If `from` is `to`, that is a cycle.
     pub(super) fn shortest(&self, from: Node, to: Node) -> Option<Vec<Step>> {
         let mut reached_by: FxHashMap<Node, Step> = FxHashMap::default();
-        // For each session, the index from which all its transactions are reached already.
+        // For each session, the index from which we have already reached all its transactions.
         let mut session_tails = FxHashMap::default();
         let mut queue = VecDeque::from([from]);
         let mut steps = Vec::new();
@@ -171,8 +171,9 @@ impl Paths<'_> {
         Some(path)
     }
 
-    /// Appends the edges from `node` to the later transactions of its session. `tails` has, for each
-    /// session, the index from which all its transactions are already reached; those are skipped.
+    /// Appends the edges from `node` to the later transactions in its session. For each session,
+    /// `tails` holds the index from which we have already reached all its transactions, and we skip
+    /// those.
     fn add_session_steps(
         &self,
         node: Node,
@@ -192,7 +193,7 @@ impl Paths<'_> {
     }
 
     /// Finds a short cycle, given a transaction on some cycle. Usually one wrong read is on all
-    /// cycles, so the search is repeated from each transaction of the first cycle found.
+    /// cycles, so we repeat the search from each transaction in the first cycle that we find.
     pub(super) fn short_cycle(&self, start: Node, budget: Budget<'_>) -> Vec<Step> {
         let mut best = self.shortest(start, start).expect("the transaction is on a cycle");
         for step in best.clone().iter().skip(1).take(STARTS_MAX) {

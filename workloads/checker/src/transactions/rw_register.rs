@@ -1,7 +1,8 @@
-//! Strict serializability of transactions that read and write registers.
+//! Checks strict serializability for transactions that read and write registers.
 //!
-//! If written values are unique, [`transactions`] decides it. Otherwise the general search tries
-//! orders of whole transactions, which is slow if many of them overlap.
+//! If written values are unique, [`transactions`] decides it. But if two transactions both write
+//! `x=1`, for example, we can't tell which of them a reader saw. We then use the general search to
+//! try orders of whole transactions, which is slow if many of them overlap.
 
 use splitbrain_history::names::counted;
 use splitbrain_history::operation::{ClientId, Op, Outcome, Reply, Step, StepReply, Value};
@@ -19,12 +20,12 @@ use crate::support::findings::with_anomalies;
 /// The model's value for an absent register. No real value is displayed like this.
 const ABSENT: &str = "nil";
 
-/// Judges the transactions by strict serializability.
+/// Checks the transactions for strict serializability.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     check_and_keep(history, budget).0
 }
 
-/// Like [`check`], but also returns the analysis of the history, to be reused for other levels.
+/// Like [`check`], but also returns the history's analysis, to be reused for other levels.
 pub(crate) fn check_and_keep<'h>(
     history: &'h History,
     budget: Budget<'h>,
@@ -32,7 +33,7 @@ pub(crate) fn check_and_keep<'h>(
     transactions::check_unique(history, budget).unwrap_or_else(|_| (search(history, budget), None))
 }
 
-/// Searches for one order of all transactions that explains every answer.
+/// Searches for a single transaction order that explains every response.
 fn search(history: &History, budget: Budget<'_>) -> Judgement {
     let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
     let calls = match calls(history) {
@@ -40,7 +41,7 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
         Err(why) => return unknown(&why),
     };
 
-    // The writes of initial values do not count, because they test nothing.
+    // Writes that set initial values do not count, because they test nothing.
     let is_answered = |(id, call): &(OperationId, CallOf<MultiRegister>)| {
         call.output.is_some() && history.operation(*id).client != ClientId::INITIAL
     };
@@ -66,7 +67,8 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
     }
 }
 
-/// Adds the explanation to an anomaly. The states before the culprit are named only if all are known.
+/// Adds the explanation to an anomaly. We only list the states before the culprit if we know them
+/// all.
 fn explain(history: &History, anomaly: Anomaly, counterexample: &Counterexample) -> Anomaly {
     let culprit = explanation::operation(history.operation(anomaly.culprit));
     let mut explanation = vec![format!("No order explains these operations: {culprit}.")];
@@ -79,13 +81,13 @@ fn explain(history: &History, anomaly: Anomaly, counterexample: &Counterexample)
     Anomaly { explanation, ..anomaly }
 }
 
-/// Returns the model in which all registers are absent at first.
+/// Returns the model in which all registers start out absent.
 pub fn model() -> MultiRegister {
     MultiRegister { otherwise: Some(Text::from(ABSENT)), ..MultiRegister::default() }
 }
 
-/// Translates the transactions to calls of the model, and omits failed and empty ones. Fails if an
-/// operation is not an unconditional transaction of reads, writes and deletes.
+/// Translates the transactions to model calls, omitting failed and empty transactions. Fails unless
+/// every operation is an unconditional transaction with only reads, writes and deletes.
 pub fn calls(history: &History) -> Result<Vec<(OperationId, CallOf<MultiRegister>)>, String> {
     let mut calls = Vec::new();
     for operation in &history.operations {
@@ -121,7 +123,7 @@ fn to_call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, Strin
     }))
 }
 
-/// Returns the steps of an unconditional transaction on registers, or `None` for any other operation.
+/// Returns the steps in an unconditional register transaction, or `None` for any other operation.
 fn to_model_steps(op: &Op) -> Option<Vec<ModelStep>> {
     let Op::Transaction(transaction) = op else { return None };
     if !transaction.conditions.is_empty() || !transaction.otherwise.is_empty() {

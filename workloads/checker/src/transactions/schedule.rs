@@ -1,14 +1,17 @@
 //! Finds a serial order of the transactions by executing them one at a time.
 //!
 //! The scheduler advances through real time. It executes a transaction at its completion time, or
-//! earlier if another one depends on it:
+//! earlier if another transaction depends on it:
 //!
-//! - a reader follows the writer of its version and precedes the writer of the next one;
-//! - a write that completed before the last reader of a version was invoked precedes that version.
+//! - A reader follows its version's writer, and precedes the next version's writer.
+//! - A write that completed before a version's last reader was invoked precedes that version.
 //!
-//! Often this leaves no choice. If a transaction cannot be executed, the scheduler backtracks (J.
-//! Wing and C. Gong, "Testing and verifying concurrent objects", 1993). A complete order proves
-//! strict serializability. Otherwise the order is a good first guess for [`super::orders`].
+//! For example, if T2 completes first but read `x=1` from T1, which is still running, we execute T1
+//! and then T2.
+//!
+//! These rules often leave no choice. If a transaction cannot be executed, the scheduler backtracks
+//! (J. Wing and C. Gong, "Testing and verifying concurrent objects", 1993). A complete order proves
+//! strict serializability. Otherwise, the order is a good first guess for [`super::orders`].
 
 use rustc_hash::FxHashSet;
 
@@ -16,41 +19,42 @@ use super::dancing_links::DancingLinks;
 use super::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::support::time::{LogicalTime, NEVER};
 
-/// How far the scheduler backtracks: more transactions than are concurrent in most histories.
+/// How far the scheduler backtracks. Most histories have fewer concurrent transactions than this.
 const BACK_MAX: usize = 256;
 
-/// The limits of dead ends at one position and in the whole history (about a second). Beyond them
-/// the scheduler forces a transaction that does not fit.
+/// The most dead ends to allow at one position, and in the whole history (about a second). Beyond
+/// these limits, the scheduler forces a transaction that does not fit.
 const DEAD_ENDS_MAX: usize = 20_000;
 const DEAD_ENDS_TOTAL_MAX: usize = 5_000_000;
 
-/// A longer chain of prerequisites is treated as a cycle.
+/// We treat any prerequisite chain longer than this as a cycle.
 const CHAIN_MAX: usize = 256;
 
 /// The order that the scheduler found.
 pub(super) struct Schedule {
     /// The transactions, in order of execution.
     pub(super) order: Vec<Node>,
-    /// Whether this order explains every answer and respects real time.
+    /// Whether this order explains every response and respects real time.
     pub(super) is_serial: bool,
 }
 
-/// The first completion and the last invocation among the writer and the readers of a version. The
-/// object certainly held the version between these times.
+/// The first completion and the last invocation among a version's writer and readers. The object
+/// certainly held the version between these times.
 #[derive(Clone, Copy)]
 pub(super) struct Span {
     pub(super) first_end: LogicalTime,
     pub(super) last_begin: LogicalTime,
 }
 
-/// The furthest point that the scheduler has reached, and its effort to get beyond it.
+/// The furthest point that the scheduler has reached, and how hard it has tried to get past it.
 #[derive(Default)]
 struct Frontier {
-    /// The length of the longest valid order so far.
+    /// The longest valid order's length so far.
     length: usize,
-    /// The last transactions of that order, which backtracking may undo.
+    /// The last transactions in the longest valid order, which backtracking may undo.
     tail: Vec<Node>,
-    /// The dead ends since a longer order was last found, and in the whole history.
+    /// The dead ends since we last found a longer order. `dead_ends_total` covers the whole
+    /// history.
     dead_ends: usize,
     dead_ends_total: usize,
 }
@@ -60,33 +64,34 @@ struct Scheduler<'t, 'h> {
     /// The result of [`spans`].
     spans: &'t [Span],
     is_done: Vec<bool>,
-    /// The current version of each object.
+    /// Each object's current version.
     held: Vec<Version>,
-    /// For each version, the number of its readers that are not executed yet.
+    /// For each version, how many of its readers we haven't executed yet.
     unread: Vec<u32>,
     /// The remaining transactions, ordered by invocation and by completion.
     by_begin: DancingLinks,
     by_end: DancingLinks,
-    /// For each object, the versions not yet installed, ordered by the start of their span.
+    /// For each object, the versions not yet installed, ordered by when their span starts.
     uninstalled: DancingLinks,
     schedule: Schedule,
     /// The undo log: the version that each executed write replaced.
     overwritten: Vec<Version>,
-    /// For each of the last executed transactions, the alternatives not yet tried, once computed.
+    /// For each recently executed transaction, the alternatives that we haven't tried yet, once
+    /// they are computed.
     alternatives: Vec<Option<Vec<Node>>>,
-    /// A hash of the executed transactions and the current versions.
+    /// A hash over the executed transactions and the current versions.
     state: u64,
     /// The hashes of states that are dead ends.
     dead: FxHashSet<u64>,
 }
 
-/// Returns the span of each version.
+/// Returns each version's span.
 pub(super) fn spans(txns: &Transactions<'_>) -> Vec<Span> {
     (0..txns.versions.len() as Version).map(|version| span(txns, version)).collect()
 }
 
 fn span(txns: &Transactions<'_>, version: Version) -> Span {
-    // An initial version is there before all events.
+    // An initial version exists before all events.
     let mut span = match txns.writer(version) {
         NO_TRANSACTION => Span { first_end: 0, last_begin: 0 },
         by => Span { first_end: txns.ends[by as usize], last_begin: txns.begins[by as usize] },
@@ -123,14 +128,14 @@ pub(super) fn schedule(txns: &Transactions<'_>, spans: &[Span]) -> Schedule {
     scheduler.schedule
 }
 
-/// Links all transactions in one list, number 0, ordered by `times`.
+/// Links all transactions into a single list (list 0), ordered by `times`.
 fn link_transactions(txns: &Transactions<'_>, times: &[LogicalTime]) -> DancingLinks {
     let mut nodes: Vec<(u32, Node)> = txns.nodes().map(|node| (0, node)).collect();
     nodes.sort_unstable_by_key(|(_, node)| times[*node as usize]);
     DancingLinks::new(1, txns.is_included.len(), &nodes)
 }
 
-/// Links the written versions in one list per object, ordered by the start of their span.
+/// Links the written versions into one list per object, ordered by when their span starts.
 fn link_versions(txns: &Transactions<'_>, spans: &[Span]) -> DancingLinks {
     let mut versions: Vec<(u32, Version)> = (0..)
         .zip(&txns.versions)
@@ -142,7 +147,8 @@ fn link_versions(txns: &Transactions<'_>, spans: &[Span]) -> DancingLinks {
 }
 
 impl Scheduler<'_, '_> {
-    /// Works towards the remaining transaction that completes first, until none is left.
+    /// Repeatedly works toward executing the remaining transaction that completes first, until none
+    /// is left.
     fn run(&mut self) {
         let mut frontier = Frontier::default();
 
@@ -182,8 +188,8 @@ impl Scheduler<'_, '_> {
         frontier.dead_ends_total += 1;
     }
 
-    /// Gives up at the frontier: restores the longest valid order, and executes the next transaction
-    /// although it does not fit.
+    /// Gives up at the frontier: restores the longest valid order, and executes the next
+    /// transaction even though it does not fit.
     fn force_next(&mut self, frontier: &mut Frontier) {
         while self.alternatives.pop().is_some() {
             self.undo();
@@ -200,7 +206,7 @@ impl Scheduler<'_, '_> {
         self.dead.clear();
     }
 
-    /// Returns `node` if it can be executed now, or else a prerequisite of it that can.
+    /// Returns `node` if it can be executed now, or else one of its prerequisites that can.
     fn find_executable(&self, node: Node) -> Option<Node> {
         let txns = self.transactions;
         let now = txns.ends[node as usize];
@@ -218,8 +224,8 @@ impl Scheduler<'_, '_> {
         None
     }
 
-    /// Backtracks to the last choice with an alternative and takes that. Returns `false` if there
-    /// is none.
+    /// Backtracks to the last choice that has an alternative, and takes the alternative. Returns
+    /// `false` if there is none.
     fn backtrack(&mut self) -> bool {
         loop {
             self.dead.insert(self.state);
@@ -240,7 +246,7 @@ impl Scheduler<'_, '_> {
         }
     }
 
-    /// Returns the other transactions that can be executed now, the earliest completion last.
+    /// Returns the other transactions that can be executed now, with the earliest completion last.
     fn alternatives_to(&self, node: Node) -> Vec<Node> {
         let txns = self.transactions;
         let now = self.by_end.first(0).map_or(NEVER, |next| txns.ends[next as usize]);
@@ -295,15 +301,15 @@ impl Scheduler<'_, '_> {
             return Ok(());
         }
 
-        // Apart from the initial version, the known versions of a list have consecutive numbers.
+        // Apart from the initial version, a list's known versions have consecutive numbers.
         let order = &self.transactions.object_of(version).order;
         let next = if held == order[0] { order[1] } else { held + 1 };
         Err(if next < version { self.remaining_writer(next, node) } else { None })
     }
 
-    /// For the scheduler, which executes the transactions one at a time: checks that no other must be
-    /// executed before the transaction `node` replaces `held`, the current version of an object, with
-    /// `version`. The error is such a transaction. It is never `None`; the type is that of the caller.
+    /// Checks that no other transaction must be executed before `node` replaces an object's current
+    /// version, `held`, with `version`. If one must, the error is that transaction. The error is
+    /// never `None`; it is only an `Option` to match the caller's return type.
     fn check_replaceable(
         &self,
         node: Node,
@@ -313,9 +319,9 @@ impl Scheduler<'_, '_> {
         let txns = self.transactions;
         let object = txns.object_index(version);
 
-        // Another version of a register must be written first if its writer or a reader of it ended
-        // before the writer or a reader of `version` began. The versions that are not written yet
-        // (`uninstalled`) are sorted by the first such end, so only the first one is tested.
+        // Another version of the register must be written first if one of its users (its writer or
+        // a reader) ended before one of `version`'s users began. The unwritten versions
+        // (`uninstalled`) are sorted by the earliest such end, so we only have to test the first.
         if let Some(earliest) = self.uninstalled.first(object)
             && !txns.objects[object as usize].is_list
             && self.spans[earliest as usize].first_end < self.spans[version as usize].last_begin
@@ -324,7 +330,7 @@ impl Scheduler<'_, '_> {
             return Err(Some(writer));
         }
 
-        // All readers of the current version must see it before it is replaced.
+        // All the current version's readers must see it before it is replaced.
         if self.unread[held as usize] > 0 {
             let mut readers = txns.readers.get(held).iter().copied();
             if let Some(reader) = readers.find(|reader| self.is_remaining(*reader, node)) {
@@ -334,12 +340,12 @@ impl Scheduler<'_, '_> {
         Ok(())
     }
 
-    /// Whether `node` is a transaction other than `except` that is not executed yet.
+    /// Whether `node` is a transaction other than `except` that hasn't been executed yet.
     fn is_remaining(&self, node: Node, except: Node) -> bool {
         node != NO_TRANSACTION && node != except && !self.is_done[node as usize]
     }
 
-    /// Returns the writer of a version, if it is not executed yet and is not `except`.
+    /// Returns a version's writer, unless it was already executed or is `except`.
     fn remaining_writer(&self, version: Version, except: Node) -> Option<Node> {
         let writer = self.transactions.writer(version);
         if self.is_remaining(writer, except) { Some(writer) } else { None }
@@ -377,7 +383,7 @@ impl Scheduler<'_, '_> {
         self.by_begin.take(node);
         self.by_end.take(node);
         self.is_done[node as usize] = true;
-        // The complement keeps the numbers of transactions apart from those of versions.
+        // Taking the complement keeps transaction numbers distinct from version numbers.
         self.state ^= hash(!node);
         self.schedule.order.push(node);
     }

@@ -1,11 +1,13 @@
-//! Session guarantees for transactions on lists and registers (D. Terry and others, "Session
+//! Checks session guarantees for transactions on lists and registers (D. Terry and others, "Session
 //! guarantees for weakly consistent replicated data", 1994).
 //!
-//! A list shows the order of its elements. For a register, three things are known: the initial
-//! value is the oldest, each client's writes are ordered, and a value that a session saw replaced
-//! is old.
+//! To tell that a read went back in time, we need to know which versions are older. A list shows
+//! its element order. For a register, we know three things: the initial value is the oldest, each
+//! client's writes are ordered, and a value that a session saw replaced is old. For example, if c1
+//! writes `x=1` and then `x=2`, and c2 reads 2 and then 1, that violates monotonic reads.
 //!
-//! This decides the levels of these names, and the workload `sessions` ([`crate::transactions::sessions`]).
+//! This module decides the levels named after the guarantees, and the `sessions` workload
+//! ([`crate::transactions::sessions`]).
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::OperationId;
@@ -19,20 +21,21 @@ use crate::support::time::NEVER;
 /// The result of checking one session guarantee.
 pub(super) struct GuaranteeResult {
     pub(super) violations: Vec<Violation>,
-    /// Whether the guarantee holds if there are no violations.
+    /// Whether finding no violations proves that the guarantee holds.
     pub(super) is_complete: bool,
 }
 
-/// A violation of a session guarantee.
+/// A session guarantee violation.
 pub(super) enum Violation {
-    /// `reader` got the version `read`, which is older than `missed`. Before, `by` of its session had written
-    /// or read `seen`, which is `missed` or a later write of the same client.
+    /// `reader` got the version `read`, which is older than `missed`. Earlier in its session, `by`
+    /// had written or read `seen`, which is either `missed` or a later write from the same client.
     OldRead { reader: Node, read: Version, missed: Version, seen: Version, by: Node },
-    /// A list has `element` after an element that its client appended later, in `later`.
+    /// A list has `element` after an element that the same client appended later, in the
+    /// transaction `later`.
     Swapped { element: Version, later: Node },
 }
 
-/// The operations of a [`Violation::OldRead`].
+/// The operations involved in a [`Violation::OldRead`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MissedWrite {
     pub(crate) reader: OperationId,
@@ -42,12 +45,12 @@ pub(crate) struct MissedWrite {
     pub(crate) seen: OperationId,
     /// The write that the reader should have returned.
     pub(crate) write: OperationId,
-    /// The write that it returned instead; `None` if it found the key absent.
+    /// The write that the reader returned instead; `None` if it found the key absent.
     pub(crate) older: Option<OperationId>,
 }
 
 impl Violation {
-    /// Returns the violation as a cycle of dependencies.
+    /// Returns the violation as a dependency cycle.
     pub(super) fn steps(&self, txns: &Transactions<'_>) -> Vec<Step> {
         let mut steps = match *self {
             Violation::OldRead { reader, missed, seen, by, .. } => vec![
@@ -80,11 +83,11 @@ impl Violation {
     }
 }
 
-/// How many pairs of a read and a writing session are compared in the time of one configuration of the
-/// general search.
+/// How many (read, writing session) pairs we can compare in the time that the general search takes
+/// for one configuration.
 const COMPARISONS_PER_CONFIGURATION: u64 = 25;
 
-/// The maximum length of a chain of compare-and-sets that is followed.
+/// The longest compare-and-set chain that we follow.
 const SWAPS_MAX: usize = 100;
 
 pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeResult {
@@ -103,12 +106,12 @@ pub(super) fn check(txns: &Transactions<'_>, guarantee: Guarantee) -> GuaranteeR
         Guarantee::MonotonicWrites => checker.monotonic_writes(),
     };
 
-    // The values of such a cycle have no order, so it is not known which of them is older.
+    // The values in a compare-and-set cycle have no order, so we can't tell which is older.
     result.is_complete &= !has_compare_and_set_cycle(txns);
     result
 }
 
-/// Whether compare-and-sets replaced each other's values in a cycle, such as 2 by 3 and 3 by 2.
+/// Whether compare-and-sets replaced each other's values in a cycle, such as 2 with 3 and 3 with 2.
 fn has_compare_and_set_cycle(txns: &Transactions<'_>) -> bool {
     let mut replaced: FxHashMap<Version, Version> = FxHashMap::default();
     for node in txns.nodes().filter(|node| txns.is_cas(*node)) {
@@ -119,7 +122,7 @@ fn has_compare_and_set_cycle(txns: &Transactions<'_>) -> bool {
         }
     }
 
-    // A walk ends at a version that an earlier walk has visited, which keeps the time linear.
+    // A walk stops at any version that an earlier walk visited, which keeps the time linear.
     let mut visited_from: FxHashMap<Version, Version> = FxHashMap::default();
     for start in replaced.keys().copied() {
         let mut version = start;
@@ -134,8 +137,8 @@ fn has_compare_and_set_cycle(txns: &Transactions<'_>) -> bool {
     false
 }
 
-/// Maps a written version to one that is certainly older: the version that was replaced by the latest
-/// compare-and-set of the same session and object, up to and including this write.
+/// Maps each written version to a version that is certainly older: whatever the session's latest
+/// compare-and-set on that object replaced, up to and including this write.
 ///
 /// For example, if a session swaps x from 1 to 2 and then writes 3, both 2 and 3 map to 1.
 fn replaced_by_compare_and_set(
@@ -156,7 +159,7 @@ fn replaced_by_compare_and_set(
                 last_replaced.insert(key, *read);
             }
 
-            // Later writes of the session are also newer than that version.
+            // The session's later writes are also newer than that version.
             if let Some(older) = last_replaced.get(&key) {
                 replaced.insert(*version, *older);
             }
@@ -165,7 +168,7 @@ fn replaced_by_compare_and_set(
     replaced
 }
 
-/// The key for what one session did with one object.
+/// A map key for what one session did with one object.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct SessionObject {
     session: u32,
@@ -175,35 +178,35 @@ struct SessionObject {
 /// The newest version that a session wrote to an object.
 struct OwnWrite {
     version: Version,
-    /// The version that the session had last read before.
+    /// The last version that the session read before this write.
     read_before: Option<Version>,
 }
 
-/// A version, and the index of its writer in the writer's session.
+/// A version, and its writer's index in the writer's session.
 #[derive(Clone, Copy)]
 struct IndexedWrite {
     index: u32,
     version: Version,
 }
 
-/// The writes of one object by each session, in session order.
+/// Each session's writes to one object, in session order.
 type WritesBySession = FxHashMap<u32, Vec<IndexedWrite>>;
 
 /// A write that a session has read.
 #[derive(Clone, Copy)]
 struct ObservedWrite {
-    /// The index of the writer in its session.
+    /// The writer's index in its session.
     index: u32,
     object: u32,
     read: VersionRead,
 }
 
-/// The latest writes of one session that a session has read. Two suffice to know the latest one
-/// outside of any given object.
+/// The latest writes that one session has read from another session. Keeping two is enough to know
+/// the latest write outside any given object.
 #[derive(Default)]
 struct LatestObserved {
     latest: Option<ObservedWrite>,
-    /// The latest one of another object than that of `latest`.
+    /// The latest write to a different object than `latest`.
     of_other_object: Option<ObservedWrite>,
 }
 
@@ -224,53 +227,55 @@ impl LatestObserved {
         }
     }
 
-    /// Returns the latest observed write of another object than this one.
+    /// Returns the latest observed write to any object other than `object`.
     fn outside_of(&self, object: u32) -> Option<ObservedWrite> {
         let both = [self.latest, self.of_other_object].into_iter().flatten();
         both.filter(|write| write.object != object).max_by_key(|write| write.index)
     }
 }
 
-/// What each session has read of the writes of each session.
+/// Which of each session's writes every session has read.
 #[derive(Default)]
 struct Observations {
-    /// By reading session and writing session.
+    /// The latest observed writes, by reading session and writing session.
     latest: FxHashMap<(u32, u32), LatestObserved>,
     /// For each session and list, the position at which its last read ended.
     list_ends: FxHashMap<SessionObject, usize>,
 }
 
-/// The reads so far that kept monotonic reads, as far as later ones are compared with them.
+/// The earlier reads that satisfied monotonic reads. We only keep the reads that later reads are
+/// compared with.
 #[derive(Default)]
 struct EarlierReads {
-    /// The last read of each session and object.
+    /// The last read for each session and object.
     last: FxHashMap<SessionObject, VersionRead>,
-    /// For each reading session and object, and each writing session: the last read of one of its writes.
+    /// For each reading session, object and writing session, the last read that saw one of that
+    /// writer's writes.
     last_by_writer: FxHashMap<(SessionObject, u32), VersionRead>,
-    /// For each session, the values of registers that it saw replaced.
+    /// For each session, the register values that it saw replaced.
     seen_replaced: FxHashSet<(u32, Version)>,
 }
 
 struct SessionChecker<'a, 'h> {
     txns: &'a Transactions<'h>,
     sessions: Sessions,
-    /// The index of each version in its object's version order.
+    /// Each version's index in its object's version order.
     positions: Vec<usize>,
     /// The number of operations that set the initial state.
     initial: Node,
-    /// Maps the result of a compare-and-set, and its client's later writes, to the version that it
+    /// Maps a compare-and-set's result, and its client's later writes, to the version that it
     /// replaced.
     replaced: FxHashMap<Version, Version>,
 }
 
 impl SessionChecker<'_, '_> {
-    /// Returns the key for the session of `node` and the object of `version`.
+    /// Returns the map key for `node`'s session and `version`'s object.
     fn key(&self, node: Node, version: Version) -> SessionObject {
         let session = self.sessions.position(node).session;
         SessionObject { session, object: self.txns.object_index(version) }
     }
 
-    /// Returns every read, ordered by the invocation of its transaction.
+    /// Returns every read, ordered by when its transaction was invoked.
     fn reads(&self) -> impl Iterator<Item = VersionRead> {
         self.sessions.nodes.iter().flat_map(move |reader| self.reads_of(*reader))
     }
@@ -283,7 +288,8 @@ impl SessionChecker<'_, '_> {
             .map(move |version| VersionRead { version: *version, reader })
     }
 
-    /// Returns the position of a version's writer; `None` if the version is part of the initial state.
+    /// Returns the position of a version's writer; `None` if the version is part of the initial
+    /// state.
     fn writer_position(&self, version: Version) -> Option<SessionPosition> {
         let writer = self.txns.writer(version);
         if writer == NO_TRANSACTION || writer < self.initial {
@@ -292,10 +298,10 @@ impl SessionChecker<'_, '_> {
         Some(self.sessions.position(writer))
     }
 
-    /// Whether `version` is certainly older than `other`, of the same object.
+    /// Whether `version` is certainly older than `other`. Both must belong to the same object.
     fn is_older(&self, version: Version, other: Version) -> bool {
-        // The versions of a list are its elements: those of its longest read in that order, and then those
-        // that were never read, whose order among each other is only assumed.
+        // A list's versions are its elements: first the elements in its longest read, in that
+        // order, and then the elements that were never read, whose relative order is only assumed.
         if self.txns.is_list(version) {
             return self.positions[version as usize] < self.positions[other as usize];
         }
@@ -305,9 +311,10 @@ impl SessionChecker<'_, '_> {
             return self.writer_position(other).is_some();
         };
 
-        // A session's writes are ordered, and a compare-and-set orders its value after the one that it
-        // replaced. So walk back from `other` through ever older versions. It is newer than `version` if
-        // the walk reaches `version`, or a write that the session of `version` made after it.
+        // A session's writes are ordered, and a compare-and-set orders its value after the value
+        // that it replaced. So walk back from `other` through older and older versions. `other` is
+        // newer if the walk reaches `version`, or a later write from the session that wrote
+        // `version`.
         let mut ancestor = other;
         for _ in 0..SWAPS_MAX {
             if let Some(ancestor_writer) = self.writer_position(ancestor)
@@ -326,8 +333,8 @@ impl SessionChecker<'_, '_> {
         false
     }
 
-    /// Returns the writes of a transaction that succeeded. One of unknown outcome may take effect
-    /// at any later time.
+    /// Returns a transaction's writes, if it succeeded. A transaction with an unknown outcome may
+    /// take effect at any later time.
     fn acknowledged_writes(&self, node: Node) -> &[Version] {
         match self.txns.ends[node as usize] {
             NEVER => &[],
@@ -335,8 +342,8 @@ impl SessionChecker<'_, '_> {
         }
     }
 
-    /// Checks that no read returns an older version than its session's newest acknowledged write of the
-    /// object.
+    /// Checks that no read returns a version older than its session's newest acknowledged write to
+    /// the object.
     fn read_your_writes(&self) -> GuaranteeResult {
         let mut own_writes: FxHashMap<SessionObject, OwnWrite> = FxHashMap::default();
         let mut last_reads: FxHashMap<SessionObject, Version> = FxHashMap::default();
@@ -353,9 +360,9 @@ impl SessionChecker<'_, '_> {
                         continue;
                     }
 
-                    // For example, the session read x=1, wrote x=2, and now reads x=1 again. That proves
-                    // no violation, because this guarantee alone allows the write of 1 to be ordered after
-                    // that of 2. But it rules out a pass.
+                    // For example, the session read x=1, wrote x=2, and now reads x=1 again. That
+                    // doesn't prove a violation, because this guarantee alone allows writing 1 to
+                    // be ordered after writing 2. But it does rule out a pass.
                     if !self.txns.is_list(read.version) && own.read_before == Some(read.version) {
                         is_complete = false;
                     }
@@ -365,8 +372,8 @@ impl SessionChecker<'_, '_> {
 
             for version in self.acknowledged_writes(node).iter().copied() {
                 let key = self.key(node, version);
-                // The session's last write is not always its newest: a list may have its appends in
-                // another order.
+                // The session's last write is not always its newest, because a list may have its
+                // appends in a different order.
                 let has_newer_write =
                     own_writes.get(&key).is_some_and(|own| self.is_older(version, own.version));
                 if !has_newer_write {
@@ -378,7 +385,7 @@ impl SessionChecker<'_, '_> {
         GuaranteeResult { violations, is_complete }
     }
 
-    /// Checks that no read returns an older version than its session has read before.
+    /// Checks that no read returns a version older than one its session already read.
     fn monotonic_reads(&self) -> GuaranteeResult {
         let mut earlier = EarlierReads::default();
         let mut violations = Vec::new();
@@ -395,9 +402,9 @@ impl SessionChecker<'_, '_> {
         GuaranteeResult { violations, is_complete: true }
     }
 
-    /// Returns an earlier read of the same session and object whose version counts as newer than that of
-    /// `read`. It tries the last read of a write by the same writing session, and then the last read of
-    /// all.
+    /// Returns an earlier read from the same session and object that saw a newer version than
+    /// `read` did. We try the last read that saw a write from the same writing session, and then
+    /// the last read overall.
     fn find_read_of_newer_version(
         &self,
         read: VersionRead,
@@ -411,13 +418,13 @@ impl SessionChecker<'_, '_> {
             return Some(*of_same_writer);
         }
 
-        // A value that the session saw replaced is old, even if the order of the writes is unknown.
+        // A value that the session saw replaced is old, even if the write order is unknown.
         let last = *earlier.last.get(&key)?;
         let was_seen_replaced = earlier.seen_replaced.contains(&(key.session, read.version));
         (was_seen_replaced || self.is_older(read.version, last.version)).then_some(last)
     }
 
-    /// Adds a read to those with which later reads are compared.
+    /// Records a read, so that we can compare later reads with it.
     fn record_read(&self, read: VersionRead, earlier: &mut EarlierReads) {
         let key = self.key(read.reader, read.version);
         let previous = earlier.last.insert(key, read);
@@ -434,13 +441,14 @@ impl SessionChecker<'_, '_> {
         }
     }
 
-    /// Checks that a session that saw a write of any session also sees the earlier writes of that session.
-    /// For example, if one client wrote x and then y, a client that has read this y must not read an older
-    /// x. A list must also have the appends of each session in their order.
+    /// Checks that a session that saw a write also sees the same writer's earlier writes. For
+    /// example, if one client wrote x and then y, a client that has read this y must not read an
+    /// older x. A list must also have each session's appends in order.
     fn monotonic_writes(&self) -> GuaranteeResult {
         let txns = self.txns;
         let mut violations = Vec::from_iter(self.find_swapped_appends());
-        // With one object, an old value after a newer one violates monotonic reads instead.
+        // With only one object, reading an old value after a newer one violates monotonic reads
+        // instead.
         if txns.objects.len() == 1 {
             return GuaranteeResult { violations, is_complete: true };
         }
@@ -456,7 +464,7 @@ impl SessionChecker<'_, '_> {
             }
 
             for read in self.reads_of(node) {
-                // The read is compared with the writes of each session that wrote its object.
+                // Compare the read with the writes from each session that wrote its object.
                 let by_session = writes.get(&txns.object_index(read.version));
                 let comparisons = 1 + by_session.map_or(0, FxHashMap::len) as u64;
                 comparisons_left = comparisons_left.saturating_sub(comparisons);
@@ -472,7 +480,7 @@ impl SessionChecker<'_, '_> {
         GuaranteeResult { violations, is_complete: true }
     }
 
-    /// Returns the acknowledged writes of each object.
+    /// Returns each object's acknowledged writes.
     fn writes_by_object(&self) -> FxHashMap<u32, WritesBySession> {
         let mut writes: FxHashMap<u32, WritesBySession> = FxHashMap::default();
         for node in self.sessions.nodes.iter().copied() {
@@ -485,8 +493,8 @@ impl SessionChecker<'_, '_> {
         writes
     }
 
-    /// Records the writes that a read shows to its session. For a list, they begin where the session's
-    /// last read of it ended.
+    /// Records the writes that a read shows to its session. For a list, we start where the
+    /// session's last read of that list ended.
     fn observe(&self, read: VersionRead, observations: &mut Observations) {
         let key = self.key(read.reader, read.version);
         let object = self.txns.object_of(read.version);
@@ -505,8 +513,8 @@ impl SessionChecker<'_, '_> {
         }
     }
 
-    /// Checks whether a read missed one of the `writes` that the session `writer` made to its object,
-    /// although the reader's session has seen a later write of `writer` to another object.
+    /// Checks whether a read missed one of the `writes` that the session `writer` made to its
+    /// object, even though the reader's session saw a later write from `writer` to another object.
     fn find_missed(
         &self,
         read: VersionRead,
@@ -525,9 +533,9 @@ impl SessionChecker<'_, '_> {
         Some(old_read(read, missed, seen.read.version, seen.read.reader))
     }
 
-    /// Finds two elements that one session appended in one order, and that a list has in the opposite
-    /// order. An `index` is the place of a transaction in its session, and a `position` that of an element
-    /// in its list.
+    /// Finds two elements that one session appended in one order, and that a list has in the
+    /// opposite order. An `index` is a transaction's place in its session, and a `position` is an
+    /// element's place in its list.
     fn find_swapped_appends(&self) -> Option<Violation> {
         let txns = self.txns;
         for list in txns.objects.iter().filter(|object| object.is_list && !object.is_incompatible) {
@@ -539,8 +547,9 @@ impl SessionChecker<'_, '_> {
                     continue;
                 };
 
-                // `before` stands earlier in the list, so the session must not have appended it later.
-                // An append of unknown outcome is exempt, because it may take effect at any later time.
+                // `before` comes earlier in the list, so the session must not have appended it
+                // later. An append with an unknown outcome is exempt, because it may take effect at
+                // any later time.
                 let before = latest.get(&session).copied();
                 if let Some(before) = before
                     && before.index > index

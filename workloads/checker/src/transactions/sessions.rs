@@ -1,14 +1,17 @@
-//! The workload `sessions`: reads and writes of registers, of which each has a single writer.
+//! Checks the `sessions` workload, which reads and writes registers that each have a single writer.
 //!
 //! | guarantee | violated when a session |
 //! |---|---|
 //! | read your writes | reads something older than its own acknowledged write |
 //! | monotonic reads | reads something older than it has read before |
-//! | monotonic writes | sees a later write of a session, but not an earlier one |
+//! | monotonic writes | sees a session's later write, but not an earlier one |
 //!
-//! The checker of transactions finds the violations. With one writer the order of a register's values is
-//! known, so it finds all, and this module explains each by that order. No session may read a value that was
-//! never written, or not yet.
+//! For example, if c1 writes `a=1` and then `b=2`, and c2 reads `b=2` but then finds `a` absent,
+//! that violates monotonic writes.
+//!
+//! The transaction checker finds the violations. With a single writer, we know the order of each
+//! register's values, so it finds them all, and this module uses that order to explain them. We
+//! also check that no session reads a value that was never written, or not written yet.
 
 use std::borrow::Cow;
 
@@ -26,15 +29,15 @@ use crate::support::{explanation, unjudged};
 
 pub(crate) const NAME: &str = "sessions";
 
-/// A read that breaks several guarantees is reported under the first.
+/// A read that violates several guarantees is reported under the first.
 const GUARANTEES: [Guarantee; 3] =
     [Guarantee::ReadYourWrites, Guarantee::MonotonicReads, Guarantee::MonotonicWrites];
 
 /// Judges all three guarantees. The verdict is `unknown` if two clients wrote one key, a value was
 /// written twice, or a client had two operations open at once.
 ///
-/// A local read is compared only with earlier local reads, because the node that answers it need not have
-/// the session's own writes.
+/// We only compare a local read with earlier local reads, because the node that serves it may not
+/// have the session's own writes.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -43,7 +46,8 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
         .unwrap_or_else(|why| Judgement::unknown(NAME, why))
 }
 
-/// Cuts a run off where its audit rewrites keys, because those then have a second writer.
+/// Cuts off a run's history where the audit starts rewriting keys, because those keys then have a
+/// second writer.
 fn before_rewrites(history: &History) -> Cow<'_, History> {
     let mut audit = history.operations.iter().skip_while(|operation| !operation.is_final);
     match audit.find(|operation| !operation.op.is_read()) {
@@ -55,13 +59,14 @@ fn before_rewrites(history: &History) -> Cow<'_, History> {
     }
 }
 
-/// Judges a single guarantee, which local reads must keep too. It does not depend on real time.
+/// Judges a single guarantee, which local reads must satisfy too. This does not depend on real
+/// time.
 pub(crate) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<'_>) -> Judgement {
     let name = AnomalyKind::from(guarantee).name();
     judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
 }
 
-/// Judges the session guarantee `only`, or else all three. Fails with the reason why it cannot.
+/// Judges the session guarantee `only`, or else all three. If we can't, the error says why.
 fn judge(
     history: &History,
     only: Option<Guarantee>,
@@ -70,17 +75,18 @@ fn judge(
     expect_sequential(history)?;
     let writes = writes_by_value(history)?;
 
-    // If all three are judged, a read must not end before its write begins, and the local reads of a
-    // client form a session of their own, because their node need not have its writes. A guarantee that is
-    // judged by itself does not depend on real time, and local reads must keep it like any others.
+    // When we judge all three guarantees, a read must not end before its write begins, and a
+    // client's local reads form a separate session, because their node may not have the client's
+    // writes. When we judge a single guarantee, real time doesn't matter, and local reads must
+    // satisfy it like any others.
     let uses_real_time = only.is_none();
     let are_local_apart = only.is_none();
 
     let mut findings = Findings::new();
     find_unwritten(history, &writes, uses_real_time, &mut findings);
 
-    // The checker of transactions finds the reads that missed a write. Each read is reported only once,
-    // so `as_sessions` hides from it those that are reported already.
+    // The transaction checker finds the reads that missed a write. We only report each read once,
+    // so `as_sessions` hides the reads that we already reported.
     let mut reported: FxHashSet<OperationId> = findings.iter().map(|found| found.culprit).collect();
     let sessions = as_sessions(history, &reported, are_local_apart);
     let analysis = Analysis::parse(&sessions, budget)?;
@@ -104,7 +110,7 @@ fn judge(
     Ok(judgement.with_counts(&[("reads", reads), ("writes", writes)]))
 }
 
-/// Counts the answered reads and the acknowledged writes of all sessions.
+/// Counts the successful reads and the acknowledged writes across all sessions.
 fn count_reads_and_writes(history: &History) -> (u64, u64) {
     let answered = history
         .operations
@@ -115,8 +121,8 @@ fn count_reads_and_writes(history: &History) -> (u64, u64) {
     (reads, writes)
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly. `is_complete` says whether
-/// all reads were judged.
+/// Returns the verdict and summary to use if there is no anomaly. `is_complete` says whether all
+/// reads were judged.
 fn summarize(
     only: Option<Guarantee>,
     reads: u64,
@@ -143,9 +149,9 @@ fn is_in_session(operation: &Operation) -> bool {
     !(operation.is_final && operation.op.is_local())
 }
 
-/// Returns the history in the form that the checker of transactions expects, which ignores local reads. It
-/// turns them into ordinary ones, in a session of their own if `are_local_apart`. The reads `ignored` become
-/// local.
+/// Converts the history for the transaction checker, which ignores local reads. We turn local reads
+/// into ordinary reads, in a separate session if `are_local_apart` is set. The `ignored` reads
+/// become local.
 fn as_sessions(
     history: &History,
     ignored: &FxHashSet<OperationId>,
@@ -169,7 +175,8 @@ fn as_sessions(
     history.translated(history.header.kind.clone(), operations)
 }
 
-/// Reports the reads of values that were never written, and with `in_real_time` also of those written later.
+/// Reports reads whose values were never written. If `in_real_time` is set, also reports values
+/// that were only written later.
 fn find_unwritten(
     history: &History,
     writes: &FxHashMap<(&Key, Value), &Operation>,
@@ -216,7 +223,7 @@ fn expect_sequential(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the writes that did not fail, or the reason why the order of a key's values is not known.
+/// Returns the writes that did not fail, or the reason why we don't know some key's value order.
 fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operation>, String> {
     let mut writers: FxHashMap<&Key, ClientId> = FxHashMap::default();
     let mut writes = FxHashMap::default();
@@ -238,12 +245,12 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
     Ok(writes)
 }
 
-/// Builds the anomaly of a wrong read. The proof depends on what is wrong:
+/// Builds the anomaly for an incorrect read. The proof depends on what is wrong:
 ///
 /// - The value was never written: there is no proof.
-/// - It was written only later (`FutureRead`): `proof.write` is that write.
-/// - The read missed the write `proof.write`: it returned the write `proof.older` instead, or found the
-///   key absent if that is `None`.
+/// - The value was only written later (`FutureRead`): `proof.write` is that write.
+/// - The read missed the write `proof.write`: it returned the write `proof.older` instead, or found
+///   the key absent if that is `None`.
 fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Anomaly {
     let read = history.operation(candidate.culprit);
     let key = read.op.key();
@@ -268,7 +275,7 @@ fn explain(history: &History, candidate: &Candidate<Option<MissedWrite>>) -> Ano
             };
             vec![format!("{older}{}; then {saw}.", explanation::changed(write))]
         }
-        // Monotonic reads or writes: the read contradicts `proof.by`, an earlier operation of its
+        // Monotonic reads or writes: the read contradicts `proof.by`, an earlier operation in its
         // session, which had made or seen the write `proof.seen`.
         _ => {
             operations.extend([proof.by, proof.seen]);

@@ -1,4 +1,4 @@
-//! Checks a store that keeps concurrent writes of a key as siblings, in linear time.
+//! Checks a store that keeps concurrent writes to a key as siblings. This takes linear time.
 //!
 //! Every value is written once, and every write names the values that its client had read. So the
 //! history alone says which writes supersede which, without clocks:
@@ -7,8 +7,12 @@
 //! - [`check_lost`]: an acknowledged write remains on some replica, unless it was superseded.
 //! - [`check_superseded`]: a superseded write does not remain.
 //!
-//! A write of unknown outcome supersedes the values that it had seen only if it is accounted for
-//! itself: it remains at the end, or it was superseded in turn.
+//! For example, suppose 1 and 2 are written concurrently, and a client that had only read 1 then
+//! writes 3. The key must end as `{2 3}`. With `{3}`, 2 was lost, and with `{1 2 3}`, 1 was
+//! resurrected.
+//!
+//! A write with an unknown outcome only supersedes the values that it had seen if it is accounted
+//! for itself: it remains at the end, or it was superseded in turn.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +40,7 @@ struct Write<'h> {
     seen: &'h Siblings,
 }
 
-/// Returns the writes of each key in order of invocation, or the reason why the history cannot be
-/// judged.
+/// Returns each key's writes in invocation order, or the reason why the history cannot be judged.
 fn writes_by_key(history: &History) -> Result<BTreeMap<&Key, Vec<Write<'_>>>, String> {
     let mut writes: BTreeMap<&Key, Vec<Write<'_>>> = BTreeMap::new();
     let mut written = FxHashSet::default();
@@ -64,8 +67,8 @@ fn values(read: &Operation) -> impl Iterator<Item = Value> {
     siblings.into_iter().flatten().copied()
 }
 
-/// Checks that reads return only values of writes that had begun and did not fail. A read can return
-/// several values, *siblings*, because the store keeps all concurrent writes of a key.
+/// Checks that reads only return values from writes that had begun and did not fail. A read can
+/// return several values (*siblings*), because the store keeps all concurrent writes to a key.
 pub fn check_reads(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -113,7 +116,7 @@ struct WrongValue<'h> {
     write: Option<&'h Operation>,
 }
 
-/// Returns the anomaly, if any, of a read that returned the value of `write`.
+/// Returns the anomaly, if any, for a read that returned the value from `write`.
 fn classify_read(read: &Operation, write: Option<&Operation>) -> Option<AnomalyKind> {
     match write {
         None => Some(AnomalyKind::Phantom),
@@ -139,7 +142,7 @@ fn explain_read(history: &History, candidate: &Candidate<WrongValue<'_>>) -> Ano
     candidate.anomaly(key, write.map(|write| write.id), vec![sentence])
 }
 
-/// Counts what became of the writes of one key, given the values that remain on its replicas.
+/// Counts what happened to one key's writes, given the values that remain on its replicas.
 fn classify_writes(
     writes: &[Write<'_>],
     remaining: &FxHashSet<Value>,
@@ -148,7 +151,7 @@ fn classify_writes(
 ) {
     let mut superseded: FxHashSet<Value> = FxHashSet::default();
 
-    // A write begins after those that it had seen, so one pass backwards is enough.
+    // A write begins after the writes that it had seen, so one backward pass is enough.
     for Write { operation, value, seen } in writes.iter().rev() {
         let remains = remaining.contains(value);
         let is_superseded = superseded.contains(value);
@@ -179,13 +182,13 @@ pub fn check_lost(history: &History) -> Judgement {
     };
 
     let finals = FinalReads::for_durability(history);
-    // Concurrent writes are all kept as siblings, so the number that conflicts discarded stays zero.
+    // Concurrent writes are all kept as siblings, so the discarded count stays at zero.
     let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
     for (key, writes) in writes {
         let operations = writes.iter().map(|write| write.operation);
         let acknowledged: Vec<_> = operations.filter(|write| write.reply().is_some()).collect();
-        // `admit` counts the writes, and returns the final reads of the replicas if they can judge them.
+        // `admit` counts the writes, and returns the replicas' final reads if those can judge them.
         let final_reads = tally.admit(&acknowledged, finals.reads_of(key.as_str()));
         if let Some(replicas) = final_reads {
             let remaining = replicas.iter().flat_map(|read| values(read)).collect();
@@ -206,8 +209,9 @@ pub fn check_lost(history: &History) -> Judgement {
     })
 }
 
-/// Finds values that all replicas hold at the end, although a write superseded them: its client had
-/// read them before. If only some replicas hold one, the checker `agreement` reports a divergence.
+/// Finds values that all replicas hold at the end, even though a write superseded them (its client
+/// had read them first). If only some replicas hold a value, the `agreement` checker reports a
+/// divergence.
 pub fn check_superseded(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(SUPERSEDED, history) {
         return unknown;
@@ -248,10 +252,11 @@ struct Resurrection {
     final_read: OperationId,
 }
 
-/// The results of [`check_superseded`] for the keys so far.
+/// What [`check_superseded`] has found for the keys so far.
 struct SupersededChecker {
     findings: Findings<Resurrection>,
-    /// For a write of unknown outcome that does not remain, the write that proves that it took effect.
+    /// For each write with an unknown outcome that does not remain, the write that proves that it
+    /// took effect.
     witnesses: FxHashMap<OperationId, OperationId>,
     /// The number of writes that took effect and had seen a value.
     overwrites: u64,
@@ -266,7 +271,7 @@ impl SupersededChecker {
         }
     }
 
-    /// Checks the writes of one key against the final reads of its replicas.
+    /// Checks one key's writes against its replicas' final reads.
     fn check_key(&mut self, writes: &[Write<'_>], replicas: &[&Operation]) {
         let remaining = on_all_replicas(writes, replicas);
         for Write { operation: later, seen, .. } in self.find_effective(writes, &remaining) {
@@ -279,8 +284,8 @@ impl SupersededChecker {
         }
     }
 
-    /// Returns the writes that certainly took effect, in order of invocation. A write of unknown
-    /// outcome did if it remains, or if one that took effect had seen it.
+    /// Returns the writes that certainly took effect, in invocation order. A write with an unknown
+    /// outcome took effect if it remains, or if another write that took effect had seen it.
     fn find_effective<'h>(
         &mut self,
         writes: &[Write<'h>],

@@ -1,4 +1,5 @@
-//! Checks that no two increments of a key returned the same ID. Gaps and any order are allowed.
+//! Checks that no two increments on a key returned the same ID. IDs may have gaps, and come in any
+//! order.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{Key, Reply, Value};
@@ -10,7 +11,7 @@ use crate::support::{explanation, unjudged};
 
 pub(crate) const NAME: &str = "unique-ids";
 
-/// Checks that no two increments of a key returned the same ID. The verdict is `unknown` if no
+/// Checks that no two increments on a key returned the same ID. The verdict is `unknown` if no
 /// increment was acknowledged.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
@@ -43,7 +44,7 @@ pub fn check(history: &History) -> Judgement {
 #[derive(Clone, Copy)]
 struct DuplicateId {
     id: Value,
-    /// The earlier increment that returned it.
+    /// The earlier increment that returned the ID.
     before: OperationId,
 }
 

@@ -1,4 +1,4 @@
-//! Reads and rewrites case files, and judges the history of a case.
+//! Reads and rewrites case files, and judges a case's history.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -105,7 +105,7 @@ impl Case {
         self.values(key).next()
     }
 
-    /// Returns the contents of the history file that the case stands for.
+    /// Returns the history file that the case describes, as text.
     pub(crate) fn file(&self) -> String {
         match self.value("workload") {
             Some(workload) => notation::file(&notation::history(workload, &self.history)),

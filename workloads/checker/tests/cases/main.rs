@@ -16,15 +16,15 @@
 //! | key | meaning |
 //! |---|---|
 //! | `expect` | the verdict: `pass`, `fail`, `undecided`, or `refused` for an unreadable file |
-//! | `checker` | `expect` is the verdict of this checker alone |
+//! | `checker` | `expect` is this checker's verdict alone |
 //! | `keeps`, `breaks` | consistency levels at which the history must pass, or fail |
 //! | `at: LEVELS => RESULT` | the verdict at these levels, followed by all kinds of anomaly found; may repeat |
 //! | `says`, `never` | a string that the output must contain, or must not; may repeat |
-//! | `flags` | options of `splitbrain check` |
-//! | `workload` | the history is of this workload and is written as in [`notation::history`] |
+//! | `flags` | options for `splitbrain check` |
+//! | `workload` | the history comes from this workload, and is written as in [`notation::history`] |
 //! | `show: counts` | the output includes the checkers' counts |
 //!
-//! Without `workload` the history is a file in any supported format, in which the lines of
+//! Without `workload`, the history is a file in any supported format, where lines in the style of
 //! [`notation::jepsen_events`] stand for EDN events.
 //!
 //! The section `--- output` is optional. `SPLITBRAIN_UPDATE_CASES=1` fills it in; that never changes

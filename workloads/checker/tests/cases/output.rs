@@ -1,4 +1,4 @@
-//! Renders the result of a case, and has the brute-force checker confirm its anomalies.
+//! Renders a case's result, and has the brute-force checker confirm its anomalies.
 
 use std::fmt::Write as _;
 
@@ -77,7 +77,7 @@ fn write_judgement(out: &mut String, case: &Case, history: &History, judgement: 
     }
 }
 
-/// Asks the brute-force checker whether the minimal history of an anomaly is legal after all.
+/// Asks the brute-force checker whether an anomaly's minimal history is legal after all.
 fn is_possible(
     history: &History,
     judgement: &Judgement,

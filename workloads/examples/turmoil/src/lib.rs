@@ -1,7 +1,9 @@
-//! A register with a primary and a backup. Clients write at the primary, and read at the backup.
+//! A register with a primary and a backup. Clients write to the primary, and read from the backup.
 //!
 //! The primary handles one write at a time, and acknowledges it once the backup has it. With
-//! [`Acknowledge::AtOnce`] it does not wait, so a read can miss an acknowledged write.
+//! [`Acknowledge::AtOnce`] it doesn't wait, so a read can miss an acknowledged write. For example,
+//! a client writes 101 and gets the acknowledgement, but its next read reaches the backup before
+//! the write does, and returns the old value.
 
 use std::io;
 
@@ -13,7 +15,7 @@ mod tests;
 
 const PORT: u16 = 7000;
 
-/// The request for a read. Every other number is a write of that number.
+/// The request that means "read". Any other number means "write this number".
 const READ: i64 = 0;
 
 /// When the primary acknowledges a write.
@@ -32,7 +34,7 @@ pub async fn primary(acknowledge: Acknowledge) -> turmoil::Result {
         let (mut client, _) = listener.accept().await?;
         let Ok(value) = client.read_i64().await else { continue };
 
-        // A client that has given up cannot be answered, which is no error of the server.
+        // Responding fails if the client gave up. That isn't a server error, so we ignore it.
         if acknowledge == Acknowledge::AtOnce {
             client.write_i64(value).await.ok();
             call("backup", value).await?;

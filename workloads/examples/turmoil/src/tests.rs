@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::{Acknowledge, backup, primary, read, write};
 
-/// Short enough that some calls end without an answer.
+/// Short enough that some calls time out.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
 async fn client(id: u32, recorder: Recorder<Request, Response>) -> turmoil::Result {

@@ -1,8 +1,9 @@
-//! String values. Splitbrain's workloads write integers, but imported histories also hold values
-//! such as `"a"`.
+//! String values. Splitbrain's workloads write integers, but imported histories can also hold
+//! values such as `"a"`.
 //!
-//! Checkers only compare values, so each string is interned as an integer from a reserved range.
-//! The table is global so that a [`Value`] can stay `Copy` and display itself.
+//! Checkers only compare values, so we intern each string as an integer from a reserved range. For
+//! example, the first string that we see becomes `i64::MIN`, and the second `i64::MIN + 1`. The
+//! table is global so that a [`Value`] can stay `Copy` and display itself.
 
 use std::sync::{LazyLock, RwLock};
 

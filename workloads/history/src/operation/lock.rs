@@ -1,4 +1,4 @@
-//! Fencing tokens, and the names of lock holders.
+//! Fencing tokens and lock holder names.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ClientId;
 
-/// A fencing token. Each grant of a lock gets a greater token than all earlier grants, so that the
+/// A fencing token. Each time a lock is granted, it gets a higher token than before, so that the
 /// protected resource can reject a former holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]

@@ -1,8 +1,9 @@
 //! The operations that workloads, targets and checkers share.
 //!
 //! A workload generates [`Op`]s, a target executes each and returns an [`Outcome`], and a checker
-//! reads both. Nothing else passes between them, so any workload runs on any target with the right
-//! [`Capability`]s.
+//! reads both. For example, a write of 7 to `r3` may become an etcd put, which yields
+//! `Ok(Written)`, or `Info("timeout")` if etcd doesn't respond. Nothing else passes between the
+//! three, so any workload runs on any target with the right [`Capability`]s.
 
 mod intern;
 pub mod lock;
@@ -61,7 +62,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// A node of the target, numbered from 1 and written `n1`.
+/// A node in the target's cluster, numbered from 1 and written `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
 #[serde(try_from = "String", into = "String")]
@@ -113,7 +114,7 @@ impl From<NodeId> for String {
 pub struct ClientId(pub u32);
 
 impl ClientId {
-    /// The pseudo-client that writes the initial values of an imported history.
+    /// The pseudo-client that writes an imported history's initial values.
     pub const INITIAL: ClientId = ClientId(u32::MAX);
 }
 
@@ -171,14 +172,14 @@ pub enum Op {
     Increment { key: Key, by: i64 },
     /// Adds to a key's number without returning the sum. [`Op::Read`] returns the total.
     Add { key: Key, by: i64 },
-    /// Reads all concurrent values of a key.
+    /// Reads a key's concurrent values.
     ReadSiblings {
         key: Key,
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Writes a value that replaces those of an earlier read, `seen`, and keeps all others as its
-    /// siblings. The store gets only the context of `seen`.
+    /// Writes a value that replaces the values from an earlier read, `seen`, and keeps all others
+    /// as its siblings. The store only gets `seen`'s context.
     WriteSiblings { key: Key, value: Value, seen: Box<Siblings> },
     /// Atomically appends to a key's list. An absent key is an empty list.
     Append { key: Key, value: Value },
@@ -190,10 +191,9 @@ pub enum Op {
     },
     /// Appends to a queue, provided that exactly `at` elements were enqueued before.
     Enqueue { queue: Key, value: Value, at: u32 },
-    /// Removes the first element of a queue, provided that exactly `at` elements were dequeued
-    /// before.
+    /// Removes a queue's first element, provided that exactly `at` elements were dequeued before.
     Dequeue { queue: Key, at: u32 },
-    /// Reads all elements of a queue without removing them.
+    /// Reads a queue's elements without removing them.
     ReadQueue {
         queue: Key,
         #[serde(default, skip_serializing_if = "is_linearizable")]
@@ -214,13 +214,13 @@ pub enum Op {
         #[serde(default, skip_serializing_if = "is_linearizable")]
         consistency: Consistency,
     },
-    /// Returns the changes of all keys with a prefix, from the revision `from` on. It may return any
-    /// number of the first ones, and stays open for at most `wait_ms` milliseconds.
+    /// Returns the changes to keys with a prefix, starting at revision `from`. It may stop after
+    /// any number of changes, and stays open for at most `wait_ms` milliseconds.
     Watch { prefix: Key, from: u64, wait_ms: u32 },
     /// Appends a message to a log.
     Send { log: Key, value: Value },
-    /// Returns any number of the first messages of a log from the offset `from` on. A final poll returns
-    /// none only if there are none.
+    /// Returns a log's messages, starting at offset `from`. It may stop after any number of
+    /// messages, but a final poll only comes back empty if there are none.
     Poll { log: Key, from: u64 },
     /// Executes several steps atomically.
     Transaction(Box<Transaction>),
@@ -229,7 +229,7 @@ pub enum Op {
     Once { request: RequestKey, op: Box<Op> },
 }
 
-/// An idempotency key: unique to one request of a run, and shared by its retries.
+/// An idempotency key. It's unique to one request in a run, and shared by that request's retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestKey(pub u64);
@@ -250,8 +250,8 @@ impl Op {
         Op::Transaction(Box::new(Transaction { then: steps, ..Transaction::default() }))
     }
 
-    /// Returns the operation's kind, for statistics. [`Op::Once`] only adds an idempotency key to another
-    /// operation, and has the kind of that one.
+    /// Returns the operation's kind, for statistics. [`Op::Once`] only adds an idempotency key, so
+    /// it has the wrapped operation's kind.
     pub fn kind(&self) -> OpKind {
         match self {
             Op::Read { .. } => OpKind::Read,
@@ -283,11 +283,11 @@ impl Op {
         }
     }
 
-    /// Returns the key; for [`Op::List`] the prefix, and for a transaction the key of its first
-    /// step.
+    /// Returns the key. For [`Op::List`] that's the prefix, and for a transaction, its first step's
+    /// key.
     #[inline]
     pub fn key(&self) -> &Key {
-        /// The key of a transaction without steps.
+        /// The key for a transaction without steps.
         static NOTHING: LazyLock<Key> = LazyLock::new(|| Key::new(""));
         match self {
             Op::Read { key, .. }
@@ -330,8 +330,8 @@ impl Op {
         }
     }
 
-    /// Returns the keys that the operation tried to change. Those of a refused write are among them,
-    /// because a store can be wrong about a refusal.
+    /// Returns the keys that the operation tried to change. This includes a rejected write's keys,
+    /// because a buggy store may apply a write that it claims to reject.
     pub fn written_keys(&self, outcome: &Outcome) -> Vec<&Key> {
         if self.is_read() || outcome.is_unmet_condition() { Vec::new() } else { self.keys() }
     }
@@ -347,7 +347,7 @@ impl Op {
         }
     }
 
-    /// Returns whether the store has confirmed that the operation changed its data.
+    /// Returns whether the store confirmed that the operation changed its data.
     pub fn is_acknowledged_write(&self, outcome: &Outcome) -> bool {
         matches!(outcome, Outcome::Ok(_)) && !self.is_read() && !outcome.is_unmet_condition()
     }
@@ -474,8 +474,8 @@ impl fmt::Display for Op {
 }
 
 named_enum! {
-    /// The kinds of [`Op`], in the order in which reports list them. A read-only transaction is a kind
-    /// of its own.
+    /// The kinds of [`Op`], in the order in which reports list them. Read-only transactions have
+    /// their own kind.
     #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
     #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case")]
@@ -512,79 +512,77 @@ named_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reply {
-    /// Answers [`Op::Read`] and [`Op::ReadGuarded`]. `None` means absent.
+    /// The reply to [`Op::Read`] and [`Op::ReadGuarded`]. `None` means absent.
     Read(Option<Value>),
-    /// Answers [`Op::Write`], [`Op::Add`], [`Op::WriteSiblings`], and an accepted
+    /// The reply to [`Op::Write`], [`Op::Add`], [`Op::WriteSiblings`], and an accepted
     /// [`Op::WriteGuarded`].
     Written,
-    /// Answers [`Op::CompareAndSet`].
+    /// The reply to [`Op::CompareAndSet`].
     Compared {
         /// Whether the comparison succeeded, so that the key was written.
         swapped: bool,
         /// The key's previous value; `None` means absent.
         observed: Option<Value>,
     },
-    /// Answers [`Op::Delete`].
+    /// The reply to [`Op::Delete`].
     Deleted,
-    /// Answers [`Op::List`] with the values in key order, and [`Op::ReadList`] and
-    /// [`Op::ReadQueue`] with the elements from first to last. Keys are omitted because workloads
-    /// that list derive each key from its value.
+    /// The reply to [`Op::List`], with the values in key order, and to [`Op::ReadList`] and
+    /// [`Op::ReadQueue`], with the elements from first to last. We omit the keys, because workloads
+    /// that use `List` derive each key from its value.
     Listed(Vec<Value>),
-    /// Answers [`Op::Increment`] with the new sum.
+    /// The reply to [`Op::Increment`], with the new sum.
     Incremented(Value),
-    /// Answers [`Op::ReadSiblings`].
+    /// The reply to [`Op::ReadSiblings`].
     Siblings(Box<Siblings>),
-    /// Answers [`Op::Append`].
+    /// The reply to [`Op::Append`].
     Appended,
-    /// Answers [`Op::Enqueue`].
+    /// The reply to [`Op::Enqueue`].
     Enqueued,
-    /// Answers [`Op::Dequeue`]. `None` means that the queue was empty.
+    /// The reply to [`Op::Dequeue`]. `None` means that the queue was empty.
     Dequeued(Option<Value>),
-    /// Answers an [`Op::Enqueue`] or [`Op::Dequeue`] whose position was outdated. Nothing was
-    /// changed.
+    /// An [`Op::Enqueue`] or [`Op::Dequeue`] had an outdated position, and changed nothing.
     Missed {
         /// The current position, for the next attempt.
         next: u32,
     },
-    /// Answers a successful [`Op::Acquire`].
+    /// The reply to a successful [`Op::Acquire`].
     Granted {
-        /// The fencing token of the grant.
+        /// The grant's fencing token.
         token: Token,
     },
-    /// Answers an [`Op::Acquire`] of a lock that another client holds.
+    /// The reply to [`Op::Acquire`] when another client holds the lock.
     Denied {
         /// The current holder.
         holder: ClientId,
         /// The current holder's token.
         token: Token,
     },
-    /// Answers [`Op::Renew`] and [`Op::Release`]: whether the lock was still held under the token.
-    /// If not, nothing was changed.
+    /// The reply to [`Op::Renew`] and [`Op::Release`]: whether the lock was still held under the
+    /// token. If not, nothing changed.
     WasHeld(bool),
-    /// Answers an [`Op::WriteGuarded`] that was rejected because the resource had seen a greater
-    /// token.
+    /// An [`Op::WriteGuarded`] was rejected, because the resource had seen a higher token.
     StaleToken,
-    /// Answers [`Op::Watch`].
+    /// The reply to [`Op::Watch`].
     Watched(Box<stream::Watched>),
-    /// Answers [`Op::Send`].
+    /// The reply to [`Op::Send`].
     Sent {
-        /// The offset of the message.
+        /// The message's offset.
         offset: u64,
     },
-    /// Answers [`Op::Poll`] with the messages in order of delivery.
+    /// The reply to [`Op::Poll`], with the messages in delivery order.
     Polled(Vec<stream::Message>),
-    /// Answers [`Op::Transaction`].
+    /// The reply to [`Op::Transaction`].
     Transacted {
         /// Whether all conditions held, so that `then` was executed.
         succeeded: bool,
-        /// One reply for each step of the executed branch.
+        /// One reply for each step in the branch that ran.
         results: Vec<StepReply>,
     },
 }
 
 impl Reply {
-    /// Returns whether two replies to `read` show the same data. Nodes that agree may differ in the
-    /// contexts of siblings, and in the order in which they list a set.
+    /// Returns whether two replies to `read` show the same data. We ignore sibling contexts and the
+    /// order of set elements, since these may differ between nodes that agree.
     pub fn has_same_data(&self, other: &Reply, read: &Op) -> bool {
         match (self, other) {
             (Reply::Siblings(left), Reply::Siblings(right)) => left.values == right.values,
@@ -602,7 +600,7 @@ fn sorted(elements: &[Value]) -> Vec<Value> {
     elements
 }
 
-/// The outcome of an operation from its client's point of view, as in Jepsen.
+/// An operation's outcome from its client's point of view, as in Jepsen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
@@ -614,7 +612,7 @@ pub enum Outcome {
     Info(Reason),
 }
 
-/// The defect of a response that reported success but is not a valid [`Reply`].
+/// What's wrong with a response that reported success but isn't a valid [`Reply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidAnswer {
     /// The response contains a value that is not an integer. Clients write only integers.
@@ -633,13 +631,12 @@ impl InvalidAnswer {
 }
 
 impl Outcome {
-    /// Returns the outcome of an operation with an invalid response; see
-    /// [`Reason::invalid_answer`].
+    /// Returns the outcome for an invalid response; see [`Reason::invalid_answer`].
     pub fn invalid(kind: InvalidAnswer, text: &str) -> Outcome {
         Outcome::Info(Reason::invalid_answer(kind, text))
     }
 
-    /// Returns the arguments of [`Outcome::invalid`], if it made this outcome.
+    /// The inverse of [`Outcome::invalid`]. Returns `None` for all other outcomes.
     #[inline]
     pub fn as_invalid(&self) -> Option<(InvalidAnswer, &str)> {
         match self {
@@ -667,7 +664,7 @@ impl Outcome {
         }
     }
 
-    /// Returns whether the node answered that it is not a replica of the key.
+    /// Returns whether the node responded that it doesn't replicate the key.
     pub fn is_no_replica(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NO_REPLICA)
     }
@@ -678,58 +675,58 @@ impl Outcome {
             && !self.is_not_offered()
     }
 
-    /// Returns whether the operation was not sent because the description has no request for it.
+    /// Returns whether the operation wasn't sent because the target defines no request for it.
     pub fn is_not_offered(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NOT_OFFERED)
     }
 }
 
-/// The cause of a failed or indeterminate operation: a short kebab-case code such as `timeout` or
-/// `no-leader`. A cause has the same code in every run, so that reports can count them.
+/// Why an operation failed or is indeterminate: a short kebab-case code such as `timeout` or
+/// `no-leader`. Codes are the same in every run, so that reports can count them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Reason(pub Arc<str>);
 
 impl Reason {
     /// A compare-and-set did not match, and the store did not return the current value. Unlike
-    /// other failures, this tells something about the key's value.
+    /// other failures, this tells us something about the key's value.
     pub const MISMATCH: &str = "mismatch";
 
     /// A delete went to a node that does not have the key, although another node may have it.
     pub const ABSENT: &str = "absent";
 
-    /// A local read went to a node that is not a replica of the key. This is an answer: the node is
-    /// not asked again, and not compared for that key.
+    /// A local read went to a node that doesn't replicate the key. This counts as a response: we
+    /// don't ask the node again, and leave it out when we compare replicas for that key.
     pub const NO_REPLICA: &str = "no-replica";
 
-    /// No byte of the request reached a node.
+    /// The request never reached a node, not even in part.
     pub const NOT_SENT: &str = "not-sent";
 
-    /// The description has no request for this form of the operation.
+    /// The target defines no request for this form of operation.
     pub const NOT_OFFERED: &str = "not-offered";
 
-    /// Returns whether a client gives this reason when no answer of the node has arrived.
+    /// Returns whether this reason means that the client never got a response from the node.
     pub fn is_of_no_answer(&self) -> bool {
         matches!(&*self.0, "timeout" | "connection-lost" | "driver-silent" | "driver-broken")
     }
 
-    /// Returns the reason for a response that reported success but cannot be interpreted: the name
-    /// of `kind`, a colon, and the first 200 characters of the response.
+    /// Returns the reason for a response that reported success but can't be interpreted: `kind`'s
+    /// name, a colon, and the response's first 200 characters.
     ///
-    /// The outcome is [`Outcome::Info`], because the effect of the operation is unknown. The checker
-    /// `answers` reports the answer itself as an anomaly.
+    /// The outcome is [`Outcome::Info`], because we don't know the operation's effect. The
+    /// `answers` checker reports the response itself as an anomaly.
     pub fn invalid_answer(kind: InvalidAnswer, text: &str) -> Self {
         Self::new(format!("{}: {text:.200}", kind.name()))
     }
 
-    /// Returns the arguments of [`Reason::invalid_answer`], if it made this reason.
+    /// The inverse of [`Reason::invalid_answer`]. Returns `None` for all other reasons.
     pub fn as_invalid_answer(&self) -> Option<(InvalidAnswer, &str)> {
         let (name, text) = self.0.split_once(": ")?;
         let mut kinds = [InvalidAnswer::Value, InvalidAnswer::Form].into_iter();
         Some((kinds.find(|kind| kind.name() == name)?, text))
     }
 
-    /// Returns the reason without the text of an invalid response, for counting.
+    /// Returns the reason without any quoted response text, so that reasons can be counted.
     pub fn word(&self) -> Reason {
         self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.name()))
     }
@@ -747,7 +744,7 @@ impl fmt::Display for Reason {
 }
 
 named_enum! {
-    /// An optional feature of a target that a workload may need.
+    /// An optional target feature that a workload may need.
     #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
     #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case")]

@@ -4,23 +4,26 @@
 //!
 //! ```text
 //! q/0000000004, q/0000000005   the elements, by position
-//! q.head = 4                   the position of the first element; absent means 0
-//! q.tail = 6                   the position of the next element; absent means 0
+//! q.head = 4                   the first element's position; absent means 0
+//! q.tail = 6                   the next enqueue's position; absent means 0
 //! ```
 //!
 //! Like a compare-and-set, each operation states the position that it expects. An enqueue succeeds
-//! if the tail is there, a dequeue if that position holds an element. Positions are never reused
-//! and are emptied in order, so an occupied position that is not beyond the head is the head. An
-//! operation with an outdated position changes nothing and returns the current one; clients never
-//! retry by themselves.
+//! if the tail is at that position, and a dequeue if that position holds an element. Positions are
+//! never reused and are emptied in order, so an occupied position that isn't beyond the head must
+//! be the head.
+//!
+//! An operation with an outdated position changes nothing and returns the current position; clients
+//! never retry on their own. In the queue above, an enqueue at 6 succeeds, while a dequeue at 3
+//! finds nothing and learns that the head is now 4.
 
 use super::{Condition, Key, Op, Reply, Step, StepReply, Transaction, Value};
 
 /// Translates a queue operation to a transaction or list. Returns `None` for any other operation.
 ///
-/// A queue has one key for the element at each position, and the keys `head` and `tail` with the positions
-/// of the next dequeue and enqueue. `at` is the position that the client expects. If that is outdated, the
-/// transaction changes nothing and reads the current one.
+/// A queue has one key per element, plus the keys `head` and `tail`, which hold the next dequeue
+/// and enqueue positions. `at` is the position that the client expects. If it's outdated, the
+/// transaction changes nothing and reads the current position instead.
 pub fn encoded(op: &Op) -> Option<Op> {
     Some(match op {
         // The condition is that the tail is at the position `at`. An absent tail means 0.
@@ -85,7 +88,7 @@ fn tail(queue: &Key) -> Key {
     Key::new(format!("{queue}.tail"))
 }
 
-/// Zero-padded, so that keys sort by position.
+/// Returns an element's key. It's zero-padded, so that keys sort by position.
 fn element(queue: &Key, at: u32) -> Key {
     Key::new(format!("{queue}/{at:010}"))
 }

@@ -1,5 +1,5 @@
-//! The state of a key in a store that keeps concurrent writes as siblings, as Dynamo does (DeCandia
-//! et al., SOSP 2007, section 4.4).
+//! A key's state in a store that keeps concurrent writes as siblings, as Dynamo does (DeCandia et
+//! al., SOSP 2007, section 4.4).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Value;
 
-/// The result of a read of siblings. The default is what a client knows before any read.
+/// The result of reading a key's siblings. The default is what a client knows before any read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Siblings {
@@ -20,7 +20,7 @@ pub struct Siblings {
     pub context: String,
 }
 
-/// Formats the values, or the first of many: `{1 2}`, `{1 2 3 4 5 6 ..}`.
+/// Formats the values, showing only the first few if there are many: `{1 2}`, `{1 2 3 4 5 6 ..}`.
 impl fmt::Display for Siblings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const SHOWN_MAX: usize = 6;

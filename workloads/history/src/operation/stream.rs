@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Key, Op, Reply, Value};
 
-/// One change of a key, as a watch reports it.
+/// A change to a key, as a watch reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Event {
-    /// The position of the change. Every change has its own, and later changes have greater ones.
+    /// The change's position. Revisions are unique, and increase with every change.
     pub revision: u64,
     /// The key that changed.
     pub key: Key,
@@ -18,19 +18,19 @@ pub struct Event {
     pub value: Option<Value>,
 }
 
-/// The result of an [`Op::Watch`].
+/// What an [`Op::Watch`] returns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Watched {
-    /// The events in order of delivery.
+    /// The events in delivery order.
     pub events: Vec<Event>,
-    /// Set if the store ended the watch because it no longer has the next changes: the oldest revision
-    /// from which it can still be watched.
+    /// If the store ended the watch because it already compacted away the next changes, this is the
+    /// oldest revision that can still be watched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted: Option<u64>,
 }
 
-/// One message of a log, as a poll returns it.
+/// A log message, as a poll returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Message {
@@ -41,7 +41,7 @@ pub struct Message {
 }
 
 impl Op {
-    /// Returns the time for which the store may keep the operation open, in addition to its timeout.
+    /// Returns how long the store may keep the operation open, in addition to its timeout.
     pub fn wait(&self) -> Duration {
         match self {
             Op::Watch { wait_ms, .. } => Duration::from_millis(u64::from(*wait_ms)),

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::Op;
 use super::{Key, Reply, Value};
 
-/// An atomic if-then-else. The steps of the chosen branch run in order, and each sees the effects
-/// of the earlier ones.
+/// An atomic if-then-else. The chosen branch's steps run in order, and each sees the earlier steps'
+/// effects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
@@ -27,21 +27,21 @@ pub struct Transaction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition(pub Key, pub Option<Value>);
 
-/// One step of a transaction: `{"append":["x",5]}`.
+/// A transaction step: `{"append":["x",5]}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Step {
-    /// As [`Op::Read`].
+    /// Like [`Op::Read`].
     Read(Key),
-    /// As [`Op::ReadList`].
+    /// Like [`Op::ReadList`].
     ReadList(Key),
-    /// As [`Op::Write`].
+    /// Like [`Op::Write`].
     Write(Key, Value),
-    /// As [`Op::Delete`].
+    /// Like [`Op::Delete`].
     Delete(Key),
-    /// As [`Op::Increment`].
+    /// Like [`Op::Increment`].
     Increment(Key, i64),
-    /// As [`Op::Append`].
+    /// Like [`Op::Append`].
     Append(Key, Value),
 }
 
@@ -49,13 +49,14 @@ pub enum Step {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepReply {
-    /// Answers a write, a delete, an append, or an increment whose sum the store did not return.
+    /// The reply to a write, a delete, an append, or an increment whose sum the store didn't
+    /// return.
     Done,
-    /// Answers [`Step::Read`].
+    /// The reply to [`Step::Read`].
     Read(Option<Value>),
-    /// Answers [`Step::ReadList`].
+    /// The reply to [`Step::ReadList`].
     Listed(Vec<Value>),
-    /// Answers [`Step::Increment`] with the new sum.
+    /// The reply to [`Step::Increment`], with the new sum.
     Incremented(Value),
 }
 
@@ -111,8 +112,8 @@ impl Transaction {
         if succeeded { &self.then } else { &self.otherwise }
     }
 
-    /// Returns the steps of the branch that `reply` names. Without a reply, either branch may have run, so
-    /// it returns the steps of both.
+    /// Returns the steps that may have run. `reply` says which branch ran; without a reply, we
+    /// return both branches' steps.
     pub fn possible_steps(&self, reply: Option<&Reply>) -> impl Iterator<Item = &Step> {
         let branches: [&[Step]; 2] = match reply {
             Some(Reply::Transacted { succeeded, .. }) => [self.side(*succeeded), &[]],

@@ -1,5 +1,5 @@
-//! The number of cases in randomized tests: a tenth by default, all with `SPLITBRAIN_LONG_TESTS=1`,
-//! and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
+//! Controls how many cases randomized tests try: a tenth by default, all with
+//! `SPLITBRAIN_LONG_TESTS=1`, and N times as many with `SPLITBRAIN_LONG_TESTS=N`.
 
 fn multiplier() -> Option<usize> {
     let times = std::env::var("SPLITBRAIN_LONG_TESTS").ok()?;
@@ -11,7 +11,7 @@ pub fn are_wanted() -> bool {
     multiplier().is_some()
 }
 
-/// Returns how many cases to try in a test whose full number is `long`.
+/// Returns how many cases to try, for a test that has `long` cases in full.
 pub fn cases(long: usize) -> usize {
     multiplier().map_or(long.div_ceil(10), |times| times * long)
 }

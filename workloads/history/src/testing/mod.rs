@@ -1,4 +1,6 @@
-//! Hand-written and random histories, for the tests of all crates.
+//! Hand-written and random histories, shared by all crates' tests. For example,
+//! `history("register", "c1 n1 10-20 write r1=5")` builds a history in which client 1 writes 5 to
+//! `r1` on n1, from 10 ms to 20 ms.
 
 pub mod long_tests;
 pub mod notation;
@@ -19,7 +21,7 @@ pub fn header(workload: &str) -> Header {
     Header::new(workload, 3)
 }
 
-/// Returns the stamp of an event in a history whose events are a millisecond apart.
+/// Returns an event's timestamp, in a history whose events are a millisecond apart.
 pub fn stamp(seq: u64) -> Timestamp {
     Timestamp { seq, at: Micros(seq * 1000) }
 }
@@ -42,7 +44,7 @@ pub fn invoked(client: u32, op: Op, invoked: Timestamp) -> Operation {
     }
 }
 
-/// Returns a cached key, because allocating one takes longer than judging a small history.
+/// Returns a cached key, because allocating one takes longer than checking a small history.
 pub fn key(name: &'static str) -> Key {
     thread_local! {
         static CACHE: RefCell<Vec<(&'static str, Key)>> = const { RefCell::new(Vec::new()) };
@@ -70,8 +72,8 @@ pub fn compare_verdict(
     }
 }
 
-/// Runs `case`, which returns whether its random history is illegal, many times. Asserts that both
-/// results are common.
+/// Runs `case` many times, and asserts that legal and illegal histories are both common. `case`
+/// returns whether its random history is illegal.
 pub fn try_all(name: &str, mut case: impl FnMut(&mut Stream) -> bool) {
     let mut stream = Seed(11).stream(name);
     let cases = long_tests::cases(20_000);

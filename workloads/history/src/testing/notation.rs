@@ -7,12 +7,12 @@ use crate::operation::{
 };
 use crate::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
 
-/// Parses a history of three nodes with one operation per line: client, node, invocation and
-/// completion time in milliseconds, request and reply. No two times may be equal.
+/// Parses a three-node history with one operation per line: client, node, invocation and completion
+/// time in milliseconds, request and reply. No two times may be equal.
 ///
 /// ```text
 /// c1 n1 10-20 write r1=5
-/// c2 n2 11-?  write r1=6                never answered
+/// c2 n2 11-?  write r1=6                no response
 /// c2 n2 11-15 write r1=7 fail           also `mismatch`, `malformed`, `non-integer`
 /// c3 n1 21-25 cas r1 5>6                succeeded
 /// c3 n1 21-25 cas r1 5>6 saw 9          refused
@@ -21,23 +21,23 @@ use crate::{Header, History, Micros, Operation, OperationId, Operations, Timesta
 /// c4 n3 40-41 final local list s/ 1,2,3
 /// c5 n1 50-51 add n=3                   an increment by one that returned 3
 /// c5 n1 50-51 add n by 4                an add without a sum
-/// c5 n1 50-51 siblings k 1,2            a read of siblings
-/// c5 n1 50-51 put k=3 over 1,2          a write of siblings; blind without `over`
+/// c5 n1 50-51 siblings k 1,2            reads siblings
+/// c5 n1 50-51 put k=3 over 1,2          writes a sibling; blind without `over`
 /// c5 n1 50-51 local read k no-replica
 /// c5 n1 52-53 append x=4
-/// c5 n1 54-55 elements x 1,2,4          a read of a list
+/// c5 n1 54-55 elements x 1,2,4          reads a list
 /// c5 n1 54-55 enqueue q=4
 /// c5 n1 54-55 dequeue q=4               returned 4
 /// c5 n1 54-55 dequeue q                 found the queue empty
-/// c5 n1 54-55 queue q 1,2,4             a read of a queue
+/// c5 n1 54-55 queue q 1,2,4             reads a queue
 /// c1 n1 10-20 acquire l0 400 under 7    granted for 400 ms, with token 7
 /// c2 n1 10-20 acquire l0 400 held c1 7  denied: c1 holds the lock with token 7
 /// c1 n1 30-40 renew l0 7
 /// c1 n1 30-40 release l0 7 gone         the lock was no longer held
 /// c2 n1 30-40 release l0 7 by=c1        c2 sent it on behalf of c1
-/// c1 n1 30-40 guarded g0=5 under 7      a write to a fenced resource
+/// c1 n1 30-40 guarded g0=5 under 7      writes to a fenced resource
 /// c1 n1 30-40 guarded g0=5 under 7 stale
-/// c1 n1 30-40 protected g0=5            a read of a fenced resource
+/// c1 n1 30-40 protected g0=5            reads a fenced resource
 /// c1 n1 30-40 watch 5 5:a=1 7:a         from revision 5: a write, and a deletion at revision 7
 /// c1 n1 30-40 watch 5 compacted:9
 /// c1 n1 30-40 send p=7 3                it got offset 3
@@ -60,21 +60,22 @@ pub fn history(workload: &str, lines: &str) -> History {
     complete(workload, operations)
 }
 
-/// Returns the complete history of three nodes that has these operations, in any order.
+/// Builds a complete three-node history from these operations, which may be in any order.
 pub fn complete(workload: &str, operations: Vec<Operation>) -> History {
     let operations = Operations::new(operations).unwrap();
     History { header: Header::new(workload, 3), operations, complete: true }
 }
 
-/// Returns the contents of a history's JSON Lines file.
+/// Serializes a history as JSON lines.
 pub fn file(history: &History) -> String {
     String::from_utf8(crate::jsonl::write(history, Vec::new()).unwrap()).unwrap()
 }
 
 /// Expands each line `PROCESS FUNCTION [VALUE] => [TYPE] [RESULT]` to an invocation and its
-/// completion, as Jepsen logs them. Other lines stay as they are.
+/// completion, as Jepsen logs them. Other lines are left unchanged.
 ///
-/// `TYPE` is `ok` (the default), `fail` or `info`. `RESULT` defaults to `VALUE`, and that to `nil`.
+/// `TYPE` is `ok` (the default), `fail` or `info`. `RESULT` defaults to `VALUE`, and `VALUE` to
+/// `nil`.
 #[allow(dead_code, reason = "only the crates that import histories call it")]
 pub fn jepsen_events(lines: &str) -> String {
     let expand = |line: &str| {
@@ -127,7 +128,7 @@ fn operation(line: &str) -> Operation {
 
 #[expect(clippy::too_many_lines, reason = "one arm for each operation")]
 fn request_and_reply(tokens: &[&str], consistency: Consistency, holder: ClientId) -> (Op, Reply) {
-    // `x=5`; `x` and `x=absent` have no value.
+    // Parses `x=5`. Both `x` and `x=absent` mean that there's no value.
     let pair = |token: &str| {
         let (key, number) = token.split_once('=').unwrap_or((token, ""));
         (Key::new(key), value(number))

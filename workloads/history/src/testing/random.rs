@@ -1,4 +1,6 @@
-//! Generates small random histories of registers and sets.
+//! Generates small random register and set histories. We simulate a store that may be buggy, and
+//! then corrupt the result, e.g. by changing the value that a read returned. This gives us a mix of
+//! legal and illegal histories to test the checkers with.
 
 use rand::RngExt;
 
@@ -24,8 +26,8 @@ pub enum Model {
     Set,
 }
 
-/// Generates a history of a store that may have occasional bugs. Then may move events and alter
-/// answers. Every operation has its own client.
+/// Simulates a store that may have occasional bugs, and then randomly moves some events and alters
+/// some responses. Every operation has its own client.
 pub fn random(random: &mut Stream, model: Model) -> History {
     let count = random.random_range(3..=10);
     let mut store = Store::new(random.random_range(0..3) == 0, random.random_range(3..10));
@@ -49,7 +51,7 @@ pub fn random(random: &mut Stream, model: Model) -> History {
         let index = open[random.random_range(0..open.len())];
         let call = &mut pending[index];
         match call.reply.take() {
-            // An operation of unknown outcome may never take effect.
+            // An operation with an unknown outcome may never take effect.
             None if call.unknown && random.random_range(0..2) == 0 => call.done = true,
             None => call.reply = Some(store.answer(random, &operations[index].op)),
             Some(reply) => {
@@ -94,10 +96,10 @@ fn silence_refusals(random: &mut Stream, operations: &mut [Operation]) {
     }
 }
 
-/// The keys of random registers.
+/// The register keys.
 const REGISTERS: [&str; 2] = ["r0", "r1"];
 
-/// The keys of the elements of a random set, by their values.
+/// The set elements' keys, indexed by value.
 const ELEMENTS: [&str; 11] = [
     "s/000", "s/001", "s/002", "s/003", "s/004", "s/005", "s/006", "s/007", "s/008", "s/009",
     "s/010",
@@ -109,7 +111,7 @@ struct PendingCall {
     unknown: bool,
 }
 
-/// A key-value store that, if `broken`, sometimes loses a write or answers from an older state.
+/// A key-value store that, if `broken`, sometimes loses a write or responds from an older state.
 struct Store {
     states: Vec<Vec<(Key, Value)>>,
     written: Vec<Value>,
@@ -166,7 +168,7 @@ impl Store {
         self.states.last().unwrap()
     }
 
-    /// Returns a written value, or sometimes an unwritten one or absence.
+    /// Usually returns a value that was written, but sometimes `None` or a value that never was.
     fn any_value(&self, random: &mut Stream) -> Option<Value> {
         match random.random_range(0..12) {
             0 => Some(Value(99)),
@@ -268,7 +270,7 @@ fn move_event(random: &mut Stream, operations: &mut [Operation]) {
     operations.sort_by_key(|operation| operation.invoked.seq);
 }
 
-/// Alters the outcome of one operation.
+/// Alters one operation's outcome.
 fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store) {
     let index = random.random_range(0..operations.len());
     let other = store.any_value(random);
@@ -298,7 +300,7 @@ fn alter_answer(random: &mut Stream, operations: &mut [Operation], store: &Store
     }
 }
 
-/// Moves the invocation or the completion of one operation to an unused position.
+/// Moves one operation's invocation or completion to an unused position.
 pub fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize) {
     // Double all sequence numbers, which frees the odd ones.
     let spread = |stamp: &mut Timestamp| stamp.seq = 2 * stamp.seq + 2;
@@ -322,7 +324,7 @@ pub fn move_end(random: &mut Stream, operations: &mut [Operation], index: usize)
     }
 }
 
-/// Generates the operations of three sequential clients; `next` supplies each request and outcome.
+/// Generates operations for three sequential clients; `next` supplies each request and outcome.
 pub fn three_clients(
     stream: &mut Stream,
     mut next: impl FnMut(&mut Stream, u32) -> (Op, Outcome),

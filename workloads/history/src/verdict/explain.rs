@@ -1,4 +1,4 @@
-//! The long description of each anomaly, for `splitbrain explain`.
+//! Each anomaly's long description, for `splitbrain explain`.
 
 use super::AnomalyKind;
 

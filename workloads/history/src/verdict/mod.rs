@@ -1,6 +1,8 @@
-//! The results of checkers: verdicts and anomalies.
+//! What checkers return: verdicts and anomalies.
 //!
-//! A verdict depends only on the history, not on the faults or on what the run expected.
+//! For example, if a write was acknowledged but is missing from the final reads, the checker
+//! returns the verdict `Fail` with a `lost-write` anomaly that names the write and a read. A
+//! verdict depends only on the history, not on the faults or on what the run expected.
 
 mod explain;
 
@@ -13,7 +15,7 @@ use crate::OperationId;
 use crate::level::Guarantee;
 use crate::operation::Key;
 
-/// The result of a check. An undecided check never counts as a pass.
+/// A check's result. An undecided check never counts as a pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
@@ -61,7 +63,7 @@ macro_rules! anomalies {
             /// Every kind, in the order in which `list` prints them.
             pub const ALL: [AnomalyKind; [$(AnomalyKind::$kind,)*].len()] = [$(AnomalyKind::$kind,)*];
 
-            /// Returns the kebab-case name in suites and reports.
+            /// Returns the kebab-case name used in suites and reports.
             pub fn name(self) -> &'static str {
                 match self { $(AnomalyKind::$kind => $name,)* }
             }
@@ -165,8 +167,8 @@ pub struct Anomaly {
     pub kind: AnomalyKind,
     /// The affected key or set.
     pub key: Key,
-    /// The main operation, such as the lost write or the stale read. A canary compares its
-    /// invocation with the time of the first fault.
+    /// The main operation, such as the lost write or the stale read. A canary compares when it was
+    /// invoked with when the first fault started.
     pub culprit: OperationId,
     /// The counterexample, in invocation order. It has at most six operations, except for
     /// [`AnomalyKind::NonLinearizable`].
@@ -178,7 +180,7 @@ pub struct Anomaly {
     pub explanation: Vec<String>,
 }
 
-/// The result of one checker for one history.
+/// One checker's result for one history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Judgement {
@@ -188,38 +190,38 @@ pub struct Judgement {
     pub verdict: Verdict,
     /// One line that states what was proven, or why the verdict is unknown.
     pub summary: String,
-    /// Up to [`Judgement::ANOMALIES_MAX`] anomalies, the clearest first, with at least one of each
-    /// kind found.
+    /// Up to [`Judgement::ANOMALIES_MAX`] anomalies, clearest first. Every kind that was found has
+    /// at least one entry.
     pub anomalies: Vec<Anomaly>,
     /// The number of anomalies of each kind, including unlisted ones.
     pub found: BTreeMap<AnomalyKind, u64>,
-    /// The culprits of all anomalies of each kind, including unlisted ones, in invocation order.
+    /// Every anomaly's culprit, by kind and in invocation order. This includes unlisted anomalies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub culprits: BTreeMap<AnomalyKind, Vec<OperationId>>,
     /// Statistics such as `acknowledged` or `lost`, by kebab-case name.
     pub counts: BTreeMap<String, u64>,
 }
 
-/// The acknowledged writes that lost a conflict, as the conflict rule allows. They are no anomaly.
+/// Acknowledged writes that lost a conflict. The conflict rule allows this, so it isn't an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiscardedWrites {
-    /// The number that the history shows. The store may have discarded more.
+    /// How many discarded writes the history shows. The store may have discarded more.
     pub discarded: u64,
-    /// The number of all acknowledged writes; never zero.
+    /// The total number of acknowledged writes; never zero.
     pub acknowledged: u64,
 }
 
-/// How many acknowledged writes the final reads have shown to be durable.
+/// How many acknowledged writes the final reads showed to be durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct VerifiedWrites {
-    /// The writes that were read back. Overwritten ones are not among them.
+    /// How many writes were read back. Overwritten writes don't count.
     pub verified: u64,
-    /// The number of all acknowledged writes.
+    /// The total number of acknowledged writes.
     pub acknowledged: u64,
 }
 
 impl DiscardedWrites {
-    /// The name of `discarded` in [`Judgement::counts`].
+    /// The key for `discarded` in [`Judgement::counts`].
     pub const COUNT: &str = "discarded";
 }
 
@@ -253,7 +255,7 @@ impl Judgement {
         Some(DiscardedWrites { discarded, acknowledged })
     }
 
-    /// Returns the verified writes, if this is the judgement on durability. Every workload has one.
+    /// Returns the verified writes, if this is the durability judgement, which every workload has.
     pub fn verified_writes(&self) -> Option<VerifiedWrites> {
         let count = |name: &str| self.counts.get(name).copied();
         Some(VerifiedWrites { verified: count("observed")?, acknowledged: count("acknowledged")? })

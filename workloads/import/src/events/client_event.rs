@@ -1,4 +1,4 @@
-//! Interprets the fields of one event: its process, type, function and outcome.
+//! Interprets an event's fields: its process, type, function and outcome.
 
 use std::fmt;
 
@@ -9,7 +9,8 @@ use super::{Completion, RawOperation, shortened};
 use crate::edn::Edn;
 use crate::forms::{Event, Position};
 
-/// The client functions of all models, except the `crash` of a consumer, which more often names a fault.
+/// Every model's client functions. We leave out a consumer's `crash`, which more often names a
+/// fault.
 const FUNCTIONS: [&str; 24] = [
     "read",
     "write",
@@ -37,12 +38,12 @@ const FUNCTIONS: [&str; 24] = [
     "subscribe",
 ];
 
-/// The `:process` of an event.
+/// An event's `:process`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Process<'a> {
     Number(i64),
     Name(&'a str),
-    /// The process of all events without `:process`.
+    /// The process shared by all events without `:process`.
     Unnamed,
 }
 
@@ -74,7 +75,7 @@ impl fmt::Display for Process<'_> {
     }
 }
 
-/// The invocation or the completion of a client's operation.
+/// A client operation's invocation or completion.
 pub(crate) struct ClientEvent<'e, 'a> {
     pub(crate) position: Position,
     pub(super) process: Process<'a>,
@@ -122,8 +123,8 @@ impl<'a> ClientEvent<'_, 'a> {
         })
     }
 
-    /// Completes an open operation with the outcome `end` and the fields of this event. Fails if
-    /// the event has another key than the invocation.
+    /// Completes an open operation with the outcome `end` and this event's fields. Fails if the
+    /// event's key differs from the invocation's.
     pub(super) fn complete(
         &self,
         raw: &mut RawOperation<'a>,
@@ -148,8 +149,8 @@ impl<'a> ClientEvent<'_, 'a> {
         raw.consumer.rebalances = fields.consumer.rebalances;
 
         raw.error_value = if raw.is_ok() { Edn::Nil } else { self.value() };
-        // The value of a `:fail` or `:info` usually repeats the argument, so it can supply one that the
-        // invocation lacks. A keyword such as `:timed-out` names an error instead.
+        // A `:fail` or `:info` usually repeats the argument as its value, so use that if the
+        // invocation has none. A keyword such as `:timed-out` names an error instead.
         if raw.argument == Edn::Nil && !matches!(raw.error_value, Edn::Keyword(_)) {
             raw.argument = raw.error_value;
         }
@@ -186,7 +187,8 @@ pub(super) fn client_function<'a>(
     expect_keyword(position, event, "f", event.function).map(Some)
 }
 
-/// Returns the keyword or string in `form`, which is the value of the event's `field`.
+/// Returns the keyword or string in `form`, the value of the event's `field`. Fails for anything
+/// else.
 fn expect_keyword<'a>(
     position: Position,
     event: &Event<'_>,

@@ -1,22 +1,23 @@
-//! Pairs the invocations and completions of Jepsen-style events into [`RawOperation`]s. The meaning
-//! of functions and values is left to [`super::models`].
+//! Pairs Jepsen-style invocation and completion events into [`RawOperation`]s. We leave it to
+//! [`super::models`] to interpret the functions and values. For example, these two events become
+//! one successful `cas` by process 0, with the argument `[1 2]`:
 //!
 //! ```text
 //! {:process 0, :type :invoke, :f :cas, :value [1 2]}
 //! {:process 0, :type :ok,     :f :cas, :value [1 2]}
 //! ```
 //!
-//! - An event without `:time` is placed at its line number in milliseconds, so that it is easy to
-//!   find.
+//! - An event without `:time` uses its line number as its time in milliseconds, so that it's easy
+//!   to find.
 //! - A process is a number or a name. All events without `:process` belong to one process.
-//! - Fault events are skipped: those of the process `nemesis`, unless it was given a client's operation,
-//!   and any `:info` that completes nothing and has no client function.
+//! - We skip fault events. These are the `nemesis` process's events, unless it ran a client
+//!   operation, and any `:info` that completes nothing and has no client function.
 //! - An event without `:f` whose value is a list of steps is a transaction.
 //! - `:index`, if present, must increase, which shows that the events were not reordered.
 //!
-//! Some histories have only completions, as in the tests of Elle and Maelstrom. An operation then
-//! begins at the previous completion of its process, or at the start of the file. Final reads begin
-//! at their own line. With `--sessions serial`, no two operations overlap.
+//! Some histories have only completions, as in Elle's and Maelstrom's tests. We then assume that an
+//! operation began at its process's previous completion, or else when the file starts. Final reads
+//! begin on their own line. With `--sessions serial`, no two operations overlap.
 
 mod client_event;
 mod pairing;
@@ -44,11 +45,11 @@ pub(crate) use client_event::{ClientEvent, Process};
 pub(crate) use processes::{Arguments, Invocation};
 pub(crate) use raw_operation::{Completion, RawOperation};
 
-/// Facts about a file that are known once all its events are read.
+/// What we know about a file once we've read all its events.
 pub(crate) struct FileSummary {
     /// Whether the events were wrapped in one vector or list.
     pub(crate) are_enclosed: bool,
-    /// The error for a truncated file.
+    /// The error to report, if the file is truncated.
     pub(crate) cut_off: Option<HistoryError>,
     /// Notes on how the events were interpreted.
     pub(crate) remarks: Vec<Remark>,
@@ -56,8 +57,8 @@ pub(crate) struct FileSummary {
     pub(crate) answers: ResponseSummary,
 }
 
-/// Reads all events, and pairs each invocation with its completion. Calls `emit` for each operation when it
-/// completes, and at the end for those that never do. Returns the facts about the whole file.
+/// Reads all events, and pairs each invocation with its completion. Calls `emit` for each operation
+/// as it completes, and finally for any that never did. Returns a summary of the file.
 pub(crate) fn read(
     input: impl BufRead,
     notation: Notation,
@@ -73,7 +74,8 @@ pub(crate) fn read(
         if sorter.skips_as_fault(position, event)? {
             return Ok(());
         }
-        // A file that must be sorted by time is buffered, and paired below. Any other is paired at once.
+        // If the file must be sorted by time, buffer its events and pair them below. Otherwise,
+        // pair them right away.
         match sorter.timeline_for(event) {
             Some(timeline) => timeline.push(position, event),
             None => pairing.pair(position, event, &mut emit),
@@ -86,8 +88,9 @@ pub(crate) fn read(
     pairing.finish(end, &mut emit)
 }
 
-/// Calls `emit` for each event in the order of the lines. Returns whether brackets enclosed the events, and
-/// whether the file is truncated. Fails if the file has no events, unless it is a pair of empty brackets.
+/// Calls `emit` for each event in line order. Returns whether brackets enclosed the events, and
+/// whether the file is truncated. Fails if the file has no events, unless it's just a pair of empty
+/// brackets.
 fn each_event(
     input: impl BufRead,
     notation: Notation,
@@ -123,10 +126,10 @@ fn each_event(
     }
 }
 
-/// Decides at the first client event whether the file must be sorted by time before its events are
-/// paired, and if so, holds them until then.
+/// Buffers events if the file must be sorted by time before pairing. We decide this at the first
+/// client event.
 struct EventSorter<'a> {
-    /// Holds the forms of the buffered events.
+    /// Storage for the buffered events' forms.
     arena: &'a Bump,
     /// Whether `--order time` was given.
     by_time: bool,
@@ -137,8 +140,8 @@ struct EventSorter<'a> {
 }
 
 impl<'a> EventSorter<'a> {
-    /// Returns whether this is a fault event, which must neither decide the order nor be buffered.
-    /// Once the line order is chosen, [`Pairing`] skips fault events itself.
+    /// Returns whether to skip this event as a fault. Fault events must not be buffered, nor decide
+    /// the order. Once we've chosen line order, [`Pairing`] skips them itself.
     fn skips_as_fault(&self, position: Position, event: &Event<'_>) -> Result<bool, HistoryError> {
         if self.is_decided && self.timeline.is_none() {
             return Ok(false);
@@ -151,7 +154,7 @@ impl<'a> EventSorter<'a> {
         Ok(is_fault_event(process, kind, event.function, may_be_open))
     }
 
-    /// Returns the timeline that must buffer a client event; `None` if it can be paired at once.
+    /// Returns the timeline to buffer a client event in, or `None` if it can be paired right away.
     fn timeline_for(&mut self, event: &Event<'_>) -> Option<&mut Timeline<'a>> {
         if !self.is_decided {
             self.is_decided = true;

@@ -1,4 +1,8 @@
 //! Matches each completion to its invocation, one event at a time.
+//!
+//! For example, process 0's `:invoke` on line 1 opens an operation, and its `:ok` on line 4 closes
+//! it. We then emit the operation, with sequence numbers 1 and 4. Operations that are still open
+//! when the file ends are emitted last, with an unknown outcome.
 
 use bumpalo::Bump;
 use splitbrain_history::level::Level;
@@ -27,7 +31,7 @@ pub(super) struct Pairing<'c> {
     clock: EventClock,
     /// Notes on how the events were interpreted.
     remarks: Vec<Remark>,
-    /// Holds the forms of the current operation.
+    /// Storage for the current operation's forms.
     arena: Bump,
 }
 
@@ -46,7 +50,7 @@ impl<'c> Pairing<'c> {
         }
     }
 
-    /// Processes an event, and emits the operation that it completes.
+    /// Processes an event, and emits the operation that it completes, if any.
     pub(super) fn pair(
         &mut self,
         position: Position,
@@ -82,10 +86,10 @@ impl<'c> Pairing<'c> {
         Ok(())
     }
 
-    /// Ends the pairing after the last event: emits the operations that never completed, and returns the
-    /// facts about the file, with remarks on what had to be assumed about its order and its clients. Fails
-    /// if a process went on although a completion is missing, or if `:index` shows that events are out of
-    /// order.
+    /// Finishes pairing after the last event. Emits the operations that never completed, and
+    /// returns the file's summary, with remarks on what we assumed about its order and clients.
+    /// Fails if a process moved on without completing an operation, or if `:index` shows that
+    /// events are out of order.
     pub(super) fn finish(
         mut self,
         end: FileEnd,
@@ -120,15 +124,15 @@ impl<'c> Pairing<'c> {
         })
     }
 
-    /// Returns the error to report. Misordered indices are the best explanation for events that do
-    /// not match.
+    /// Returns the error to report. If the indices are out of order, that's the likely reason why
+    /// events don't match, so we report it instead.
     fn root_cause(&mut self, error: HistoryError) -> HistoryError {
         self.indices.disorder.take().map_or(error, IndexDisorder::into_error)
     }
 
-    /// Processes the next event of the file. An invocation opens an operation of its process, and a
-    /// completion closes one and returns it. Returns `None` for an invocation, and for an event that is not
-    /// from a client, such as a fault.
+    /// Processes the file's next event. An invocation opens an operation for its process, and a
+    /// completion closes one and returns it. Returns `None` for invocations and for non-client
+    /// events such as faults.
     fn process_event<'a>(
         &'a mut self,
         position: Position,
@@ -154,7 +158,7 @@ impl<'c> Pairing<'c> {
         let stamp = self.clock.stamp(position, kind == "invoke", fields);
         let event = ClientEvent { position, process, kind, function, stamp, fields };
 
-        // If the process goes on after an update of unknown outcome, that update needs a client of its own.
+        // If the process moves on after an indeterminate update, that update needs its own client.
         self.sessions.detach_indeterminate(session, &event);
         if event.is_invocation() {
             self.sessions.begin_operation(session, open, &event)?;
@@ -162,7 +166,7 @@ impl<'c> Pairing<'c> {
         }
 
         let end = event.completion()?;
-        // The arena holds only the previous operation, which has been emitted.
+        // The arena only holds the previous operation, which we already emitted.
         self.arena.reset();
         let mut raw = match open.take_completed(&event, self.notation, &self.arena)? {
             Some(raw) => raw,
@@ -180,7 +184,7 @@ impl<'c> Pairing<'c> {
 /// Gives each client event a sequence number and a time.
 #[derive(Default)]
 struct EventClock {
-    /// The sequence number of the last event.
+    /// The last event's sequence number.
     last: u64,
     /// Whether sequence numbers follow line numbers.
     counts_lines: bool,
@@ -190,7 +194,7 @@ struct EventClock {
 }
 
 impl EventClock {
-    /// Returns the sequence number and the time of the next event.
+    /// Returns the next event's sequence number and time.
     fn stamp(&mut self, position: Position, is_invocation: bool, event: &Event<'_>) -> Timestamp {
         // Line order is event order, but two events on one line need distinct sequence numbers.
         self.last += 1;
@@ -209,7 +213,7 @@ impl EventClock {
         Timestamp { seq: self.last, at }
     }
 
-    /// Reports the ambiguity if `:time` contradicts the order of the lines.
+    /// Reports an ambiguity if `:time` contradicts the line order.
     fn report_contradiction(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
         let Some(line) = self.time_order.contradiction else { return };
         if choices.options.level.is_none_or(|level| !Level::SERIALIZABLE.implies(level)) {

@@ -1,4 +1,4 @@
-//! The state of each process of a file: its session, and its open operations.
+//! Tracks each process in a file: its session and its open operations.
 
 use bumpalo::Bump;
 use rustc_hash::FxHashMap;
@@ -40,8 +40,9 @@ impl Processes {
         numbered.chain(named).chain([(Process::Unnamed, &self.unnamed)])
     }
 
-    /// Returns an error if a numbered or named process continued although an operation never
-    /// completed. Such a process is a single client, so a completion is missing from the file.
+    /// Returns an error if a numbered or named process moved on from an operation that never
+    /// completed. Each of these processes is a single client, so the file must be missing a
+    /// completion.
     pub(super) fn continued_without_completion(&self) -> Option<HistoryError> {
         let mut overtaken = Vec::new();
         for (process, state) in self.all().filter(|(process, _)| *process != Process::Unnamed) {
@@ -82,14 +83,14 @@ pub(super) struct ProcessState {
     pub(super) last_index: Option<i64>,
 }
 
-/// The current session of a process.
+/// A process's current session.
 #[derive(Default)]
 pub(super) struct Session {
-    /// Its client; `None` between sessions.
+    /// The session's client, or `None` between sessions.
     pub(super) client: Option<ClientId>,
-    /// The number of its last operation, if that is indeterminate.
+    /// The last operation's number, if that operation is indeterminate.
     pub(super) indeterminate: Option<usize>,
-    /// In a completions-only history, its last completion.
+    /// The session's last completion, in a completions-only history.
     pub(super) last_end: Option<Timestamp>,
 }
 
@@ -97,7 +98,7 @@ pub(super) struct Session {
 #[derive(Default)]
 pub(super) struct OpenOperations {
     pub(super) latest: Option<Invocation>,
-    /// The arguments of `latest`.
+    /// The arguments for `latest`.
     pub(super) arguments: Arguments,
     /// The other open operations.
     pub(super) overlaps: Overlaps,
@@ -140,7 +141,8 @@ impl OpenOperations {
 pub(crate) struct Invocation {
     client: ClientId,
     pub(crate) position: Position,
-    /// Where its process invoked another operation before this one completed.
+    /// If the process invoked another operation before this one completed, that invocation's
+    /// position.
     pub(crate) overtaken: Option<Position>,
     is_final: bool,
     from_beginning: bool,
@@ -162,8 +164,8 @@ impl Invocation {
         }
     }
 
-    /// Builds the operation of this invocation, without a completion. `arguments` holds its source text,
-    /// which is parsed again into `arena`.
+    /// Builds this invocation's operation, without a completion. We parse the source text in
+    /// `arguments` again, into `arena`.
     fn to_raw<'a>(
         self,
         arguments: &'a Arguments,
@@ -192,15 +194,15 @@ impl Invocation {
     }
 }
 
-/// The source text of an invocation's arguments. Text is stored because parsed forms do not outlive
+/// An invocation's arguments, as source text. We store text because parsed forms don't outlive
 /// their event. Each process reuses its buffers.
 #[derive(Default)]
 pub(crate) struct Arguments {
     pub(crate) function: String,
     value: Vec<u8>,
     key: Vec<u8>,
-    /// The type and value that the completion must have, because a concurrent operation of the same process
-    /// with the same arguments has completed with them.
+    /// The type and value that this operation must complete with. We set this when an identical,
+    /// concurrent operation from the same process completes, because we can't tell the two apart.
     pub(crate) required_outcome: Option<String>,
 }
 
@@ -209,7 +211,7 @@ impl Arguments {
         (&self.function, &self.value, &self.key) == (&other.function, &other.value, &other.key)
     }
 
-    /// Stores the arguments of another invocation in the same buffers.
+    /// Replaces the contents with another invocation's arguments, reusing the buffers.
     pub(super) fn replace(&mut self, function: &str, event: &Event<'_>) {
         self.function.clear();
         self.function.push_str(function);
@@ -226,7 +228,7 @@ impl Arguments {
     }
 }
 
-/// Parses argument text again that was already parsed once; `None` if there is no text.
+/// Parses argument text that we know to be valid. Returns `None` if it's empty.
 fn parse_again<'a>(text: &'a [u8], notation: Notation, arena: &'a Bump) -> Option<Edn<'a>> {
     if text.is_empty() {
         return None;

@@ -14,22 +14,22 @@ use crate::forms::{ConsumerFields, Position};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RawOperation<'a> {
     pub(crate) client: ClientId,
-    /// The position of the invocation, for error messages.
+    /// The invocation's position, for error messages.
     pub(crate) position: Position,
     /// The function, without its colon.
     pub(crate) function: &'a str,
     pub(crate) key: Option<Edn<'a>>,
-    /// The value of the invocation; [`crate::answers`] fills in what only the completion
-    /// has.
+    /// The invocation's value. [`crate::answers`] fills in any parts that only the completion has.
     pub(crate) argument: Edn<'a>,
     /// Whether this is a read whose invocation is missing or already contains the result.
     pub(crate) repeats_result: bool,
     pub(crate) end: Completion<'a>,
-    /// The position of the completion, if there is one.
+    /// The completion's position, if there is one.
     pub(crate) end_position: Option<Position>,
-    /// The `:error` of the completion.
+    /// The completion's `:error`.
     pub(crate) error: Option<&'a str>,
-    /// The value of a `:fail` or `:info` completion. For logs, the results before the failure.
+    /// The value in a `:fail` or `:info` completion. For logs, these are the results before the
+    /// failure.
     pub(crate) error_value: Edn<'a>,
     /// Fields that only log operations have.
     pub(crate) consumer: ConsumerFields<'a>,
@@ -37,7 +37,8 @@ pub(crate) struct RawOperation<'a> {
     pub(crate) is_final: bool,
     /// The number of earlier invocations.
     pub(crate) number: usize,
-    /// Sequence numbers of the two events: line numbers, unless several events share a line.
+    /// The two events' sequence numbers. These are line numbers, unless several events share a
+    /// line.
     pub(crate) began: u64,
     pub(crate) ended: Option<u64>,
     pub(crate) invoked_at: Micros,
@@ -55,7 +56,7 @@ impl<'a> RawOperation<'a> {
         matches!(self.end, Completion::Info | Completion::Open)
     }
 
-    /// Returns the value of the completion, if that is `:ok`.
+    /// Returns the completion's value, if the operation is `:ok`.
     pub(crate) fn answer(&self) -> Option<Edn<'a>> {
         match self.end {
             Completion::Ok(answer) => Some(answer),
@@ -69,18 +70,19 @@ impl<'a> RawOperation<'a> {
         RawOperation { began: self.began * factor, ended, ..self }
     }
 
-    /// Combines the client and the timing of this operation with its conversion.
+    /// Attaches this operation's client and timing to its converted form, `what`.
     pub(crate) fn to_observation<T>(self, what: T) -> Observation<T> {
         let RawOperation { client, began, ended, end, .. } = self;
         Observation { client, began, ended, is_failed: end == Completion::Fail, what }
     }
 
-    /// Returns the line of the completion, or else of the invocation.
+    /// Returns the completion's line, or the invocation's if there is no completion.
     pub(crate) fn end_line(&self) -> u64 {
         self.end_position.unwrap_or(self.position).line
     }
 
-    /// Returns the error for a value that does not fit the model, at the event that contains it.
+    /// Returns the error for a value that doesn't fit the model, pointing to the event that
+    /// contains it.
     pub(crate) fn malformed(&self, expected: &str, got: &Edn<'_>) -> HistoryError {
         let position = match self.end_position {
             Some(position) if !self.argument.contains(got) => position,
@@ -116,7 +118,7 @@ impl<'a> RawOperation<'a> {
     }
 }
 
-/// The completion of a [`RawOperation`].
+/// How a [`RawOperation`] ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Completion<'a> {
     /// `:ok`, with its value.

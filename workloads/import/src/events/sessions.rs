@@ -1,5 +1,9 @@
 //! Gives each operation a number and a client, and infers when it began if the file has no
 //! invocations.
+//!
+//! For example, if a file only has completions, and process 0 completes operations on lines 2 and
+//! 5, we assume that the second operation began right after line 2. Both belong to one session, and
+//! so get the same client.
 
 use splitbrain_history::operation::ClientId;
 use splitbrain_history::{HistoryError, Micros, OPERATIONS_MAX, Timestamp, completion_seq};
@@ -12,17 +16,18 @@ use crate::forms::{ConsumerFields, Position};
 use crate::options::{Choices, Sessions};
 use crate::{Remark, answers};
 
-/// Groups the operations of all processes into sessions, and remembers what it had to assume.
+/// Groups each process's operations into sessions, and remembers any assumptions that we made.
 pub(super) struct SessionTracker {
-    /// The value of `--sessions`.
+    /// The `--sessions` setting.
     mode: Sessions,
     /// The number of operations so far.
     count: usize,
     clients: Clients,
-    /// Set if the first event is a completion. Either the history has only completions, or its
-    /// start is missing; a later invocation shows the latter and raises this error.
+    /// Set if the first event is a completion. Either the history only has completions, or its
+    /// start is missing. If an invocation turns up later, the start was missing, and we return this
+    /// error.
     completions_only: Option<HistoryError>,
-    /// In a completions-only history, the last completion of any process.
+    /// In a completions-only history, the latest completion from any process.
     last_end: Option<Timestamp>,
     /// In a completions-only history, the first line whose operation is assumed to overlap its
     /// predecessor.
@@ -47,8 +52,9 @@ impl SessionTracker {
         }
     }
 
-    /// If the event begins an operation after an indeterminate one, moves the latter to a client of
-    /// its own: it may still take effect, and a client has one open operation at a time.
+    /// If the event starts a new operation after an indeterminate one, moves the indeterminate
+    /// operation to its own client. It may still take effect, and a client can only have one open
+    /// operation.
     pub(super) fn detach_indeterminate(
         &mut self,
         session: &mut Session,
@@ -61,22 +67,22 @@ impl SessionTracker {
         }
     }
 
-    /// Gives the operation that `event` invokes a client and a number, and adds it to `open`, the
-    /// operations of its process that have not completed yet.
+    /// Handles an invocation: gives the operation a client and a number, and adds it to `open`, its
+    /// process's open operations.
     pub(super) fn begin_operation(
         &mut self,
         session: &mut Session,
         open: &mut OpenOperations,
         event: &ClientEvent<'_, '_>,
     ) -> Result<(), HistoryError> {
-        // A file may begin with a completion only if it has no invocations at all. This file has one, so
-        // the error that was held back for its first completion applies.
+        // A file may only start with a completion if it has no invocations at all. We just found
+        // one, so return the error that we held back.
         if let Some(error) = self.completions_only.take() {
             return Err(error);
         }
 
-        // If the previous operation of the process is still open, it moves to `overlaps`. The first process
-        // to do this is remembered for a remark.
+        // If the process's previous operation is still open, move it to `overlaps`. We remember the
+        // first process that does this, for a remark.
         if let Some(earlier) = open.latest.take() {
             self.overlapping.get_or_insert_with(|| event.process.to_string());
             open.overlaps.put_aside(earlier, &mut open.arguments, event.position)?;
@@ -105,7 +111,7 @@ impl SessionTracker {
 
         let number = self.allocate_number(event.position)?;
         if event.process == Process::Unnamed || self.mode == Sessions::None {
-            // The operation is a session of its own.
+            // The operation gets its own session.
             session.client = Some(ClientId(number as u32));
             session.last_end = None;
         }
@@ -115,9 +121,9 @@ impl SessionTracker {
         Ok(without_invocation(event, client, number, predecessor))
     }
 
-    /// Sets `raw.ended` to the sequence number of the completion `event`, unless the outcome is unknown.
-    /// Then decides whether the next operation of the process continues `session`. A session is a series of
-    /// operations of one process of the file that count as one client in the history.
+    /// Sets `raw.ended` to the completion's sequence number, unless the outcome is unknown. Then
+    /// decides whether the process's next operation continues `session`. A session is a series of
+    /// operations from one process that share a client in the history.
     pub(super) fn end_operation(
         &self,
         session: &mut Session,
@@ -130,13 +136,15 @@ impl SessionTracker {
         let ended = if has_only_completions { completion_seq(seq) } else { seq };
         raw.ended = if raw.is_indeterminate() { None } else { Some(ended) };
 
-        // An operation that overlapped others of its process has its own client, outside of the session.
+        // An operation that overlapped others from its process has its own client, outside the
+        // session.
         if session.client != Some(raw.client) {
             return;
         }
 
-        // After an unknown outcome, a process counts as a new client under `--sessions until-info`. So does
-        // a consumer of a log or a watcher, because its position in the stream is no longer known.
+        // After an unknown outcome, a process becomes a new client under `--sessions until-info`.
+        // So does a log consumer or a watcher, because its position in the stream is no longer
+        // known.
         let is_unknown = raw.end == Completion::Info;
         let reconnects =
             is_unknown && (self.mode == Sessions::UntilInfo || answers::has_position(raw));
@@ -146,16 +154,17 @@ impl SessionTracker {
             || (has_only_completions && event.process == Process::Unnamed);
 
         if is_only_operation_of_session || reconnects {
-            // The session ends: the next operation of the process gets a new client.
+            // End the session, so that the process's next operation gets a new client.
             session.client = None;
         } else if is_unknown && !answers::is_read_only(raw) {
-            // The update may still take effect during the next operation of the process, but a client has
-            // one open operation at a time. So if there is a next one, the update gets a client of its own.
+            // The update may still take effect during the process's next operation, but a client
+            // can only have one open operation. If the process does continue, the update gets its
+            // own client.
             session.indeterminate = Some(raw.number);
         }
     }
 
-    /// Reports what was assumed about the order of the operations and about their clients.
+    /// Reports what we assumed about the operations' order and clients.
     pub(super) fn report_assumptions(&self, choices: &Choices<'_>, remarks: &mut Vec<Remark>) {
         if self.completions_only.is_some() {
             let order = "by completion, because the file has no invocations";
@@ -184,7 +193,7 @@ impl SessionTracker {
         self.clients.renumbering()
     }
 
-    /// Returns the client of a session, which is allocated at the session's first operation.
+    /// Returns a session's client, allocating one on first use.
     fn client_of(&mut self, session: &mut Session, process: Process<'_>) -> ClientId {
         *session.client.get_or_insert_with(|| self.clients.next(process))
     }
@@ -215,8 +224,8 @@ impl SessionTracker {
         Ok(())
     }
 
-    /// Records a completion without an invocation. Returns the earlier completion at which its
-    /// operation is assumed to have begun.
+    /// Records a completion without an invocation. Returns the earlier completion after which we
+    /// assume that the operation began.
     fn record_completion(
         &mut self,
         session: &mut Session,
@@ -235,11 +244,11 @@ impl SessionTracker {
     }
 }
 
-/// Builds the still open operation for the completion `event`, in a file that has no invocations.
+/// Builds the open operation that `event` completes, in a file without invocations.
 ///
-/// Its beginning must be assumed: just after the completion `predecessor`, or without one, at the start of
-/// the file. A final read begins just before it ends. `completion_seq` leaves the sequence numbers just
-/// before and after each completion free for this.
+/// We have to guess when it began: just after the completion `predecessor`, or else when the file
+/// starts. A final read begins just before it ends. `completion_seq` leaves a free sequence number
+/// before and after each completion for this purpose.
 fn without_invocation<'a>(
     event: &ClientEvent<'_, 'a>,
     client: ClientId,
@@ -249,7 +258,8 @@ fn without_invocation<'a>(
     let (began, invoked_at) = match predecessor {
         _ if event.is_final() => (completion_seq(event.stamp.seq) - 1, event.stamp.at),
         Some(Timestamp { seq, at }) => (completion_seq(seq) + 1, at),
-        // The operation's number serves as a sequence number that is unique, and before all completions.
+        // The operation's number works as a sequence number: it's unique, and precedes all
+        // completions.
         None => (number as u64, Micros(0)),
     };
 
@@ -265,7 +275,7 @@ fn without_invocation<'a>(
         error: None,
         error_value: Edn::Nil,
         consumer: ConsumerFields::default(),
-        // It is set when the event completes this operation.
+        // Set later, when the event completes this operation.
         is_final: false,
         number,
         began,

@@ -5,10 +5,10 @@
 //! {:process 1, :type :ok, :f :read,     :value {0 97, 1 3}}
 //! ```
 //!
-//! These files do not open the accounts. The total comes from `--initial`, or else from the
-//! majority of reads, so that one wrong read does not make all others look wrong. A transfer does
-//! not report the resulting balances, so lost transfers show only if the file has a read before the first
-//! transfer and a final read.
+//! These files don't record the opening balances. We take the total from `--initial`, or else from
+//! the majority of reads, so that one wrong read doesn't make all the others look wrong. Transfers
+//! don't report the resulting balances, so we can only detect a lost transfer if the file has both
+//! a read before the first transfer and a final read.
 
 use std::cmp::Reverse;
 
@@ -90,9 +90,10 @@ fn key(account: &Edn<'_>, keys: &mut Keys) -> Key {
     }
 }
 
-/// Prepends a transaction that opens the accounts, which an imported history lacks, so that the checker
-/// knows how much money there is. That is `total`, the argument of `--initial`, or else the total that most
-/// reads found. The accounts come from the first such read. Without any read, nothing is prepended.
+/// Prepends a transaction that opens the accounts, so that the checker knows how much money there
+/// is. The amount is `total` (from `--initial`), or else the total that most reads found. The
+/// accounts come from the first read with that most common total. Does nothing if there are no
+/// reads.
 pub(super) fn with_opening(
     mut history: History,
     total: Option<&str>,
@@ -115,21 +116,22 @@ pub(super) fn with_opening(
         transfers.all(|transfer| majority.first.ended() < Some(transfer.invoked.seq));
     if !knows_opening || !history.has_final_reads() {
         remarks.push(Remark::Unchecked(ONLY_TOTALS.to_string()));
-        // Without the opening balances, a final read shows no more than any other.
+        // Without the opening balances, a final read tells us no more than any other read.
         let mut operations = history.operations.into_vec();
         operations.iter_mut().for_each(|read| read.is_final = false);
         history.operations = Operations::in_order(operations);
     }
 
-    // An opening is conditional on all of its accounts being absent.
+    // The opening transaction requires all accounts to be absent.
     let conditions = then.iter().map(|step| Condition(step.key().clone(), None)).collect();
     let reply = Reply::Transacted { succeeded: true, results: vec![StepReply::Done; then.len()] };
     let transaction = Transaction { conditions, then, ..Transaction::default() };
     Ok(initial::prepend([(Op::Transaction(Box::new(transaction)), reply)], history))
 }
 
-/// Returns a write of the balance that `read` found for each of its `steps`. If those balances do not add
-/// up to a given `total`, they cannot be trusted, and the first account gets all the money.
+/// Returns the writes that open the accounts in `steps`, with the balances that `read` found. If
+/// `total` is given and those balances don't add up to it, we can't trust them, and put all the
+/// money in the first account.
 fn opening_writes(steps: &[Step], read: &Operation, total: Option<i64>) -> Vec<Step> {
     let differing_total = total.filter(|total| sum(read) != i128::from(*total));
     let mut writes = Vec::new();
@@ -144,7 +146,7 @@ fn opening_writes(steps: &[Step], read: &Operation, total: Option<i64>) -> Vec<S
     writes
 }
 
-/// Parses the argument of `--initial`.
+/// Parses the `--initial` argument.
 fn parse_total(text: &str) -> Result<i64, HistoryError> {
     text.parse().map_err(|_| {
         initial::invalid_value("a whole number, the total of all accounts of a bank", text)
@@ -154,7 +156,7 @@ fn parse_total(text: &str) -> Result<i64, HistoryError> {
 /// The reads that have the same total.
 struct ReadsOfTotal<'h> {
     count: usize,
-    /// The one that ended first.
+    /// The read that ended first.
     first: &'h Operation,
 }
 
@@ -183,7 +185,7 @@ fn most_common_total(operations: &[Operation]) -> Option<ReadsOfTotal<'_>> {
         .max_by_key(|group| (group.count, balances(group.first).len(), Reverse(ended(group.first))))
 }
 
-/// Says which total was assumed, or why the reads do not establish one.
+/// Returns a remark on which total we assumed, or an explanation if the reads don't establish one.
 fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Result<Remark, String> {
     let help = "give it with --initial TOTAL";
     let sum = sum(majority.first);
@@ -210,7 +212,7 @@ fn balances(read: &Operation) -> &[StepReply] {
     }
 }
 
-/// Returns the total of a read.
+/// Sums the balances that a read returned.
 fn sum(read: &Operation) -> i128 {
     let held = balances(read).iter().map(|seen| match seen {
         StepReply::Read(Some(value)) => i128::from(value.0),

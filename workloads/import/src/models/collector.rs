@@ -1,8 +1,10 @@
-//! Collects a file's operations while it is read.
+//! Collects operations while a file is being read.
 //!
-//! Files of registers, lists, transactions and banks can have millions of operations, each of which
-//! can be converted on its own. To save memory, they are converted as soon as the model is certain.
-//! The other models need all raw operations at once.
+//! Register, list, transaction and bank files can have millions of operations, which can be
+//! converted independently. To save memory, we convert them as soon as the model is certain. For
+//! example, we buffer a file's reads until the first `:transfer` shows that it's a bank. We then
+//! convert the buffer, and each later operation as it arrives. The other models need all raw
+//! operations at once.
 
 use bumpalo::Bump;
 use splitbrain_history::{HistoryError, Operation, OperationId};
@@ -17,7 +19,7 @@ use crate::options::Choices;
 
 /// The operations read so far.
 pub(super) struct Collector<'f> {
-    /// Holds the forms of `raw`.
+    /// Storage for the forms in `raw`.
     arena: &'f Bump,
     /// The model, once it is certain.
     model: Option<ModelName>,
@@ -30,23 +32,22 @@ pub(super) struct Collector<'f> {
     registers: RegisterConverter,
     /// The first `:key`, for models that support only one object.
     object: Option<Edn<'f>>,
-    /// Whether a scalar was written, and whether one was read. Only registers have both.
+    /// Whether we've seen a scalar write, and a scalar read. Only register histories have both.
     wrote_scalar: bool,
     read_scalar: bool,
-    /// Whether Elle's short step names or inserts occur, which implies that registers are initially
-    /// absent.
+    /// Whether the file uses Elle's short step names or inserts. If so, registers start out absent.
     is_elle: bool,
 }
 
-/// All operations of a file.
+/// All operations in a file.
 pub(super) struct CollectedOperations<'f> {
     pub(super) model: ModelName,
     /// The raw operations, if the model converts them all at once.
     pub(super) raw: Vec<RawOperation<'f>>,
-    /// Otherwise, the converted operations.
+    /// The converted operations, if the model converts them one at a time.
     pub(super) operations: Vec<Operation>,
     pub(super) keys: Keys,
-    /// Whether Elle's short step names or inserts occur.
+    /// Whether the file uses Elle's short step names or inserts.
     pub(super) is_elle: bool,
 }
 
@@ -82,33 +83,33 @@ impl<'f> Collector<'f> {
         self.encode(raw)
     }
 
-    /// Infers the model if no operation has determined it, and returns all operations in invocation order,
-    /// with the final client IDs of `renumbering`. They are in `operations` if the model converts them one
-    /// at a time, and otherwise still unconverted in `raw`.
+    /// Infers the model if no operation determined it, and returns all operations in invocation
+    /// order, with their final client IDs from `renumbering`. They're in `operations` if the model
+    /// converts them one at a time, and otherwise still unconverted in `raw`.
     pub(super) fn finish(
         mut self,
         renumbering: &ClientRenumbering,
     ) -> Result<CollectedOperations<'f>, HistoryError> {
-        // The operations were added as they completed. Restore the order of their first events.
+        // We added the operations as they completed. Sort them by their first event instead.
         self.raw.sort_by_key(|raw| raw.number);
         let model = match self.model {
             Some(model) => model,
             None => infer_model(&self.raw)?,
         };
         self.model = Some(model);
-        // If the model converts one at a time, convert those that were read before it was known.
+        // If the model converts one operation at a time, catch up on any that we buffered.
         if self.converts_eagerly() {
             self.encode_buffered()?;
         }
-        // Checks of the whole file, if it is one of registers: that all operations have a key or none, for
-        // example.
+        // For a register file, run the whole-file checks, e.g. that either all operations have a
+        // key or none do.
         self.registers.finish(self.choices)?;
 
         for raw in &mut self.raw {
             renumbering.correct(raw.number, &mut raw.client);
         }
-        // In a file without invocations, the first event of an operation is its completion. So sort again,
-        // by the invocations that were inferred.
+        // In a file without invocations, an operation's first event is its completion, so sort
+        // again by the inferred invocations.
         self.raw.sort_by_key(|raw| raw.began);
 
         let operations = in_invocation_order(self.operations, renumbering);
@@ -152,8 +153,8 @@ impl<'f> Collector<'f> {
         Ok(())
     }
 
-    /// Converts an operation according to the model, and stores it under its number. The model must be one
-    /// that converts operations one at a time.
+    /// Converts an operation according to the model, and stores it under its number. Only call this
+    /// for models that convert one operation at a time.
     fn encode(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
         self.expect_same_object(raw)?;
 
@@ -164,11 +165,11 @@ impl<'f> Collector<'f> {
                 rw_register::operation(raw, keys, self.choices.get())?
             }
             Some(ModelName::Bank | ModelName::BankWithDebts) => bank::operation(raw, keys)?,
-            // The only other such model is `Register`.
+            // The only remaining eager model is `Register`.
             _ => self.registers.operation(raw, keys, self.choices.get())?,
         };
 
-        // Operations arrive as they complete, so those with lower numbers may still be missing.
+        // Operations arrive as they complete, so earlier slots may still be empty.
         if self.operations.len() <= raw.number {
             self.operations.resize_with(raw.number + 1, || None);
         }
@@ -176,8 +177,8 @@ impl<'f> Collector<'f> {
         Ok(())
     }
 
-    /// Fails if the operation has another `:key` than earlier ones. `:key` names an independent object, and
-    /// only the register model supports several.
+    /// Fails if the operation's `:key` differs from earlier operations'. `:key` names an
+    /// independent object, and only the register model supports several.
     fn expect_same_object(&mut self, raw: &RawOperation<'_>) -> Result<(), HistoryError> {
         if let Some(key) = raw.key
             && let Some(model) = self.model

@@ -13,8 +13,8 @@ use super::{Keys, ModelCall, calls, initial};
 use crate::edn::Edn;
 use crate::events::{Completion, RawOperation};
 
-/// Returns whether a history of adds is a counter's: some read returns one number, possibly after a
-/// key.
+/// Returns whether a history with adds is about a counter rather than a set. It is if some read
+/// returns a single number, possibly after a key.
 pub(super) fn matches_model(raw: &[RawOperation<'_>]) -> bool {
     let mut adds = raw.iter().filter(|raw| raw.function == "add");
     let are_keyed = adds.all(|add| matches!(add.argument, Edn::Sequence([_, _])));

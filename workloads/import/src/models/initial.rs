@@ -1,8 +1,11 @@
-//! The initial values of registers.
+//! Handles registers' initial values.
 //!
-//! A [`History`] begins with all keys absent, so an initial value becomes a write by
+//! A [`History`] starts with all keys absent, so we represent an initial value as a write by
 //! [`ClientId::INITIAL`] before all other operations. The value comes from `--initial` or from the
-//! format. A file that reads 0 before 0 was written is ambiguous.
+//! format.
+//!
+//! For example, if a file reads 0 before any client wrote 0, then either the register started at 0
+//! or the store made the value up. We can't tell which, so we ask for `--initial`.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
@@ -15,7 +18,7 @@ use crate::options::Choices;
 
 const ZERO: Value = Value(0);
 
-/// Parses the argument of `--initial`.
+/// Parses the `--initial` argument.
 pub(super) fn value(text: Option<&str>) -> Option<Value> {
     match text {
         None | Some("nil" | "absent") => None,
@@ -39,7 +42,7 @@ struct Access<'o> {
     is_write: bool,
 }
 
-/// Calls `take` for each access of the successful operations, in their order.
+/// Calls `take` for each access by a successful operation, in order.
 fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)) {
     for operation in operations {
         let mut take = |key, value, is_write| take(Access { operation, key, value, is_write });
@@ -64,13 +67,14 @@ fn each_access<'o>(operations: &'o [Operation], mut take: impl FnMut(Access<'o>)
     }
 }
 
-/// Returns the line of the first nil read that the register's initial absence cannot explain. All
-/// other nil reads can be linearized first, so their meaning does not matter.
+/// Returns the first line with a nil read that the register's initial absence can't explain. All
+/// other nil reads can be linearized first, so it doesn't matter what they mean.
 pub(super) fn late_nil_read(operations: &[Operation]) -> Option<u64> {
     let mut has_value_since: FxHashMap<&Key, u64> = FxHashMap::default();
     let mut found = None;
 
-    // Operations are sorted by invocation, so all that ended before a read began are visited before it.
+    // Operations are sorted by invocation, so by the time we reach a read, we've visited everything
+    // that ended before it began.
     each_access(operations, |Access { operation, key, value, .. }| {
         let Some(ended) = operation.ended() else { return };
         if value.is_some() {
@@ -108,7 +112,8 @@ pub(super) fn infer(
     None
 }
 
-/// Returns the line of an operation that found 0, or may have, although only an initial value could explain that.
+/// Returns a line where an operation found 0 (or may have), and only an initial value could explain
+/// it.
 fn unexplained_zero(operations: &[Operation]) -> Option<u64> {
     let mut first_sent: FxHashMap<&Key, u64> = FxHashMap::default();
     for write in operations.iter().filter(|write| !matches!(write.outcome, Outcome::Fail(_))) {
@@ -162,13 +167,13 @@ pub(super) fn sorted_keys<'k>(keys: impl Iterator<Item = &'k Key>) -> Vec<Key> {
     sorted
 }
 
-/// Returns a successful transaction of these writes.
+/// Returns a successful transaction that performs these writes.
 pub(super) fn writes(steps: Vec<Step>) -> (Op, Reply) {
     let results = vec![StepReply::Done; steps.len()];
     (Op::transaction(steps), Reply::Transacted { succeeded: true, results })
 }
 
-/// Prepends operations of [`ClientId::INITIAL`] that complete before the history begins.
+/// Prepends operations by [`ClientId::INITIAL`], which complete before the history begins.
 pub(super) fn prepend(first: impl IntoIterator<Item = (Op, Reply)>, history: History) -> History {
     let stamp = |seq| Timestamp { seq, at: Micros(0) };
     let mut prepended = Vec::new();

@@ -1,4 +1,4 @@
-//! Imports the histories of Porcupine's key-value example: a map of strings.
+//! Imports histories from Porcupine's key-value example, which is a map of strings.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :append, :key "0", :value "a"}

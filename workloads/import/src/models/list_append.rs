@@ -24,7 +24,7 @@ pub(super) fn operation(
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
-    // An `:ok` completion repeats the steps, with the results of the reads filled in.
+    // An `:ok` completion repeats the steps, with the read results filled in.
     let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => {
@@ -66,11 +66,11 @@ fn step(raw: &RawOperation<'_>, step: &Edn<'_>, keys: &mut Keys) -> Result<Step,
     }
 }
 
-/// Converts the result of a step.
+/// Converts a step's result.
 fn reply(raw: &RawOperation<'_>, step: &Step, answer: &Edn<'_>) -> Result<StepReply, HistoryError> {
     let Step::ReadList(_) = step else { return Ok(StepReply::Done) };
 
-    // The answer is `[:r key list]`.
+    // The response is `[:r key list]`.
     match answer.items().get(2).unwrap_or(&Edn::Nil) {
         Edn::Nil => Ok(StepReply::Listed(Vec::new())),
         Edn::Sequence(elements) => {

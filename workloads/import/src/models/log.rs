@@ -6,9 +6,9 @@
 //! {:process 1, :type :ok, :f :poll, :value [[:poll {x [[6 b] [7 a]], y []}]]}
 //! ```
 //!
-//! Each message follows its offset. A `:txn` mixes sends and polls. The invocation of a send has no
-//! offset, and its completion may have none or `nil`. `:crash` ends a consumer, and
-//! `:debug-topic-partitions` is ignored.
+//! Messages are written as `[offset value]`, so the send above put `a` in log `x` at offset 7. A
+//! `:txn` mixes sends and polls. A send's invocation has no offset, and its completion may omit it
+//! or use `nil`. `:crash` ends a consumer, and `:debug-topic-partitions` is ignored.
 
 use consistency_checker::types::log::{Action, AssignMode, History, LogId, Message, Step};
 use rustc_hash::FxHashMap;
@@ -39,7 +39,7 @@ struct LogConverter {
 }
 
 impl LogConverter {
-    /// Returns the ID of a log, which is allocated when its name first occurs.
+    /// Returns a log's ID, allocating one the first time that we see its name.
     fn log(&mut self, key: &Edn<'_>) -> LogId {
         let key = text_key(key);
         let names = &mut self.history.logs;
@@ -49,7 +49,7 @@ impl LogConverter {
         })
     }
 
-    /// Returns the IDs of a list of logs; `None` if the form is not a list.
+    /// Returns the IDs for a list of logs, or `None` if the form isn't a list.
     fn logs(&mut self, keys: &Edn<'_>) -> Option<Vec<LogId>> {
         match keys {
             Edn::Nil => Some(Vec::new()),
@@ -62,7 +62,7 @@ impl LogConverter {
     fn action(&mut self, raw: &RawOperation<'_>) -> Result<Option<Action>, HistoryError> {
         let mode = match raw.function {
             "debug-topic-partitions" => return Ok(None),
-            // The client's next consumer starts without logs.
+            // After a crash, the client's next consumer starts with no logs assigned.
             "crash" => {
                 return Ok(Some(Action::Assign { logs: Vec::new(), mode: AssignMode::Assigned }));
             }
@@ -82,10 +82,10 @@ impl LogConverter {
         Ok(Some(Action::Assign { logs, mode }))
     }
 
-    /// Converts a send, a poll, or a transaction of both. The steps come from the completion if it has any,
-    /// and are checked against those of the invocation.
+    /// Converts a send, a poll, or a transaction with both. We take the steps from the completion
+    /// if it has any, and check them against the invocation's steps.
     fn transaction(&mut self, raw: &RawOperation<'_>) -> Result<Action, HistoryError> {
-        // If the invocation has no value, only the answer says what was requested.
+        // If the invocation has no value, only the response says what was requested.
         let request = match (&raw.argument, &raw.end) {
             (Edn::Nil, Completion::Ok(answer)) => answer,
             (argument, _) => argument,
@@ -93,7 +93,7 @@ impl LogConverter {
         let requested = steps(request).ok_or_else(|| raw.malformed(STEPS, request))?;
         let answered = answered_steps(raw, requested)?;
 
-        // Compare a step only with a real request, not with a copy of the answer.
+        // Only compare steps with a real request, not with a copied response.
         let has_request = has_invocation(raw) && raw.argument != Edn::Nil;
         let mut steps = Vec::with_capacity(answered.len());
         for (at, answer) in answered.iter().enumerate() {
@@ -139,7 +139,7 @@ impl LogConverter {
         }
     }
 
-    /// Converts the result of a poll, which maps each log to its messages.
+    /// Converts a poll's result, which maps each log to its messages.
     fn poll(
         &mut self,
         raw: &RawOperation<'_>,
@@ -159,13 +159,14 @@ impl LogConverter {
     }
 }
 
-/// Returns whether the file has an invocation for the operation. If it has only a completion, that is the
-/// operation's `position`, there is no `end_position`, and the argument is a copy of the answer.
+/// Returns whether the file has an invocation for the operation. If it only has a completion, then
+/// `position` points to the completion, `end_position` is `None`, and the argument is copied from
+/// the response.
 fn has_invocation(raw: &RawOperation<'_>) -> bool {
     raw.end_position.is_some() || raw.end == Completion::Open
 }
 
-/// Returns the steps of the completion, or the `requested` ones if it has none.
+/// Returns the completion's steps, or the `requested` steps if it has none.
 fn answered_steps<'t>(
     raw: &'t RawOperation<'t>,
     requested: &'t [Edn<'t>],
@@ -186,8 +187,8 @@ fn answered_steps<'t>(
     }
 }
 
-/// Returns the offset, if any, and the value of the message in the answer to a send. `requested` is
-/// the message in the invocation.
+/// Returns the offset (if any) and the value from a send's response. `requested` is the message in
+/// the invocation.
 fn sent_message(
     raw: &RawOperation<'_>,
     requested: Option<&Edn<'_>>,
@@ -202,7 +203,7 @@ fn sent_message(
     }
 }
 
-/// Rejects the `answer` to a send if its `log` or its `message` is not that of the `requested` step.
+/// Rejects a send's `answer` if its `log` or `message` differs from the `requested` step.
 fn expect_same_send(
     raw: &RawOperation<'_>,
     requested: &[Edn<'_>],
@@ -247,8 +248,8 @@ fn parse_offset(raw: &RawOperation<'_>, offset: &Edn<'_>) -> Result<Option<u64>,
     }
 }
 
-/// Returns the steps of a transaction. A single step need not be wrapped, as in `[:send x 1]`, and
-/// nil is a poll.
+/// Returns a transaction's steps. A single step may be unwrapped, as in `[:send x 1]`, and nil
+/// means a poll.
 fn steps<'t>(value: &'t Edn<'t>) -> Option<&'t [Edn<'t>]> {
     match value {
         Edn::Nil => Some(std::slice::from_ref(value)),

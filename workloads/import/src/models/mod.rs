@@ -1,6 +1,9 @@
 //! Converts [`RawOperation`]s to a [`ParsedHistory`], with one submodule for each model.
 //!
-//! | format | file | initial value of a register |
+//! Unless `--model` is given, we infer the model from the file's functions. For example,
+//! `:transfer` means a bank. `:add` means a counter if reads return a number, and a set otherwise.
+//!
+//! | format | file | a register's initial value |
 //! |---|---|---|
 //! | `knossos` | one EDN vector or list of events | 0, unless a read finds it absent |
 //! | `jepsen-edn`, `jepsen-log` | a sequence of events | absent |
@@ -9,7 +12,6 @@
 //!
 //! In all formats, `:fail` means that the operation had no effect, and reveals nothing about the
 //! state, even for a compare-and-set. `:info` and unfinished operations may have taken effect.
-//! Unless `--model` is given, the functions in the file determine the model.
 
 mod bank;
 mod collector;
@@ -47,9 +49,9 @@ use super::events::{self, Completion, FileSummary, RawOperation};
 use super::options::{Choices, NilRead};
 use crate::{Format, ModelName, ParsedHistory, Remark};
 
-/// Reads a file of Jepsen-style events, and converts it to a history of its model, such as registers or a
-/// queue. Returns the history and the file's format, which for EDN is known only after reading. Adds to
-/// `remarks` what had to be assumed.
+/// Reads a file of Jepsen-style events, and converts it to a history for its model, such as
+/// registers or a queue. Returns the history and the file's format, which for EDN we only know
+/// after reading. Any assumptions that we made go in `remarks`.
 pub(crate) fn read(
     input: impl BufRead,
     notation: Notation,
@@ -69,7 +71,8 @@ pub(crate) fn read(
         expect_initial_applies(model)?;
     }
     collected.raw.iter().try_for_each(objects::expect_no_argument)?;
-    // Of the models whose operations are still raw, only these support several objects named by `:key`.
+    // Among the models whose operations are still raw, only these two support several objects named
+    // by `:key`.
     if !matches!(model, ModelName::KeyValue | ModelName::Mutex) {
         objects::expect_one(model, &collected.raw)?;
     }
@@ -92,7 +95,7 @@ pub(crate) fn read(
     Ok((parsed, format))
 }
 
-/// Returns why a model's histories can only refute the requested level.
+/// If this model's histories can refute the requested level but never prove it, returns why.
 fn unprovable_level(model: ModelName, level: Option<Level>) -> Option<&'static str> {
     let is_bank = matches!(model, ModelName::Bank | ModelName::BankWithDebts);
     (is_bank && level.is_some()).then_some(
@@ -101,7 +104,7 @@ fn unprovable_level(model: ModelName, level: Option<Level>) -> Option<&'static s
     )
 }
 
-/// Detects the format of a file that has been read completely.
+/// Determines a file's exact format, after reading all of it.
 fn exact_format(notation: Notation, model: ModelName, are_enclosed: bool) -> Format {
     match notation {
         Notation::Json => Format::JepsenJson,
@@ -129,7 +132,7 @@ fn is_knossos(collected: &CollectedOperations<'_>, choices: &Choices<'_>) -> boo
     choices.options.format == Some(Format::Knossos) && !collected.is_elle
 }
 
-/// Returns the argument of `--initial`, or else the inferred initial value of registers.
+/// Returns the `--initial` argument, or else the registers' inferred initial value.
 fn initial_value<'r>(
     collected: &CollectedOperations<'_>,
     answers: &ResponseSummary,
@@ -145,21 +148,22 @@ fn initial_value<'r>(
     initial::infer(&collected.operations, is_knossos(collected, choices), has_nil_reads, choices)
 }
 
-/// Returns the line of the first read of nil whose meaning can change the verdict.
+/// Returns the first line with a nil read whose meaning could change the verdict.
 fn ambiguous_nil_read(
     collected: &CollectedOperations<'_>,
     initial: Option<&str>,
     answers: &ResponseSummary,
     choices: &Choices<'_>,
 ) -> Option<u64> {
-    // Only Knossos's registers use nil for an unknown result. If keys are deleted, it shows the deletion.
+    // Only Knossos's registers use nil for an unknown result. If the file deletes keys, nil means
+    // deleted.
     let has_registers = matches!(collected.model, ModelName::Register | ModelName::MultiRegister);
     if !has_registers || answers.has_deletes {
         return None;
     }
 
     if answers.has_values && !is_knossos(collected, choices) && initial::value(initial).is_none() {
-        // The registers begin absent, which explains the nil reads before the first value.
+        // The registers start out absent, which explains any nil reads before the first value.
         return answers.nil_read.and_then(|_| initial::late_nil_read(&collected.operations));
     }
     answers.nil_read
@@ -250,7 +254,7 @@ fn infer_model(raw: &[RawOperation<'_>]) -> Result<ModelName, HistoryError> {
     })
 }
 
-/// Infers the model of a file with only reads and deletes from the shape of their values.
+/// For a file with only reads and deletes, infers the model from the values' shape.
 fn infer_model_from_reads(raw: &[RawOperation<'_>]) -> ModelName {
     if raw.iter().any(is_transaction) {
         ModelName::MultiRegister
@@ -273,7 +277,7 @@ fn reads_all(raw: &RawOperation<'_>) -> bool {
     }
 }
 
-/// Returns whether a step of the transaction returned a list.
+/// Returns whether any step in the transaction returned a list.
 fn reads_list(raw: &RawOperation<'_>) -> bool {
     let Completion::Ok(Edn::Sequence(steps)) = &raw.end else { return false };
     steps.iter().any(|step| matches!(step.items(), [_, _, Edn::Sequence(_)]))
@@ -303,7 +307,7 @@ fn history_of(kind: Kind, raw: &[RawOperation<'_>], encoded: Vec<(Op, Outcome)>)
     history(kind, operations.collect())
 }
 
-/// Combines the timing of a raw operation with its conversion.
+/// Combines a raw operation's timing with its converted request and outcome.
 fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation {
     Operation {
         id: OperationId(raw.number as u32),
@@ -319,12 +323,12 @@ fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation 
     }
 }
 
-/// Returns the outcome of an operation that has this reply if it is `:ok`.
+/// Returns an operation's outcome, using `reply` if it's `:ok`.
 fn outcome(raw: &RawOperation<'_>, reply: Reply) -> Outcome {
     if raw.is_ok() { Outcome::Ok(reply) } else { no_answer(raw) }
 }
 
-/// Returns the outcome of an operation without a usable response.
+/// Returns the outcome for an operation without a usable response.
 fn no_answer(raw: &RawOperation<'_>) -> Outcome {
     let why = |otherwise: &str| match raw.error {
         // `MISMATCH` would claim something about the key's value, but `:fail` only means "no
@@ -355,13 +359,13 @@ fn value_of(edn: &Edn<'_>) -> Option<Value> {
     }
 }
 
-/// Returns the key prefix of a set's elements. A name with a slash is quoted, so that no prefix is
-/// a prefix of another.
+/// Returns the key prefix for a set's elements. We quote names that contain a slash, so that one
+/// set's prefix never matches another set's elements.
 fn prefix(set: &str) -> String {
     if set.contains(['/', '"']) { format!("{}/", Edn::Text(set)) } else { format!("{set}/") }
 }
 
-/// Interns the keys of a file, since many operations share few keys.
+/// Interns a file's keys, since many operations share a few keys.
 struct Keys {
     numbers: FxHashMap<i64, Key>,
     texts: FxHashMap<Arc<str>, Key>,
@@ -404,8 +408,8 @@ impl Keys {
         }
     }
 
-    /// Assigns a unique name. `"x"` and `:x` are different keys, and only the first to occur is
-    /// named x.
+    /// Gives a key a unique name. `"x"` and `:x` are different keys, so only the first one that we
+    /// see is named x.
     fn new_key(&mut self, key: &Edn<'_>) -> Key {
         let mut name = text(key);
         if self.taken.contains(&name) {
@@ -440,12 +444,12 @@ fn text(edn: &Edn<'_>) -> Arc<str> {
 /// An input and its output, if known; `None` for an operation that carries no information.
 type ModelCall<M> = Option<(<M as Model>::Input, Option<<M as Model>::Output>)>;
 
-/// Converts the operations to calls of `model`, the input of the search for a linearization. `encode`
-/// returns an operation's input and output, or `None` if it carries no information. Such operations are
-/// left out, and so are those that failed.
+/// Converts the operations to `model` calls, which the linearizability search takes as input.
+/// `encode` returns an operation's input and output, or `None` if it carries no information. We
+/// leave out those operations, as well as failed ones.
 ///
-/// The result also says which calls are final reads, and whether a final read got no answer and was not
-/// repeated, in which case the final state of a node is in doubt.
+/// The result also says which calls are final reads, and whether a final read got no response and
+/// wasn't retried, which leaves a node's final state in doubt.
 fn calls<M: Model>(
     model: M,
     raw: &[RawOperation<'_>],
@@ -458,9 +462,9 @@ fn calls<M: Model>(
         // Failed operations are dropped, but must still be well-formed.
         let encoded = encode(raw)?;
 
-        // A final read without an answer is made up for by a later one of the same key: by the same client,
-        // or after an unknown outcome also by a new client. To know which clients are new, `unanswered`
-        // must see every operation.
+        // If a final read got no response, a later final read on the same key can replace it. That
+        // read must come from the same client or, after an unknown outcome, from a new client. To
+        // know which clients are new, `unanswered` must see every operation.
         let key = encoded.as_ref().and_then(|(input, _)| model.partition(input));
         let final_read = if raw.is_final { Some((key, final_outcome(raw))) } else { None };
         unanswered.record(raw.client, final_read);

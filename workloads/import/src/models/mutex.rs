@@ -1,4 +1,4 @@
-//! Imports the lock histories of Jepsen and Knossos.
+//! Imports Jepsen's and Knossos's lock histories.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :acquire, :value nil}
@@ -7,8 +7,8 @@
 //!
 //! With several locks, `:key` names one, or the value is `[key value]`.
 //!
-//! A value may be a fencing token: a number, or a map with only `:fence` or `:token`. The model has no tokens,
-//! so a history in which they are out of order cannot pass.
+//! A value may be a fencing token: a number, or a map with only `:fence` or `:token`. The model
+//! doesn't check tokens, so if they're out of order, we don't let the history pass.
 
 use consistency_checker::search::model::Calls;
 use consistency_checker::search::model::mutex::{Action, Input, Mutex};
@@ -51,8 +51,8 @@ fn call(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<ModelCall<Mutex>, His
     Ok(Some((Input { key: keys.or_only(lock_of(raw)), action }, raw.is_ok().then_some(()))))
 }
 
-/// Fails if only some operations name their lock, or if they have different words as arguments. Such words may
-/// name locks or owners.
+/// Fails if only some operations name their lock, or if operations have different words as
+/// arguments. We can't tell whether such words name locks or owners.
 fn expect_clear_names(raw: &[RawOperation<'_>]) -> Result<(), HistoryError> {
     let mut words = raw
         .iter()
@@ -78,7 +78,8 @@ fn lock_of<'t>(raw: &RawOperation<'t>) -> Option<Edn<'t>> {
 /// Describes the first acquire whose token is not greater than the previous holder's, or the first release
 /// that succeeded with an older token than the holder's.
 fn stale_token(raw: &[RawOperation<'_>]) -> Result<Option<String>, HistoryError> {
-    // Successive holders complete their acquires in order. A release follows those that ended before it began.
+    // Successive holders complete their acquires in order. We place each release after the acquires
+    // that ended before it began.
     let mut successful: Vec<_> = raw.iter().filter(|raw| raw.is_ok()).collect();
     successful
         .sort_by_key(|raw| if raw.function == "acquire" { raw.ended } else { Some(raw.began) });

@@ -1,5 +1,6 @@
-//! Rejects histories of several objects for models that support only one. Treating them as one
-//! object could produce both false passes and false failures.
+//! Rejects multi-object histories for models that only support one object. Treating several objects
+//! as one could produce both false passes and false failures. For example, two FIFO queues merged
+//! into one would seem to reorder their elements.
 //!
 //! `:key` names an object, or the value is `[key value]` as with Jepsen's `independent`.
 
@@ -25,7 +26,8 @@ pub(super) fn expect_one(model: ModelName, raw: &[RawOperation<'_>]) -> Result<(
     }
 }
 
-/// Fails if a successful request that takes no argument has one, apart from its key or a copy of its result.
+/// Fails if a successful request has an argument although its function takes none. A key or a copy
+/// of its result is allowed.
 pub(super) fn expect_no_argument(raw: &RawOperation<'_>) -> Result<(), HistoryError> {
     let takes_none = matches!(raw.function, "read" | "get" | "dequeue" | "drain" | "generate");
     let is_blank =

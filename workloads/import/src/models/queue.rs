@@ -1,4 +1,4 @@
-//! Imports the queue histories of Jepsen and Knossos.
+//! Imports Jepsen's and Knossos's queue histories.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :enqueue, :value 3}
@@ -6,9 +6,9 @@
 //! {:process 1, :type :ok, :f :drain,   :value [4 5]}
 //! ```
 //!
-//! A drain becomes one dequeue per element, followed by one that finds the queue empty. An
-//! indeterminate drain may have removed every element that no other operation is known to have
-//! removed.
+//! We expand a drain into single dequeues. The drain above becomes a dequeue of 4, a dequeue of 5,
+//! and a dequeue that finds the queue empty. An indeterminate drain may have removed any element
+//! that is otherwise unaccounted for.
 
 use consistency_checker::search::model::queue::{Input, Order, Output, Queue};
 use consistency_checker::search::model::{Call, Calls};
@@ -20,7 +20,7 @@ use super::{ModelCall, calls, outcome, value_or_nil};
 use crate::edn::Edn;
 use crate::events::{Completion, RawOperation};
 
-/// Converts the history of a FIFO queue.
+/// Converts a FIFO queue's history.
 pub(super) fn in_order(raw: &[RawOperation<'_>]) -> Result<History, HistoryError> {
     let drains: Vec<&RawOperation<'_>> = raw.iter().filter(|op| op.function == "drain").collect();
     let mut longest_drain = drains.iter().copied().map(removed).max().unwrap_or(0);
@@ -28,7 +28,7 @@ pub(super) fn in_order(raw: &[RawOperation<'_>]) -> Result<History, HistoryError
         longest_drain = longest_drain.max(remaining(raw));
     }
 
-    // After each event, reserve two sequence numbers for each dequeue of each drain.
+    // After each event, reserve two sequence numbers per dequeue for every drain.
     let per_drain = 2 * (longest_drain as u64 + 1);
     let spread = drains.len() as u64 * per_drain + 1;
     let mut expanded = expand_drains(raw, spread, per_drain)?;
@@ -38,7 +38,8 @@ pub(super) fn in_order(raw: &[RawOperation<'_>]) -> Result<History, HistoryError
     Ok(super::history_of(Kind::Queue, &expanded, operations))
 }
 
-/// Reads `:empty` as the result or the error of a dequeue like `nil`, unless it was enqueued as an element.
+/// Treats a dequeue's `:empty` result or error as `nil`, unless `:empty` was itself enqueued as an
+/// element.
 pub(super) fn empty_as_nil(raw: &mut [RawOperation<'_>]) {
     for word in [Edn::Keyword("empty"), Edn::Text("empty"), Edn::Keyword("exhausted")] {
         if raw.iter().any(|call| call.function == "enqueue" && call.argument == word) {
@@ -54,7 +55,7 @@ pub(super) fn empty_as_nil(raw: &mut [RawOperation<'_>]) {
     }
 }
 
-/// Returns an element of an unordered queue. `1` and `"1"` are different elements.
+/// Converts an element for the unordered queue model. `1` and `"1"` are different elements.
 fn element_of(edn: &Edn<'_>) -> Key {
     Key::new(edn.to_string())
 }
@@ -68,7 +69,7 @@ fn removed(raw: &RawOperation<'_>) -> usize {
     }
 }
 
-/// Returns how many elements no operation is known to have removed.
+/// Returns how many enqueued elements are unaccounted for, i.e. not known to have been removed.
 fn remaining(raw: &[RawOperation<'_>]) -> usize {
     let added =
         raw.iter().filter(|op| op.function == "enqueue" && op.end != Completion::Fail).count();
@@ -98,15 +99,17 @@ fn no_function(raw: &RawOperation<'_>) -> HistoryError {
     raw.malformed("a queue function: enqueue, dequeue or drain", &raw.argument)
 }
 
-/// Converts the history of an unordered queue to calls for the search for a linearization, in one of two
+/// Converts an unordered queue's history to calls for the linearizability search. There are two
 /// modes:
 ///
-/// - `Order::AnyNeverEmpty` checks each element separately. It can miss a violation if a dequeue found the
-///   queue empty during an enqueue.
-/// - `Order::Any` searches the whole queue, and is used in that case. But it cannot handle dequeues of
-///   unknown outcome. A history that has both is checked element by element, and cannot pass.
+/// - `Order::AnyNeverEmpty` checks each element separately. It can miss a violation if a dequeue
+///   found the queue empty during an enqueue.
+/// - `Order::Any` searches the whole queue, so we use it in that case. However, it can't handle
+///   indeterminate dequeues. If a history has both, we check it element by element, and it can't
+///   pass.
 pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, HistoryError> {
-    // Replace each drain with dequeues. They need no order among themselves, so no new sequence numbers.
+    // Replace each drain with dequeues. Their relative order doesn't matter, so we need no new
+    // sequence numbers.
     let spread = 1;
     let per_drain = 0;
     let expanded = expand_drains(raw, spread, per_drain)?;
@@ -124,15 +127,15 @@ pub(super) fn in_any_order(raw: &[RawOperation<'_>]) -> Result<Calls<Queue>, His
         Order::AnyNeverEmpty
     };
     let mut history = calls(Queue { order }, &expanded, |raw| call(raw, order))?;
-    // Count the operations of the file, in which a drain is only one.
+    // Report the file's own operation count, in which a drain counts once.
     history.operations = raw.len();
     if order == Order::Any {
         return Ok(history);
     }
 
-    // Dequeues that found nothing or have an unknown outcome name no element, so they have no calls yet.
-    // The former become a call for each element that must be gone by then. The latter get the elements that
-    // are gone although no dequeue returned them.
+    // Empty and indeterminate dequeues name no element, so they have no calls yet. An empty dequeue
+    // becomes one call for each element that must be gone by then. Indeterminate dequeues are
+    // assigned the elements that vanished without any dequeue returning them.
     let missing = add_absences(&mut history, &expanded, &empty, &indeterminate)?;
     assign_indeterminate_dequeues(&mut history, missing, indeterminate);
     if is_empty_during_enqueue {
@@ -167,19 +170,19 @@ fn count_elements(history: &Calls<Queue>) -> FxHashMap<Key, ElementCounts> {
 /// An element that was gone when the queue was found empty, although no dequeue returned it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct MissingElement {
-    /// The completion of the dequeue that found the queue empty.
+    /// When the dequeue that found the queue empty completed.
     deadline: Option<u64>,
     element: Key,
 }
 
-/// Restates "the queue was empty" for a check of each element separately. If a dequeue found the queue
-/// empty after the enqueue of x had succeeded, x must have left the queue. So for each such enqueue, this
-/// adds a call to `history` that finds x absent, with the times of the next `empty` dequeue.
+/// Expresses "the queue was empty" in terms of single elements. If a dequeue found the queue empty
+/// after x was successfully enqueued, x must have left the queue. So for each such enqueue, we add
+/// a call to `history` that finds x absent, timed like the next `empty` dequeue.
 ///
-/// Returns those of these elements that were dequeued less often than enqueued. Only a dequeue of unknown
-/// outcome, from `indeterminate`, can have removed them, and the caller assigns one to each. Fails if there
-/// is such a dequeue and such an element was enqueued more than once, because the number of copies to
-/// remove is then not known.
+/// Returns the elements that must be gone but were dequeued less often than they were enqueued.
+/// Only a dequeue in `indeterminate` can have removed them, and the caller assigns one to each.
+/// Fails if there are indeterminate dequeues and one of these elements was enqueued more than once,
+/// because we then don't know how many copies to remove.
 fn add_absences(
     history: &mut Calls<Queue>,
     raw: &[RawOperation<'_>],
@@ -242,9 +245,9 @@ fn assign_indeterminate_dequeues(
 /// The dequeues that found the queue empty, sorted by invocation.
 struct EmptyDequeues<'t> {
     found: Vec<&'t RawOperation<'t>>,
-    /// For each index, the latest completion up to it.
+    /// `latest[i]` is the latest completion in `found[..=i]`.
     latest: Vec<Option<u64>>,
-    /// For each index, the dequeue from there on that completed first.
+    /// `first[i]` is the index in `found` of whichever dequeue in `found[i..]` completed first.
     first: Vec<usize>,
 }
 
@@ -273,18 +276,18 @@ impl<'t> EmptyDequeues<'t> {
         raw.is_ok() && before > 0 && self.latest[before - 1] > Some(raw.began)
     }
 
-    /// Returns the first to complete of those invoked after `seq`.
+    /// Among the dequeues invoked after `seq`, returns the first to complete.
     fn next_after(&self, seq: u64) -> Option<&'t RawOperation<'t>> {
         let after = self.found.partition_point(|op| op.began < seq);
         self.first.get(after).map(|index| self.found[*index])
     }
 }
 
-/// Returns the operations with each drain, which removes all elements at once, replaced by single dequeues.
+/// Replaces each drain, which removes all elements at once, with single dequeues.
 ///
-/// The new events need sequence numbers between the existing ones. So all numbers are multiplied by
-/// `spread`: with 10, the events 1 and 2 become 10 and 20. In each such gap, `per_drain` numbers are
-/// reserved for each drain. If `per_drain` is 0, the dequeues reuse the numbers of existing events.
+/// The new events need sequence numbers between the existing ones, so we multiply all numbers by
+/// `spread`: with 10, events 1 and 2 become 10 and 20. In each gap, we reserve `per_drain` numbers
+/// for each drain. If `per_drain` is 0, the dequeues reuse the existing events' numbers.
 fn expand_drains<'f>(
     raw: &[RawOperation<'f>],
     spread: u64,
@@ -306,7 +309,7 @@ fn expand_drains<'f>(
             }
             ("drain", Completion::Fail) => {}
             ("drain", Completion::Info | Completion::Open) => {
-                // It may have removed every element that no other operation is known to have removed.
+                // This drain may have removed any element that is otherwise unaccounted for.
                 expanded.extend(expander.expand_indeterminate(&operation, remaining_count));
             }
             _ => expanded.push(operation),
@@ -315,7 +318,7 @@ fn expand_drains<'f>(
     Ok(expanded)
 }
 
-/// Returns when the first enqueue of each element began.
+/// Returns when each element's first enqueue began.
 fn first_enqueues(raw: &[RawOperation<'_>]) -> FxHashMap<Key, u64> {
     let mut first: FxHashMap<Key, u64> = FxHashMap::default();
     for enqueue in raw.iter().filter(|op| op.function == "enqueue") {
@@ -325,23 +328,23 @@ fn first_enqueues(raw: &[RawOperation<'_>]) -> FxHashMap<Key, u64> {
     first
 }
 
-/// Gives the dequeues of each drain their sequence numbers; see [`expand_drains`].
+/// Assigns sequence numbers to each drain's dequeues; see [`expand_drains`].
 struct DrainExpander {
     spread: u64,
     per_drain: u64,
-    /// How many of the new sequence numbers after each event belong to earlier drains.
+    /// How many numbers in each gap are taken by earlier drains.
     offset: u64,
-    /// When the first enqueue of each element began, before the numbers were spread.
+    /// When each element's first enqueue began, before the numbers were spread.
     first_enqueues: FxHashMap<Key, u64>,
 }
 
 impl DrainExpander {
-    /// Replaces a drain that returned `elements` with a dequeue of each, and a last one that finds the
-    /// queue empty.
+    /// Replaces a drain that returned `elements` with one dequeue per element, plus a final dequeue
+    /// that finds the queue empty.
     ///
-    /// The sequence numbers of the file, including those of `drain`, have been multiplied by `spread`. This
-    /// leaves a gap after each event, in which each dequeue has two numbers of its own, to begin and to
-    /// end, from `place_in_gap` on.
+    /// The file's sequence numbers, including `drain`'s, were already multiplied by `spread`, which
+    /// leaves a gap after each event. In every gap, each dequeue owns two numbers starting at
+    /// `place_in_gap`: one to begin and one to end.
     fn expand_answered<'f>(
         &mut self,
         drain: &RawOperation<'f>,
@@ -353,23 +356,25 @@ impl DrainExpander {
         let mut dequeues = Vec::with_capacity(elements.len() + 1);
         let mut earliest = drain.began;
         for (index, taken) in elements.iter().copied().chain([Edn::Nil]).enumerate() {
-            // Within the drain, a dequeue begins no earlier than the previous one, and no earlier than the
-            // first enqueue of its element. Otherwise the last one could find the queue empty too early,
-            // and a drain that returns 2 but misses the older element 1 would pass.
+            // Within the drain, a dequeue begins no earlier than the previous one, and no earlier
+            // than its element's first enqueue. Otherwise, the final dequeue could find the queue
+            // empty too early, and a drain that returns 2 but misses the older element 1 would
+            // pass.
             let first_enqueue = self.first_enqueues.get(&element_of(&taken)).copied().unwrap_or(0);
             earliest = earliest.max(first_enqueue * self.spread).min(drain_ended);
 
             let began = earliest + self.place_in_gap(index);
             let ended = if self.per_drain == 0 {
-                // An unordered queue needs no order of the dequeues, so there are no gaps.
+                // For an unordered queue, the dequeues' order doesn't matter, so there are no gaps.
                 drain_ended
             } else if completes_at_once {
                 // No event lies between the drain's invocation and its completion, so the dequeues can run
                 // one after another.
                 began + 1
             } else {
-                // Other events occur during the drain, and may precede any of its dequeues. So all last
-                // until it ends, and the checker takes their order from their common client.
+                // Other events occur during the drain, and may precede any of its dequeues. So we
+                // let every dequeue last until the drain ends, and the checker gets their order
+                // from their shared client.
                 drain_ended + self.place_in_gap(index) + 1
             };
 
@@ -403,7 +408,7 @@ impl DrainExpander {
         dequeues
     }
 
-    /// Returns how far after an event of the file a dequeue of the current drain begins.
+    /// Returns the offset within a gap at which the current drain's dequeue number `index` begins.
     fn place_in_gap(&self, index: usize) -> u64 {
         if self.per_drain == 0 { 0 } else { self.offset + 2 * index as u64 + 1 }
     }
@@ -420,7 +425,7 @@ fn call(raw: &RawOperation<'_>, order: Order) -> Result<ModelCall<Queue>, Histor
             let taken: Option<Key> = (*taken != Edn::Nil).then(|| element_of(taken));
             Some((Input::Dequeue(taken.clone()), Some(Output::Took(taken))))
         }
-        // `assign_indeterminate_dequeues` decides which element such a dequeue removed.
+        // `assign_indeterminate_dequeues` decides which element an indeterminate dequeue removed.
         ("dequeue", _) => None,
         _ => return Err(no_function(raw)),
     })

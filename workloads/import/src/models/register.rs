@@ -1,9 +1,9 @@
-//! Imports the register histories of Jepsen and Knossos.
+//! Imports Jepsen's and Knossos's register histories.
 //!
 //! ```text
 //! {:process 0, :type :ok, :f :write,  :value 3}
 //! {:process 1, :type :ok, :f :cas,    :value [3 4]}
-//! {:process 2, :type :ok, :f :read,   :value [7 {:name "x"}]}      of the register 7
+//! {:process 2, :type :ok, :f :read,   :value [7 {:name "x"}]}      reads register 7
 //! {:process 2, :type :ok, :f :delete, :value [7 nil]}
 //! ```
 //!
@@ -20,7 +20,7 @@ use crate::fields::is_one_of;
 use crate::forms::Position;
 use crate::options::{Choices, Pairs};
 
-/// Converts register operations, and tracks how the file writes keys and values.
+/// Converts register operations, and tracks how the file represents keys and values.
 #[derive(Default)]
 pub(super) struct RegisterConverter {
     /// The first operation with a key, and the first without one.
@@ -28,17 +28,18 @@ pub(super) struct RegisterConverter {
     unkeyed: Option<Position>,
     /// Whether a read was invoked with a key, which shows that pairs begin with keys.
     asks_by_key: bool,
-    /// The first line in which only a read's response has a key.
+    /// The first line where a read's response has a key but its request doesn't.
     key_in_answer: Option<u64>,
     writes_collections: bool,
-    /// The error for the first read of a collection. It applies only if no collection is written.
+    /// The error for the first read that returned a collection. We only report it if nobody writes
+    /// a collection.
     read_collection: Option<HistoryError>,
 }
 
 impl RegisterConverter {
-    /// Converts a read, write, delete or compare-and-set of a register, and returns it with its outcome.
-    /// `pairs` says whether a value `[a b]` is a key and a value. Also records how the file writes keys and
-    /// values, which is checked when the whole file is read.
+    /// Converts a register read, write, delete or compare-and-set, and returns it with its outcome.
+    /// `pairs` says whether `[a b]` is a key and a value. Also records how the file represents keys
+    /// and values, which `finish` checks.
     pub(super) fn operation(
         &mut self,
         raw: &RawOperation<'_>,
@@ -88,7 +89,7 @@ impl RegisterConverter {
         }
     }
 
-    /// Prepares the error for the first read of a collection.
+    /// Prepares an error if this is the first read that returned a collection.
     fn record_read(&mut self, raw: &RawOperation<'_>, seen: Edn<'_>) {
         if seen.has_parts() && self.read_collection.is_none() {
             let expected = "a number, a word or nil as the value of a register";
@@ -138,7 +139,8 @@ impl RegisterConverter {
         })
     }
 
-    /// Returns the key of a read, from its request or else from its answer `seen`, and the value.
+    /// Returns a read's key and value. The key comes from the request, or else from the response
+    /// `seen`.
     fn split_read<'t>(
         &mut self,
         raw: &RawOperation<'t>,
@@ -148,7 +150,7 @@ impl RegisterConverter {
         let (answered_key, value) = seen.split_key();
 
         if requested_key.is_some() {
-            // For example `[key [version value]]`, which is not a register of plain values.
+            // For example `[key [version value]]`, which isn't a plain register.
             if placeholder.items().contains(&Edn::Nil) {
                 return Err(raw.malformed("nil or [key nil] as the value of a read", &raw.argument));
             }
@@ -188,8 +190,9 @@ impl RegisterConverter {
     }
 }
 
-/// Fails if an operation without a key seems to name its register in another way: in a field of its value, or as
-/// the argument of a read. Checking several registers as one would fail a correct store.
+/// Fails if an operation without a key seems to name its register some other way: in a field inside
+/// its value, or as a read's argument. Checking several registers as one would fail a correct
+/// store.
 fn expect_no_hidden_key(raw: &RawOperation<'_>, value: Edn<'_>) -> Result<(), HistoryError> {
     let names_key = |(field, _): &(Edn<'_>, Edn<'_>)| matches!(field, Edn::Keyword(name) | Edn::Text(name) if is_one_of(name.as_bytes(), &KEY_FIELDS));
     let has_key_field = matches!(value, Edn::Map(fields) if fields.iter().any(names_key));
@@ -205,11 +208,11 @@ fn expect_no_hidden_key(raw: &RawOperation<'_>, value: Edn<'_>) -> Result<(), Hi
     Err(error.with_help("if the file has only one register, add --pairs values"))
 }
 
-/// The fields of a value that may name a register.
+/// Field names inside a value that may identify a register.
 const KEY_FIELDS: [&str; 5] = ["key", "k", "id", "register", "path"];
 
-/// Prepends the initial value. A compare-and-set cannot delete, so if one sets nil, then nil becomes an ordinary
-/// value throughout the history.
+/// Prepends the initial value. Our compare-and-set can't delete, so if one sets nil, we treat nil
+/// as an ordinary value throughout the history.
 pub(super) fn with_initial(history: History, initial: Option<Value>) -> History {
     let nil = value_or_nil(&Edn::Nil);
     if !history

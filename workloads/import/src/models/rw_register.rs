@@ -1,4 +1,4 @@
-//! Imports the read-write register transactions of Elle and Knossos.
+//! Imports Elle's and Knossos's read-write register transactions.
 //!
 //! ```text
 //! {:process 0, :type :invoke, :f :txn, :value [[:w :x 1] [:r :y nil]]}
@@ -6,8 +6,8 @@
 //! {:process 1, :type :ok,     :f :txn, :value [[:write :x 1] [:read :y nil]]}
 //! ```
 //!
-//! With Elle's short step names, `nil` means that the register was never written. With the long
-//! names of Knossos it may also be an unknown result (`--nil-read`); the step is then dropped.
+//! With Elle's short step names, `nil` means that the register was never written. With Knossos's
+//! long names, it may also be an unknown result (`--nil-read`), in which case we drop the step.
 //!
 //! Jepsen's test for predicate write skew (`jepsen.tests.adya`) inserts a row into one of two
 //! tables if neither has a row with this key. That becomes a transaction that reads both as absent
@@ -27,7 +27,8 @@ use crate::events::{Completion, RawOperation};
 
 const EXPECTED: &str = "a :txn of steps such as [[:read :x nil] [:write :y 1]]";
 
-/// Prepends a write of the initial values: `0` for all registers, or `x=0,y=1` for some.
+/// Prepends a transaction that writes the initial values: `0` for all registers, or `x=0,y=1` for
+/// some.
 pub(super) fn with_initial(
     history: History,
     initial: Option<&str>,
@@ -57,7 +58,7 @@ fn writes_of_pairs(pairs: &str) -> Result<Vec<Step>, HistoryError> {
     Ok(writes)
 }
 
-/// Returns a write of the initial value `text` to each register of the history.
+/// Returns steps that write the initial value `text` to every register in the history.
 fn writes_to_all_keys(history: &History, text: &str) -> Vec<Step> {
     let Some(value) = initial::value(Some(text)) else { return Vec::new() };
     let steps = history.operations.iter().filter_map(|operation| match &operation.op {
@@ -69,7 +70,7 @@ fn writes_to_all_keys(history: &History, text: &str) -> Vec<Step> {
     keys.into_iter().map(|key| Step::Write(key, value)).collect()
 }
 
-/// Converts a conditional insert of `jepsen.tests.adya`.
+/// Converts a conditional insert from `jepsen.tests.adya`.
 fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), HistoryError> {
     let malformed =
         || raw.malformed("a key and a row of one of two tables, [7 [1 nil]]", &raw.argument);
@@ -92,8 +93,8 @@ fn insert(raw: &RawOperation<'_>, keys: &mut Keys) -> Result<(Op, Outcome), Hist
     Ok((Op::transaction(then), outcome(raw, Reply::Transacted { succeeded: true, results })))
 }
 
-/// Converts a transaction such as `[[:w :x 1] [:r :y nil]]`, or an `:insert`, which stands for one, and
-/// returns it with its outcome. A read is left out if `nil_read` says that its result is unknown.
+/// Converts a transaction such as `[[:w :x 1] [:r :y nil]]`, or an `:insert`, and returns it with
+/// its outcome. We leave out a read if `nil_read` says that its result is unknown.
 pub(super) fn operation(
     raw: &RawOperation<'_>,
     keys: &mut Keys,
@@ -106,7 +107,7 @@ pub(super) fn operation(
     let Edn::Sequence(argument) = &raw.argument else {
         return Err(raw.malformed(EXPECTED, &raw.argument));
     };
-    // An `:ok` completion repeats the steps, with the results of the reads filled in.
+    // An `:ok` completion repeats the steps, with the read results filled in.
     let steps = match &raw.end {
         Completion::Ok(Edn::Sequence(answered)) if answered.len() == argument.len() => answered,
         Completion::Ok(other) => return Err(raw.malformed(EXPECTED, other)),

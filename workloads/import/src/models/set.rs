@@ -15,7 +15,7 @@ use super::{Keys, outcome, prefix, value_of};
 use crate::edn::Edn;
 use crate::events::{Completion, RawOperation};
 
-/// The name of the set in a history without keys. Its elements become keys such as `s/3`.
+/// The set's name in a history without keys. Its elements become keys such as `s/3`.
 const SET: &str = "s";
 
 pub(super) fn history(
@@ -23,7 +23,7 @@ pub(super) fn history(
     keys: &mut Keys,
 ) -> Result<History, HistoryError> {
     let are_keyed = are_keyed(&raw);
-    // An unanswered read that names no set constrains none.
+    // A read with no response and no set name tells us nothing, so drop it.
     raw.retain(|read| !are_keyed || read.is_ok() || key(read, true).is_some());
 
     let mut added = FxHashSet::default();
@@ -58,13 +58,13 @@ fn key<'t>(raw: &RawOperation<'t>, are_keyed: bool) -> Option<Edn<'t>> {
     requested.or(answered)
 }
 
-/// Returns a value without the key of its set.
+/// Strips the set's key from a value.
 fn without_key(edn: Edn<'_>, are_keyed: bool) -> Edn<'_> {
     if are_keyed { edn.split_key().1 } else { edn }
 }
 
-/// Returns whether values are `[set element]` pairs. The pairs are elements themselves if a read
-/// without a key lists them.
+/// Returns whether values are `[set element]` pairs. If a read without a key lists such pairs,
+/// they're really elements.
 fn are_keyed(raw: &[RawOperation<'_>]) -> bool {
     let is_pair = |raw: &RawOperation<'_>| matches!(raw.argument, Edn::Sequence([_, _]));
     let (reads, updates): (Vec<_>, Vec<_>) = raw.iter().partition(|raw| raw.function == "read");

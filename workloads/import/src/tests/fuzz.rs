@@ -1,4 +1,4 @@
-//! Feeds damaged files to every reader. No reader may panic, and each error must name a line of the
+//! Feeds damaged files to every reader. No reader may panic, and each error must name a line in the
 //! file. `scripts/dev/fuzz-checker.sh 600 parsers` runs this for longer.
 
 use std::fs::OpenOptions;

@@ -1,6 +1,5 @@
 //! Feeds gigabytes of garbage to every reader. Invalid input must be rejected within a few
-//! megabytes, with line and column. Valid input without client events must be read in little
-//! memory.
+//! megabytes, with a line and column. Valid input without client events must use little memory.
 
 use std::io::{BufReader, Read, Write};
 
@@ -11,7 +10,6 @@ use splitbrain_history::testing::long_tests;
 
 use crate::{Format, ReadOptions, open};
 
-/// A gibibyte.
 const LENGTH: u64 = 1 << 30;
 
 /// The most that a reader may consume before it fails: its longest line or form, plus a buffer.
@@ -102,7 +100,7 @@ fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
         // Long tests try every reader; otherwise only the detected one.
         let named = Format::ALL.map(Some).into_iter().filter(|_| long_tests::are_wanted());
         for format in [None].into_iter().chain(named) {
-            // A log may have empty lines, so only its end shows that it has no events.
+            // A log may contain empty lines, so the reader can't reject this until the input ends.
             if what == "line feeds" && format == Some(Format::JepsenLog) {
                 continue;
             }

@@ -5,7 +5,7 @@ use splitbrain_history::verdict::Judgement;
 
 use crate::{ModelName, ParsedHistory, ReadOptions, open};
 
-/// Imports and judges a history, which must be of `model`.
+/// Imports and checks a history, asserting that its model is `model`.
 pub(crate) fn judge(line: &str, model: ModelName) -> (ParsedHistory, Judgement) {
     let events = jepsen_events(line);
     let (parsed, _) = open(&mut events.as_bytes(), &ReadOptions::default())

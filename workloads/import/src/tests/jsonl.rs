@@ -1,4 +1,4 @@
-//! Tests of the JSON-lines format with valid, truncated, inconsistent and mutated files.
+//! Tests the JSON-lines format with valid, truncated, inconsistent and mutated files.
 
 use proptest::prelude::*;
 use splitbrain_history::jsonl::Writer;
@@ -81,10 +81,11 @@ fn a_file_truncated_after_its_header_is_read_but_never_passes() {
     let answered = FILE.find(answer).unwrap() + answer.len();
     for length in header..FILE.len() - 1 {
         let history = jsonl::read(&FILE.as_bytes()[..length]).unwrap();
-        // The loop stops before the last line feed, without which the trailer is still complete.
+        // The loop stops short of the final line feed, because the trailer is complete even without
+        // it.
         assert!(!history.complete, "{length}");
-        // The read of an absent key after two writes is a violation once its response is in the
-        // file.
+        // A read finds a key absent after two writes. That's a violation as soon as the read's
+        // response is in the file.
         for judgement in judge(&history) {
             let expected = if judgement.checker == "linearizable" && length >= answered {
                 Verdict::Fail

@@ -1,5 +1,6 @@
-//! Compares the log checker with a check of all pairs of operations, on random histories of a
-//! broker with at most one bug.
+//! Compares the log checker with a naive check that looks at all pairs of operations. The histories
+//! come from a simulated broker with at most one bug. For example, bug 1 gives two messages the
+//! same offset, and both checks must agree on whether the history shows that.
 
 use consistency_checker::check::ModelHistory;
 use consistency_checker::types::log::*;
@@ -12,10 +13,10 @@ use splitbrain_history::verdict::Verdict;
 use super::jepsen;
 use crate::{ModelName, ParsedHistory};
 
-/// The broker's bugs are numbered from one up to this; zero means none.
+/// The broker's bugs are numbered from 1, and are below this number. 0 means no bug.
 const BUGS: u32 = 9;
 
-/// A broker with two logs, and the events of its clients.
+/// A broker with two logs, and its clients' events.
 struct Broker {
     logs: [Vec<(u64, u32)>; 2],
     /// The bug that happens once, if any.
@@ -31,13 +32,13 @@ type OpenTransaction = (&'static str, Vec<String>, Option<Vec<String>>);
 #[derive(Clone, Default)]
 struct Client {
     process: usize,
-    /// The index of the next message in each assigned log.
+    /// The next message's index in each assigned log.
     positions: [Option<usize>; 2],
     open: Option<OpenTransaction>,
 }
 
 impl Broker {
-    /// Returns whether `bug` strikes now. It strikes at most once.
+    /// Returns whether `bug` triggers now. It triggers at most once.
     fn has(&mut self, bug: u32, stream: &mut Stream) -> bool {
         let happens = self.bug == bug && stream.random_range(0..2) == 0;
         self.bug = if happens { 0 } else { self.bug };
@@ -160,7 +161,7 @@ impl Broker {
             Some((kind, _, Some(answers))) => {
                 self.event(client, kind, "txn", &answers);
                 if kind == "info" {
-                    // A new client with a consumer that begins at the first message.
+                    // Continue as a new client, whose consumer starts at the first message.
                     client.process += 10;
                     client.positions = [Some(0), Some(0)];
                 }
@@ -205,8 +206,8 @@ fn is_broken(history: &History) -> bool {
     if stored.iter().any(|a| stored.iter().any(|b| is_twice(a, b))) {
         return true;
     }
-    // For each operation, the event after which it can commit at the earliest, and the length of
-    // the chain of dependencies since then. A chain longer than the history is a cycle.
+    // For each operation, the earliest event after which it can commit, and how long the dependency
+    // chain since then is. A chain longer than the history must be a cycle.
     let mut earliest: Vec<(u64, usize)> =
         all.iter().map(|operation| (operation.began, 0)).collect();
     for _ in 0..=2 * all.len() {
@@ -258,7 +259,7 @@ fn is_consumed_wrongly(
     is_polled: impl Fn(LogId, Value) -> bool,
 ) -> bool {
     let clients = history.operations.iter().map(|operation| operation.client);
-    // An unanswered poll may have consumed any messages.
+    // A poll without a response may have consumed any messages.
     let is_empty = |step: &Step| matches!(step, Step::Poll(messages) if messages.is_empty());
     let is_certain = !history
         .operations
@@ -274,9 +275,9 @@ fn is_consumed_wrongly(
         history.operations.iter().find(is_sender).unwrap().began
     };
     clients.into_iter().any(|client| {
-        // The last polled offset of each log; `None` if the consumer may start anywhere.
+        // Each log's last polled offset, or `None` if the consumer may start anywhere.
         let mut last: [Option<i64>; 2] = [Some(-1).filter(|_| is_certain); 2];
-        // Messages sent after this time must be delivered even then.
+        // Even a consumer that may start anywhere must get the messages sent after this time.
         let mut chosen = u64::MAX;
         history.operations.iter().filter(|other| other.client == client).any(|operation| {
             if let Action::Assign { logs, .. } = &operation.what {
@@ -310,7 +311,7 @@ fn is_consumed_wrongly(
     })
 }
 
-/// Judges one random history. Returns whether it is illegal, or how the two checks disagree.
+/// Checks one random history. Returns whether it is illegal, or how the two checks disagree.
 fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let bug = if case.is_multiple_of(3) { 0 } else { stream.random_range(1..BUGS) };
     let mut broker = Broker { logs: Default::default(), bug, sent: 0, events: String::new() };

@@ -1,5 +1,5 @@
-//! Tests of the importers that need binary or generated input, or that inspect the converted operations. The
-//! other examples are text cases in `tests/cases/import/`.
+//! Importer tests that need binary or generated input, or that inspect the converted operations.
+//! All other tests are text cases in `tests/cases/import/`.
 
 pub(crate) mod fuzz;
 mod garbage;
@@ -14,7 +14,7 @@ use splitbrain_history::verdict::Verdict;
 
 use super::*;
 
-/// Reads a history of registers in any format.
+/// Reads a register history in any format.
 pub(crate) fn read_registers(input: &mut dyn BufRead) -> Result<(History, Format), HistoryError> {
     match open(input, &ReadOptions { nil_read: Some(NilRead::Absent), ..ReadOptions::default() })? {
         (ParsedHistory::Operations(history), format) => Ok((history, format)),
@@ -208,8 +208,7 @@ const FOREIGN: [&str; 5] = [
 #[test]
 fn formats_and_models_are_detected_and_converted() {
     let reports = FOREIGN.map(|file| {
-        // The registers of the transactions start at 0, which only an explicit `knossos` format
-        // implies.
+        // The transactions' registers start at 0, which only an explicit `knossos` format implies.
         let format = file.contains(":txn").then_some(Format::Knossos);
         let options =
             ReadOptions { format, nil_read: Some(NilRead::Absent), ..ReadOptions::default() };

@@ -1,5 +1,7 @@
-//! The action of a partition: cuts and heals its links, once or repeatedly, and collects the
-//! evidence.
+//! The partition action: cuts and heals the links, once or repeatedly, and collects the evidence.
+//!
+//! For example, a partition that isolates n1 took effect if nodes tried to send on n1's cut links
+//! and not a single byte got through. If nobody sent anything, the partition tested nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +14,16 @@ use super::Flap;
 use crate::support::traffic::{LinkCounters, check_every_part, has_carried};
 use crate::{Action, ActivePeriod, Evidence, FaultContext};
 
-/// Chooses the links of the next cut at random.
+/// Randomly chooses the links for the next cut.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
 
 pub(super) struct PartitionAction {
-    /// The links of the current or most recent cut.
+    /// The links in the current or most recent cut.
     cut: Vec<Link>,
     action: CutAction,
     flap: Option<Flap>,
     redraw: Option<Redraw>,
-    /// The counters at the start of the current cut. `None` while the links are healed.
+    /// The traffic counters when the current cut started. `None` while the links are healed.
     counters: Option<LinkCounters>,
     stats: CutStats,
 }
@@ -33,7 +35,7 @@ struct CutStats {
     total: LinkEvidence,
     /// Bytes that passed a cut link, by link. Any entry disproves the fault.
     passed: BTreeMap<Link, u64>,
-    /// The reason why the counters could not be read.
+    /// Why we couldn't read the counters, if we couldn't.
     unknown: Option<String>,
     /// The links that were cut, and the subset on which a sender tried to send.
     cut: BTreeSet<Link>,
@@ -56,7 +58,9 @@ impl PartitionAction {
             self.cut = redraw();
         }
 
-        // While the cut is being made, bytes may still pass, and the only message in flight may be held.
+        // Read the counters before the cut, because it may catch the only message in flight right
+        // away. Reread `passed` afterwards, because bytes can still get through while we make the
+        // cut.
         let mut counters = LinkCounters::read(ctx, &self.cut);
         ctx.links().change(&self.cut, LinkChange::Cut(self.action)).await?;
         counters.update_passed(ctx);
@@ -64,7 +68,7 @@ impl PartitionAction {
         Ok(())
     }
 
-    /// Records the statistics of the current cut, if there is one, and heals its links.
+    /// Records the current cut's statistics and heals its links. Does nothing if there is no cut.
     async fn heal_links(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let Some(counters) = self.counters.take() else { return Ok(()) };
         self.stats.cuts += 1;
@@ -81,7 +85,7 @@ impl PartitionAction {
 }
 
 impl CutStats {
-    /// Adds the counters of one link for one cut.
+    /// Adds one link's counters for one cut.
     fn add(&mut self, link: Link, stats: LinkEvidence) {
         self.cut.insert(link);
         if stats.passed > 0 {
@@ -93,7 +97,7 @@ impl CutStats {
         self.total += stats;
     }
 
-    /// Requires that bytes were sent on every part of the cut, and that none passed.
+    /// Requires that every part of the cut blocked some traffic, and that no bytes got through.
     fn evidence(&self, ctx: &FaultContext<'_>, flap: Option<Flap>) -> Evidence {
         if let Some(why) = &self.unknown {
             return Err(why.clone());
@@ -118,7 +122,7 @@ impl CutStats {
         Ok(self.describe(flap))
     }
 
-    /// Describes what the cuts did to the traffic, and names the cut links that had none.
+    /// Describes what the cuts did to the traffic, and names the cut links that were idle.
     fn describe(&self, flap: Option<Flap>) -> String {
         let mut text = String::new();
         if flap.is_some() {

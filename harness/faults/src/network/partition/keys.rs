@@ -1,4 +1,4 @@
-//! The YAML keys of a partition. Exactly one of them selects its form.
+//! A partition's YAML keys. Exactly one of them selects its form.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -23,7 +23,7 @@ pub(super) struct PartitionKeys {
     links: Option<ListOrRandom<Link>>,
     /// Splits off the largest minority, with the leader on this side.
     leader_side: Option<Side>,
-    /// Lets each node hear a different majority. A list gives the order of the ring.
+    /// Lets each node hear from a different majority. A list gives the ring order.
     majorities_ring: Option<ListOrRandom>,
     /// Splits the other nodes into two sides, which both still reach this node.
     bridge: Option<Selector>,
@@ -42,7 +42,7 @@ pub(super) struct PartitionKeys {
 impl TryFrom<PartitionKeys> for Partition {
     type Error = String;
 
-    /// Fails unless exactly one of the keys that select a form of partition is given.
+    /// Fails unless exactly one key selects the partition's form.
     fn try_from(keys: PartitionKeys) -> Result<Self, String> {
         let PartitionKeys { direction, scope, action, flap, .. } = keys;
         let forms = [

@@ -1,4 +1,8 @@
 //! Computes the directed links that a partition cuts.
+//!
+//! For example, take five nodes with the victims n1 and n2. `Split` cuts the 12 links between {n1,
+//! n2} and {n3, n4, n5}. `Isolate` also cuts `n1->n2` and `n2->n1`. `Bridge(n3)` is like `Split`,
+//! but leaves n3's links intact.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +22,11 @@ pub(super) enum Layout {
     Bridge(NodeId),
     /// Each of these groups is cut off from every other one.
     Groups(Vec<Vec<NodeId>>),
-    /// Exactly these links, which may include links of clients.
+    /// Exactly these links, which may include client links.
     Links(Vec<Link>),
-    /// The nodes form a ring in this order. Each receives from the majority of consecutive nodes
-    /// that is centered on itself, as in Jepsen's `majorities-ring-perfect`.
+    /// The nodes form a ring in this order, as in Jepsen's `majorities-ring-perfect`. Each node
+    /// receives only from the majority centered on itself: with five nodes, that is itself and its
+    /// two neighbors.
     Ring(Vec<NodeId>),
 }
 
@@ -68,7 +73,7 @@ fn ring_cuts(ring: &[NodeId], from: NodeId, to: NodeId) -> bool {
     let position = |node| ring.iter().position(|other| *other == node);
     let (Some(sender), Some(receiver)) = (position(from), position(to)) else { return false };
 
-    // Positions count modulo the length. Multiples of it are added so that none becomes negative.
+    // Positions wrap around. We add multiples of the ring length to keep them from going negative.
     let majority = ring.len() / 2 + 1;
     let first_of_majority = receiver + ring.len() - majority / 2;
     let distance = (sender + 2 * ring.len() - first_of_majority) % ring.len();

@@ -1,4 +1,4 @@
-//! The nodes, groups or links of a partition, either listed or random.
+//! A partition's nodes, groups or links, either listed or chosen at random.
 
 use std::fmt;
 use std::marker::PhantomData;

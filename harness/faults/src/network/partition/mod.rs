@@ -1,7 +1,8 @@
-//! The `partition` fault: some links stop delivering.
+//! The `partition` fault: some links stop delivering traffic.
 //!
-//! Every form of partition resolves to a list of directed links. Its action says what happens to
-//! their traffic.
+//! Every form of partition resolves to a list of directed links. For example, if n1 leads a
+//! three-node cluster, `isolate: leader` becomes `n1->n2`, `n1->n3`, `n2->n1` and `n3->n1`. The
+//! `action` key says what happens to the traffic on those links.
 
 mod action;
 mod keys;
@@ -54,7 +55,7 @@ pub struct Partition {
     pub flap: Option<Flap>,
 }
 
-/// The way in which a partition separates the nodes.
+/// How a partition separates the nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionForm {
@@ -68,7 +69,7 @@ pub enum PartitionForm {
     Links(ListOrRandom<Link>),
     /// Splits the nodes into a minority and a majority, with the leader on the given side.
     LeaderSide(Side),
-    /// Arranges the nodes in a ring in which each receives from a different majority.
+    /// Arranges the nodes in a ring, where each node hears from a different majority.
     MajoritiesRing(ListOrRandom),
     /// Splits the other nodes in two, while the selected node reaches both sides.
     Bridge(Selector),
@@ -76,13 +77,13 @@ pub enum PartitionForm {
     OneWay(OneWay),
 }
 
-/// A side of an uneven split.
+/// One side of an uneven split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Side {
-    /// The side with fewer than half of the nodes.
+    /// The side with fewer than half the nodes.
     Minority,
-    /// The side with more than half of the nodes.
+    /// The side with more than half the nodes.
     Majority,
 }
 
@@ -92,11 +93,11 @@ pub enum Side {
 pub struct OneWay {
     /// The nodes whose links are cut.
     pub node: Selector,
-    /// The direction to cut, as seen from those nodes.
+    /// The direction to cut, as seen from the selected nodes.
     pub direction: Direction,
 }
 
-/// The phases of a partition that is cut and healed repeatedly.
+/// The timing for a partition that is cut and healed repeatedly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Flap {
@@ -106,7 +107,7 @@ pub struct Flap {
     pub healed: Time,
 }
 
-/// The shortest phase of a flap. It is many times the latency of a proxy.
+/// The shortest flap phase. It is many times longer than our proxy's latency.
 const PHASE_MIN: Time = Time::from_millis(10);
 
 impl HasSelector for Partition {
@@ -200,7 +201,7 @@ impl Fault for Partition {
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {
-        // The evidence of a flap requires a second cut.
+        // To prove that the partition flapped, we need a second cut.
         self.flap.map_or(Time::ZERO, |flap| flap.cut.plus(flap.healed).plus(flap.cut))
     }
 
@@ -208,7 +209,7 @@ impl Fault for Partition {
         let mut problems = self.form.problems(nodes);
 
         let needed = self.form.nodes_needed();
-        // A single process can be cut off from its clients, its services or its users.
+        // Even a single process can be cut off from its clients, its services or its users.
         let has_other_links =
             self.scope != Scope::Peers || self.role().is_some_and(|role| role.name().is_some());
         let is_isolation =
@@ -256,7 +257,7 @@ impl Fault for Partition {
 }
 
 impl Partition {
-    /// Returns the selector around which the nodes are separated.
+    /// Returns the selector that the partition's shape depends on, such as the bridge node.
     pub fn role(&self) -> Option<Selector> {
         match &self.form {
             PartitionForm::Bridge(node) => Some(node.clone()),
@@ -265,7 +266,7 @@ impl Partition {
         }
     }
 
-    /// Returns the victims and the links of one cut, both sorted.
+    /// Returns the victims and links for one cut, both sorted.
     fn choose_cut(
         &self,
         view: &ClusterView,
@@ -291,7 +292,7 @@ impl Partition {
         })
     }
 
-    /// Validates the combination of keys.
+    /// Reports keys that contradict each other.
     fn contradictions(&self) -> Vec<Problem> {
         let has_direction = self.direction.is_some();
         let is_ring = matches!(self.form, PartitionForm::MajoritiesRing(_));
@@ -331,7 +332,7 @@ impl Partition {
         problems
     }
 
-    /// Validates the lengths of the phases of `flap`.
+    /// Validates the phase lengths in `flap`.
     fn flap_problems(&self) -> Vec<Problem> {
         let Some(flap) = self.flap else { return Vec::new() };
 
@@ -394,7 +395,7 @@ impl PartitionForm {
         )
     }
 
-    /// Returns the size of the smallest cluster that this form can partition.
+    /// Returns the fewest nodes that this form can partition.
     fn nodes_needed(&self) -> u16 {
         let of_clients = |link: &Link| [link.from, link.to].contains(&Party::Clients);
         match self {
@@ -407,7 +408,7 @@ impl PartitionForm {
         }
     }
 
-    /// Validates the selector or the list of this form for a cluster of `nodes` nodes.
+    /// Validates this form's selector or list for a cluster with `nodes` nodes.
     fn problems(&self, nodes: u16) -> Vec<Problem> {
         match self {
             PartitionForm::Isolate(node) => node.problems(nodes, &["isolate"]),
@@ -435,13 +436,13 @@ impl PartitionForm {
         }
     }
 
-    /// Chooses the victims of this form of partition, and returns them with the layout, which says which
-    /// links are cut. With `Split` the victims still reach each other, and with `Isolate` they do not.
-    /// Victims must be free, which means that no other fault has reserved them.
+    /// Chooses the victims for this form of partition, and the layout that says which links to cut.
+    /// With `Split` the victims still reach each other; with `Isolate` they don't. We only choose
+    /// nodes that no other fault has reserved.
     fn layout(&self, view: &ClusterView, rng: &mut Stream) -> Result<(Vec<NodeId>, Layout), Skip> {
         let nodes = view.nodes.len();
         Ok(match self {
-            // The nodes of a region still reach each other.
+            // Nodes within a region still reach each other.
             PartitionForm::Isolate(region @ Selector::Region(_)) => {
                 (region.pick(view, rng)?, Layout::Split)
             }
@@ -463,7 +464,8 @@ impl PartitionForm {
             PartitionForm::Halves(_) => {
                 (some_free(&view.nodes, nodes / 2, view, rng)?, Layout::Split)
             }
-            // All groups are cut off from each other, but the nodes of the largest count as no victims.
+            // All groups are cut off from each other, but the largest group's nodes don't count as
+            // victims.
             PartitionForm::Groups(members) => {
                 let groups = members.listed_or(|| random_groups(view.nodes.clone(), rng));
                 (view.all_free(all_but_the_largest(&groups))?, Layout::Groups(groups))
@@ -478,7 +480,8 @@ impl PartitionForm {
                 let ring = members.listed_or(|| shuffled(all.clone(), rng));
                 (all, Layout::Ring(ring))
             }
-            // The victims are a minority, cut off from all other nodes but the bridge, which is no victim.
+            // The victims are a minority, cut off from everyone except the bridge. The bridge is
+            // not a victim.
             PartitionForm::Bridge(node) => {
                 let bridge = node.pick_one(view, rng)?;
                 let others = nodes_except(bridge, view);
@@ -488,7 +491,7 @@ impl PartitionForm {
     }
 }
 
-/// Chooses a random largest minority, so that the leader is on `leader_side`.
+/// Randomly chooses a minority of maximum size, such that the leader ends up on `leader_side`.
 fn choose_minority(
     leader_side: Side,
     view: &ClusterView,
@@ -497,7 +500,7 @@ fn choose_minority(
     let leader = view.free_leader()?;
     let others = nodes_except(leader, view);
 
-    // The largest minority is empty for two nodes, which validation rejects.
+    // With two nodes the minority would be empty, but validation rejects that.
     let size = minority(view.nodes.len());
     match leader_side {
         Side::Majority => some_free(&others, size, view, rng),

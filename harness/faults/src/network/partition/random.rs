@@ -33,7 +33,8 @@ pub(super) fn random_groups(nodes: Vec<NodeId>, rng: &mut Stream) -> Vec<Vec<Nod
     groups
 }
 
-/// Returns the nodes outside the first largest group, sorted.
+/// Returns all nodes outside the largest group, sorted. On a tie, the first group counts as the
+/// largest.
 pub(super) fn all_but_the_largest(groups: &[Vec<NodeId>]) -> Vec<NodeId> {
     let largest = groups.iter().map(Vec::len).max().unwrap_or(0);
     let kept = groups.iter().position(|group| group.len() == largest);
@@ -43,7 +44,8 @@ pub(super) fn all_but_the_largest(groups: &[Vec<NodeId>]) -> Vec<NodeId> {
     victims
 }
 
-/// Chooses each directed link between the nodes with probability 1/2, and at least one.
+/// Chooses each directed link between the nodes with probability 1/2. Always returns at least one
+/// link.
 pub(super) fn random_links(nodes: &[NodeId], rng: &mut Stream) -> Vec<Link> {
     let mut every = Vec::new();
     for &from in nodes {

@@ -1,7 +1,9 @@
-//! Compares the replicas by local reads, in rounds, until they agree or time is up.
+//! Compares the replicas using rounds of local reads, until they agree or time runs out.
 //!
-//! All rounds are final reads in the history, and the checkers take the last answer of each node. Under
-//! eventual consistency each round is also an event, from which the judge measures convergence.
+//! For example, if n3 is still missing a write in the first round, we pause and read again. If n3
+//! has the write by the second round, the replicas agree. Every round goes into the history as
+//! final reads, but the checkers only use each node's last response. Under eventual consistency, we
+//! also emit each round as an event, so that the judge can measure convergence.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,18 +28,18 @@ use crate::run::audit::{extended, running_nodes, settle_timeout};
 use crate::run::load::clients::Worker;
 use crate::suite::plan::PlannedRun;
 
-/// The pause between two rounds. It grows by 4 % of the time that has passed.
+/// The base pause between rounds. We add 4 % of the time elapsed so far.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A node that fails this many reads in a row is silent for the rest of the round.
+/// After this many failed reads in a row, we treat a node as not responding until the round ends.
 const FAILURES_MAX: usize = 2;
 
-/// Data that keeps changing is compared for at most this many timeouts.
+/// If the data keeps changing, we give up after this many timeouts.
 const TIMEOUTS_MAX: u32 = 3;
 
-/// Returns the time that the healed nodes have to converge; `None` if log positions show when they are
-/// done. It is at least twice the limit of the gate, so that late nodes break the gate instead of being
-/// reported as divergent.
+/// Returns how long the healed nodes get to converge, or `None` if log positions tell us when
+/// they're done. We allow at least twice the gate's limit, so that slow nodes fail the gate rather
+/// than being reported as divergent.
 pub(in crate::run) fn convergence_timeout(
     plan: &PlannedRun,
     description: &Description,
@@ -58,17 +60,18 @@ pub(in crate::run) fn convergence_timeout(
 
 /// A comparison in progress.
 pub(super) struct Comparison {
-    /// The same number for each node, in their order. Empty if the target or the workload has no local reads.
+    /// The clients, grouped in node order with the same number per node. Empty if the target or
+    /// workload has no local reads.
     clients: Vec<Worker>,
     replicas: Replicas,
     rounds: Vec<ReplicaComparison>,
-    /// The keys that are read again once the replicas agree. If it is empty, all keys are.
+    /// The keys to reread once the replicas agree. If empty, we reread all keys.
     pub(super) suspects: BTreeSet<Key>,
-    /// Whether convergence is measured, so that an agreement counts only if it lasts.
+    /// Whether we're measuring convergence. If so, agreement only counts if it lasts.
     is_converging: bool,
-    /// The time for which replicas may differ.
+    /// How long the replicas may differ.
     timeout: Duration,
-    /// The time for which a node may fail to answer.
+    /// How long a node may go without responding.
     silence_timeout: Duration,
     clock: Clock,
     /// The time from which the judge measures convergence.
@@ -81,9 +84,9 @@ impl Comparison {
         Duration::from_micros(self.clock.now().0 - self.began.0)
     }
 
-    /// Returns whether the last round ends the comparison. Times count to the beginning of that round,
-    /// because what it read first may be outdated when it ends. `extended` adds to a timeout the time in
-    /// which the machine was starved.
+    /// Returns whether the latest round ends the comparison. We measure time up to that round's
+    /// start, because its first reads may be stale by the time it ends. `extended` lengthens a
+    /// timeout by however long the machine was starved.
     fn is_over(&self, extended: impl Fn(Duration) -> Duration) -> bool {
         let last = self.rounds.last().expect("a round was made");
         let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
@@ -101,16 +104,16 @@ impl Comparison {
             return elapsed >= extended(self.silence_timeout);
         }
 
-        // A replica that is still catching up is late, and not divergent.
+        // A replica that's still catching up is slow, not divergent.
         let last_change = self.rounds.iter().rfind(|round| round.changed);
         let is_changing = last_change.is_some_and(|round| since(round.began) < self.timeout / 4);
         last.differing == 0 || (elapsed >= extended(self.timeout) && !is_changing)
     }
 }
 
-/// Prepares a comparison of the replicas: chooses the nodes, connects to them, and sets the time that
-/// they get to agree. `settling` says whether the nodes have caught up with the log. Some runs also
-/// measure convergence: the time from `healed` until the replicas agree.
+/// Prepares to compare the replicas: chooses the nodes, connects to them, and decides how long they
+/// get to agree. `settling` says whether the nodes caught up with the log. Some runs also measure
+/// convergence, which is the time from `healed` until the replicas agree.
 pub(super) async fn begin_comparison(
     workload: &Workload<'_>,
     stage: Stage,
@@ -145,9 +148,9 @@ pub(super) async fn begin_comparison(
         replicas: Replicas::new(&nodes, reads),
         rounds: Vec::new(),
         suspects: BTreeSet::new(),
-        // To measure convergence, an agreement must last, and the rounds are emitted for the judge.
+        // When measuring convergence, agreement must last, and we emit the rounds for the judge.
         is_converging: measures_convergence && stage == Stage::Healed,
-        // Replicas may differ for `timeout`, and a node may fail to answer for `silence_timeout`.
+        // Replicas may differ for `timeout`, and a node may be unresponsive for `silence_timeout`.
         timeout,
         silence_timeout: timeout.max(settle_timeout(&workload.target)),
         clock: workload.clock,
@@ -156,7 +159,7 @@ pub(super) async fn begin_comparison(
     })
 }
 
-/// Returns the time for which replicas may differ.
+/// Returns how long the replicas may differ.
 fn comparison_timeout(
     plan: &PlannedRun,
     target: &Target,
@@ -176,12 +179,12 @@ fn comparison_timeout(
     catch_up_timeout(plan, target)
 }
 
-/// Returns whether the time for which replicas may differ is over.
+/// Returns whether the replicas have used up their time to agree.
 pub(super) fn is_late(events: &EventLog, comparison: &Comparison) -> bool {
     comparison.elapsed() >= extended(events, comparison.timeout, comparison.began)
 }
 
-/// Makes at least one more round, and continues until the comparison is over.
+/// Runs at least one more round, and continues until the comparison is over.
 pub(super) async fn compare(workload: &Workload<'_>, comparison: &mut Comparison) {
     while !comparison.clients.is_empty() {
         compare_once(workload, comparison).await;
@@ -192,11 +195,12 @@ pub(super) async fn compare(workload: &Workload<'_>, comparison: &mut Comparison
     }
 }
 
-/// Repeats the reads whose responses differ. If all agree, it rereads the suspect keys, or every key.
+/// Repeats the reads whose responses differ. If they all agree, rereads the suspect keys, or else
+/// every key.
 async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
     let Comparison { clients, replicas, suspects, .. } = comparison;
     let mut asked = replicas.unsettled();
-    // An agreement on a few keys would not show that the replicas have converged.
+    // Agreement on just a few keys wouldn't show that the replicas have converged.
     if asked.is_empty() && !comparison.is_converging {
         asked = replicas.all();
         asked.retain(|index| suspects.contains(replicas.reads[*index].key()));
@@ -220,7 +224,7 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
     comparison.rounds.push(round);
 }
 
-/// Divides the reads among the clients of one node.
+/// Divides the reads among one node's clients.
 async fn read_node(
     cluster: &Cluster,
     clients: &mut [Worker],
@@ -232,9 +236,9 @@ async fn read_node(
     answers.await.into_iter().flatten().collect()
 }
 
-/// Sends the `reads` with the indices `asked` to the node of `client`, and returns its answers by
-/// index. An answer after a redirect shows another node's replica, so it counts as a failure. Gives up
-/// after [`FAILURES_MAX`] failures in a row.
+/// Sends the `reads` at the indices in `asked` to `client`'s node, and returns the responses by
+/// index. A redirected response comes from another node's replica, so it counts as a failure. Gives
+/// up after [`FAILURES_MAX`] failures in a row.
 async fn read_locally(
     cluster: &Cluster,
     client: &mut Worker,
@@ -247,7 +251,7 @@ async fn read_locally(
 
     for &index in asked {
         let read = &reads[index];
-        // In a sharded store, the node may have no replica of the key. That is recorded as its answer.
+        // In a sharded store, the node may not hold this key. We record that as its response.
         let lacks_replica = |key| status.borrow().is_no_replica(client.node(), key);
         if read.keys().into_iter().any(lacks_replica) {
             answers.insert(index, client.skip_final_read(read));
@@ -268,7 +272,8 @@ async fn read_locally(
     answers
 }
 
-/// Returns whether a final read need not be repeated. After an invalid answer the run cannot pass.
+/// Returns whether a final read got a response that needs no retry. That includes an invalid
+/// response, since the run can't pass after one anyway.
 pub(super) fn is_answer(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Ok(_)) || outcome.is_no_replica() || outcome.as_invalid().is_some()
 }

@@ -1,4 +1,4 @@
-//! One client of the audit, with its connections to the nodes.
+//! An audit client and its connections to the nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::run::load::clients::{ClientPool, Worker};
 
-/// A connection to each of some nodes.
+/// One audit client's connections, one per node.
 pub(super) struct Connections {
     workers: BTreeMap<NodeId, Worker>,
     status: watch::Receiver<ClusterStatus>,
@@ -30,19 +30,20 @@ pub(super) async fn connect(
     Ok(Connections { workers, status: cluster.status(), last_used: None })
 }
 
-/// Returns the number of clients that share this many requests. Each costs a connection, so short lists get few.
+/// Returns how many clients should share this many requests. Each client costs a connection, so we
+/// use fewer for short lists.
 pub(super) fn clients_for(requests: usize) -> usize {
     (requests / 8).clamp(4, 12)
 }
 
-/// Divides requests among the clients of the audit.
+/// Divides requests among the audit's clients.
 pub(super) fn shares<T>(requests: &[T]) -> impl Iterator<Item = &[T]> {
     requests.chunks(requests.len().div_ceil(clients_for(requests.len())).max(1))
 }
 
 impl Connections {
-    /// Returns the nodes in the order in which to ask them. The leader of the key comes first, because a
-    /// replaced primary may still answer, but the data of its successor counts.
+    /// Returns the nodes in the order that we should try them. The key's leader comes first: a
+    /// deposed leader may still respond, but it's the new leader's data that counts.
     pub(super) fn nodes_for(&self, op: &Op) -> Vec<NodeId> {
         let leader = self.status.borrow().leader_of(op.key());
         let mut nodes: Vec<NodeId> = self.workers.keys().copied().collect();
@@ -55,7 +56,7 @@ impl Connections {
     ///
     /// # Panics
     ///
-    /// If the client was not created for that node.
+    /// If the client isn't connected to that node.
     pub(super) fn at(&mut self, node: NodeId) -> &mut Worker {
         self.last_used = Some(node);
         self.workers.get_mut(&node).expect("the client is connected to the node")

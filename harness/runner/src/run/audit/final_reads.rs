@@ -1,7 +1,8 @@
-//! The final reads, which show whether the acknowledged writes are still there.
+//! The final reads, which show whether acknowledged writes are still there.
 //!
-//! With one leader, each read is sent until some node has responded; [`super::followers`] asks the
-//! others. Otherwise each node responds in its own way, so every node gets every read.
+//! With a single leader, we send each read until some node responds. For example, we try the leader
+//! n2 first, and fall back to n1 and n3 if that fails. [`super::followers`] checks the other nodes.
+//! Without a single leader, each node may respond differently, so every node gets every read.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,7 @@ use crate::run::Workload;
 use crate::run::audit::connections::connect;
 use crate::run::audit::{extended, has_one_leader, running_nodes, settle_timeout};
 
-/// Sends these reads, each until it succeeds or time is up.
+/// Sends the reads, retrying each until it succeeds or time runs out.
 pub(super) async fn send_final_reads(workload: &Workload<'_>, reads: &[Op]) -> anyhow::Result<()> {
     let nodes = running_nodes(workload.plan, &workload.target, &workload.cluster).await;
     let (watches, reads): (Vec<Op>, Vec<Op>) =
@@ -28,7 +29,8 @@ pub(super) async fn send_final_reads(workload: &Workload<'_>, reads: &[Op]) -> a
         try_join_all(nodes.chunks(1).map(|node| read_at_any(workload, node, &reads))).await?;
     }
 
-    // Each node serves watches from its own events. They come last, to show all that the reads saw.
+    // Each node serves watches from its own events. We send watches last, so that they cover
+    // everything the reads saw.
     try_join_all(nodes.chunks(1).map(|node| read_at_any(workload, node, &watches))).await?;
     Ok(())
 }
@@ -41,8 +43,8 @@ async fn read_at_any(
     try_join_all(shares(reads).map(|share| read_share(workload, nodes, share))).await.map(drop)
 }
 
-/// Sends the reads from one client, which gives up when none has succeeded for as long as the gate
-/// `serving` allows.
+/// Sends the reads from one client. Gives up if no read succeeds for as long as the `serving` gate
+/// allows.
 async fn read_share(workload: &Workload<'_>, nodes: &[NodeId], reads: &[Op]) -> anyhow::Result<()> {
     let mut client = connect(&workload.cluster, &workload.clients, nodes).await?;
     let mut pending: VecDeque<&Op> = reads.iter().collect();
@@ -64,7 +66,7 @@ async fn read_share(workload: &Workload<'_>, nodes: &[NodeId], reads: &[Op]) -> 
     Ok(())
 }
 
-/// Sends a read to one node after the other, and returns whether one of them has served it.
+/// Tries a read on each node in turn, and returns whether any node served it.
 async fn try_read(client: &mut Connections, read: &Op) -> bool {
     for node in client.nodes_for(read) {
         if is_answer(&client.at(node).final_read(read).await) {

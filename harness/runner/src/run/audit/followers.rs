@@ -1,5 +1,6 @@
-//! Sends a sample of the final reads to every node of a store with one leader. A follower can hold the right
-//! data and still respond wrongly, and the load no longer reads the keys that it has retired.
+//! Sends a sample of the final reads to every node in a single-leader store. A follower can hold
+//! the right data and still respond incorrectly. For example, it may serve an old key from a stale
+//! cache, which the load wouldn't notice because it no longer reads retired keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +18,11 @@ use crate::run::audit::rewrite::{attempts_at, sample_size};
 use crate::run::audit::{has_one_leader, running_nodes};
 use crate::run::load::clients::{ClientPool, Worker};
 
-/// A node that fails this many reads in a row serves none. Many followers do that by design.
+/// After this many failed reads in a row, we assume that the node doesn't serve reads. Many
+/// followers don't, by design.
 const FAILURES_MAX: usize = 8;
 
-/// Sends evenly spaced `reads` to each node.
+/// Sends an evenly spaced sample of `reads` to each node.
 pub(super) async fn read_at_followers(workload: &Workload<'_>, reads: &[Op]) -> anyhow::Result<()> {
     if !has_one_leader(&workload.target) {
         return Ok(());
@@ -46,8 +48,8 @@ pub(super) async fn read_at_followers(workload: &Workload<'_>, reads: &[Op]) -> 
     Ok(())
 }
 
-/// Sends reads to a node, unless it serves none of them. One client sends them all, because at weak levels
-/// only the order within a session exposes a wrong response.
+/// Sends reads to a node, unless it won't serve any. We use a single client, because at weak
+/// consistency levels only the order within a session can expose a wrong response.
 async fn read_batch(
     clients: &Arc<ClientPool>,
     events: &EventLog,
@@ -61,7 +63,8 @@ async fn read_batch(
     for read in reads.iter().filter(|read| **read != served) {
         let mut attempts = attempts_at(events, clock, read);
         while !is_answer(&client.final_read(read).await) {
-            // Only while the node serves another key is this one to blame. It may have lost its role.
+            // The node may have lost its role, so we only blame this key while the node still
+            // serves another key.
             sleep(RETRY_PAUSE).await;
             if first_served(&mut client, &[served]).await.is_none() || !attempts.try_again() {
                 return Ok(());

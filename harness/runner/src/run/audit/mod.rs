@@ -4,9 +4,11 @@
 //! 2. [`rewrite`] some keys, and read them again.
 //! 3. [`restart`] all nodes, and repeat both steps.
 //!
-//! The order matters: a read can repair a replica, a write can repair a key, and a restart can repair a
-//! node. For the same reason the audit ends as soon as a violation is proven. It decides nothing else: its
-//! operations go into the history, and the checkers judge them with the load.
+//! The order matters, because each step can hide damage: a read can repair a replica, a write can
+//! repair a key, and a restart can repair a node. For example, if a fault lost the last write to a
+//! key, rewriting that key first would erase the evidence. For the same reason, we stop as soon as
+//! a violation is proven. The audit decides nothing else: its operations go into the history, where
+//! the checkers judge them along with the load.
 
 mod compare;
 mod connections;
@@ -59,10 +61,11 @@ use super::commands::CommandLoad;
 use super::evaluate::read_history;
 use crate::suite::stop::is_provable_early;
 
-/// The pause before a request is sent again. A store may refuse at once during a whole election.
+/// How long we wait before retrying a request. A store may reject requests instantly throughout an
+/// election.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The occasions on which the audit reads the final state.
+/// The points at which the audit reads the final state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Healed,
@@ -71,14 +74,15 @@ enum Stage {
     RewrittenAfterRestart,
 }
 
-/// Audits all workloads, until that is done or its deadline has passed. `before` is the cluster's
-/// status before the load, which lasted for `load`.
+/// Audits all workloads, stopping early if the audit's deadline passes. `before` is the cluster's
+/// status before the load, and `load` is how long the load lasted.
 pub(super) async fn audit(
     run: &Run<'_>,
     before: &ClusterStatus,
     load: Duration,
 ) -> anyhow::Result<()> {
-    // A slow store has written less, so the time for reading its data is in proportion to the load.
+    // A slow store also wrote less, so the time needed to read its data is proportional to the
+    // load's duration.
     let limit = 5 * (load + catch_up_timeout(run.plan, &run.target))
         + 2 * run.target.description().timeouts().start
         + run
@@ -103,7 +107,7 @@ async fn run_stages(run: &Run<'_>, before: &ClusterStatus) -> anyhow::Result<()>
         return Ok(());
     }
 
-    // Replicas that are still missing are not waited for again.
+    // Don't wait again for replicas that are still missing.
     let before = &run.cluster.status().borrow().clone();
     if may_write(&run.target) {
         run.events.emit(Event::Phase(Phase::Rewrite));
@@ -168,10 +172,11 @@ async fn examine(
     read_final_state(workload, stage, &keys, began, &settling).await
 }
 
-/// Compares the replicas of `keys`, and reads them.
+/// Compares the replicas of `keys`, then sends the final reads for them.
 ///
-/// Replicas can agree while an acknowledged write still waits in a queue or a hint. If the store may
-/// return old data, we therefore read the affected keys again until nothing is missing or time is up.
+/// Replicas can agree while an acknowledged write is still sitting in a queue or a hinted handoff.
+/// So if the store may return stale data, we keep rereading the affected keys until nothing is
+/// missing or time runs out.
 async fn read_final_state(
     workload: &Workload<'_>,
     stage: Stage,
@@ -180,7 +185,7 @@ async fn read_final_state(
     settling: &Settling,
 ) -> anyhow::Result<()> {
     let mut reads = workload.plan.workload.final_reads(keys, Consistency::Linearizable);
-    // In a sharded store, the owner of a key says which nodes have a replica of it.
+    // In a sharded store, we need each key's owner to know which nodes hold a replica.
     refresh_owners(&workload.target, &workload.cluster, &reads).await;
 
     let mut comparison = begin_comparison(workload, stage, keys, began, settling).await?;
@@ -194,7 +199,7 @@ async fn read_final_state(
     }
 
     loop {
-        // This is decided before the reads, so that the last ones begin after the time is up.
+        // Decide this before reading, so that the last reads start after the deadline.
         let may_repeat =
             !is_late(&workload.events, &comparison) && may_read_old_data(workload.plan);
         send_final_reads(workload, &reads).await?;
@@ -212,7 +217,8 @@ async fn read_final_state(
             return Ok(());
         };
 
-        // Repeating the reads that were right would give each of them another chance to be stale.
+        // Only repeat the failing reads. Repeating a correct read would give it another chance to
+        // be stale.
         let again = workload.plan.workload.final_reads(&failing, Consistency::Linearizable);
         if !again.is_empty() {
             reads = again;
@@ -253,7 +259,7 @@ async fn has_new_damage(run: &Run<'_>) -> anyhow::Result<bool> {
     Ok(false)
 }
 
-/// Applies a function to the history so far, on a thread that may block.
+/// Calls a function with the history so far, on a thread where it's safe to block.
 pub(super) async fn with_history<T: Send + 'static>(
     clients: &Arc<ClientPool>,
     events: &EventLog,
@@ -272,7 +278,7 @@ pub(super) async fn with_history<T: Send + 'static>(
     spawn_blocking(apply).await?
 }
 
-/// Returns the members that serve clients and whose processes have not exited.
+/// Returns the client-facing members whose processes are still running.
 pub(super) async fn running_nodes(
     plan: &PlannedRun,
     target: &Target,
@@ -285,13 +291,14 @@ pub(super) async fn running_nodes(
     target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
 }
 
-/// Returns the timeout of a wait that began at `from`, plus the time in which the store could not
-/// work because it had no processor.
+/// Extends the timeout for a wait that started at `from`, adding any time in which the store was
+/// starved of CPU.
 pub(super) fn extended(events: &EventLog, timeout: Duration, from: Micros) -> Duration {
     timeout + Duration::from_micros(events.starved_since(from).0)
 }
 
-/// Sleeps until the store has had `limit` to work since `from`.
+/// Sleeps until `limit` has passed since `from`, not counting time in which the store was starved
+/// of CPU.
 pub(super) async fn sleep_unstarved(
     events: &EventLog,
     clock: Clock,
@@ -304,7 +311,7 @@ pub(super) async fn sleep_unstarved(
     }
 }
 
-/// Returns whether the healed store must accept writes without the help of an operator.
+/// Returns whether the healed store must accept writes without an operator's help.
 pub(super) fn may_write(target: &Target) -> bool {
     target.description().admin.final_write != Some(false)
 }

@@ -1,4 +1,7 @@
-//! The latest answer of each node to each of a list of reads, and how much these answers differ.
+//! Tracks each node's latest response to each read, and how much the nodes disagree.
+//!
+//! For example, if n1 and n2 list the elements `[1, 2, 3]` and n3 lists `[1, 2]`, we've compared
+//! three elements, and one differs.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -6,21 +9,21 @@ use splitbrain_history::operation::{NodeId, Op, Outcome, Reply};
 use splitbrain_judge::measure::Window;
 use splitbrain_record::ReplicaComparison;
 
-/// The answers of one node or client, by the index of the read.
+/// One node's or client's responses, by read index.
 pub(super) type Answers = BTreeMap<usize, Outcome>;
 
-/// What the nodes are known to hold. An answer other than [`Outcome::Ok`] means that the node has no
-/// copy to compare.
+/// What we know about each node's data. Any response other than [`Outcome::Ok`] means that the node
+/// has no copy to compare.
 pub(super) struct Replicas {
     pub reads: Vec<Op>,
     answers: BTreeMap<NodeId, Answers>,
 }
 
-/// How much the answers of the nodes to one read differ.
+/// How much the nodes' responses to one read differ.
 struct Difference {
     /// The number of keys or elements that the read covers.
     compared: u64,
-    /// The number of those on which the nodes disagree.
+    /// How many keys or elements the nodes disagree on.
     differing: u64,
 }
 
@@ -34,7 +37,7 @@ impl Replicas {
         (0..self.reads.len()).collect()
     }
 
-    /// Returns the indices of the reads that a node has not answered, or whose answers differ.
+    /// Returns the indices of reads that lack a response from some node, or whose responses differ.
     pub(super) fn unsettled(&self) -> Vec<usize> {
         let is_missing = |index| self.answers.values().any(|answers| !answers.contains_key(&index));
         let is_unsettled =
@@ -42,7 +45,7 @@ impl Replicas {
         (0..self.reads.len()).filter(is_unsettled).collect()
     }
 
-    /// Returns the replies of the nodes that have a copy of what a read asks for.
+    /// Returns a read's replies from the nodes that have a copy of its data.
     fn replies(&self, index: usize) -> impl Iterator<Item = (NodeId, &Reply)> {
         self.answers.iter().filter_map(move |(node, answers)| match answers.get(&index)? {
             Outcome::Ok(reply) => Some((*node, reply)),
@@ -50,12 +53,12 @@ impl Replicas {
         })
     }
 
-    /// Stores the answers of one round of reads, and returns how much the nodes differ now. A round may
-    /// repeat only some of the reads; for the others, the earlier answers are compared.
+    /// Records one round's responses, and returns how much the nodes differ now. If the round only
+    /// repeated some reads, we use the earlier responses for the rest.
     ///
-    /// `round` has the answers of each node, in the order of the nodes. A node with fewer than `reads_sent`
-    /// answers counts as silent. The result also says whether any node has `changed` an earlier answer,
-    /// which shows that it is still catching up.
+    /// `round` holds each node's responses, in node order. A node with fewer than `reads_sent`
+    /// responses counts as not responding. The result also says whether any node `changed` an
+    /// earlier response, which shows that it's still catching up.
     pub(super) fn update(
         &mut self,
         round: Vec<Answers>,
@@ -88,11 +91,12 @@ impl Replicas {
         ReplicaComparison { began: took.from, ended: took.to, compared, differing, silent, changed }
     }
 
-    /// Compares the replies to one read. A list counts by its elements, and any other reply as one key.
+    /// Compares the replies to one read. Each list element counts separately, and any other reply
+    /// counts as one key.
     fn difference(&self, index: usize) -> Difference {
         let replies: Vec<&Reply> = self.replies(index).map(|(_, reply)| reply).collect();
 
-        // For each element of a list, the number of nodes that have it.
+        // Count how many nodes have each list element.
         let mut holders = HashMap::<_, usize>::new();
         for reply in &replies {
             let Reply::Listed(elements) = reply else { continue };
@@ -111,7 +115,7 @@ impl Replicas {
     }
 }
 
-/// Returns whether a node's copy has changed, appeared or disappeared between two answers to `read`.
+/// Returns whether a node's copy changed, appeared or disappeared between two responses to `read`.
 fn has_changed(earlier: &Outcome, later: &Outcome, read: &Op) -> bool {
     match (earlier, later) {
         (Outcome::Ok(old), Outcome::Ok(new)) => !old.has_same_data(new, read),

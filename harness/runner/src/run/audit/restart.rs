@@ -1,7 +1,9 @@
-//! Kills all nodes at once and restarts them, so that the last final reads show what is on their disks.
+//! Kills all nodes at once and restarts them, so that the last final reads show what's really on
+//! disk.
 //!
-//! The nodes start as they do after any `kill`, and the cluster then has `timeouts.start` to become ready, as at
-//! its first start.
+//! For example, a store that kept an acknowledged write only in memory passes the earlier reads,
+//! but loses the write here. The nodes start as they would after any `kill`, and the cluster then
+//! gets `timeouts.start` to become ready, just like on its first start.
 
 use std::time::Instant;
 
@@ -21,24 +23,28 @@ use crate::run::phases::close_connections;
 use crate::run::tolerated::retired_nodes;
 use crate::suite::plan::PlannedRun;
 
-/// Returns the hardest restart that the store claims to survive and that the run can cause.
+/// Returns the harshest kind of restart that the store claims to survive and that this run can
+/// perform.
 pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
-    // The restart is a fault too. A canary must owe its anomaly to the faults that it lists.
+    // The restart is a fault too, and a canary's anomaly must come from the faults that it lists.
     let isolates_faults = matches!(plan.purpose, Purpose::FaultFree { .. })
         || (plan.purpose == Purpose::Canary && !plan.faults.is_empty());
-    // A run from a crash image has just restarted. Only tasks that follow give a reason to do so again.
+    // A crash image run just restarted, so there's no point in restarting again unless it runs
+    // tasks afterwards.
     let has_just_restarted = plan.image().is_some() && plan.faults.is_empty();
     if description.is_external() || isolates_faults || has_just_restarted {
         return Restart::Nothing;
     }
 
-    // A power cut changes files behind the back of a recording. Its images include power failures anyway.
+    // A power failure would change files without the recording seeing it. Crash images cover power
+    // failures anyway.
     let can_cut_power = has_file_layer(plan, description) && !plan.is_recorded();
     let possible = if can_cut_power { Restart::PowerFailure } else { Restart::Kill };
     possible.min(description.survives())
 }
 
-/// Returns whether the nodes are certain to run on the file layer. `disk-full` uses it only where it can.
+/// Returns whether the nodes definitely run on the file layer. `disk-full` only uses the layer
+/// where it's available.
 fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
     let needs = |feature| plan.faults.iter().any(|planned| planned.fault.needs().has(feature));
     let is_local = description.has_own_processes() && plan.hosts.is_empty();
@@ -46,7 +52,8 @@ fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
         || (needs(Feature::FailingWrites) && is_local && cannot_mount().is_none())
 }
 
-/// Kills and restarts all nodes. Returns whether they came back, and records why not.
+/// Kills and restarts all nodes. Returns whether they came back, and records the reason if they
+/// didn't.
 pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Result<bool> {
     close_connections(run).await?;
     run.events.emit(Event::Phase(Phase::Restart));
@@ -69,7 +76,8 @@ pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Resu
         return Ok(false);
     }
 
-    // A timeout is no error here. The wait for the cluster to settle comes next, and reports it.
+    // A timeout isn't an error here. Next we wait for the cluster to settle, and that step reports
+    // it.
     let mut status = run.cluster.status();
     let is_ready = status.wait_for(|status| status.since(started).without_all(&retired).is_ready());
     timeout(run.target.description().timeouts().start, is_ready).await.ok();
@@ -83,7 +91,7 @@ async fn change_all(cluster: &Cluster, nodes: &[NodeId], change: NodeChange) -> 
     try_join_all(changes).await.map(drop)
 }
 
-/// Orders a dead node's file layer to lose the unsynced data at the next start.
+/// Tells a dead node's file layer to discard unsynced data on the next start.
 async fn cut_power(cluster: &Cluster, node: NodeId) -> anyhow::Result<()> {
     let done = cluster.disk_report(node).await.unwrap_or_default().power_cuts;
     let cut = PowerCut { number: done + 1, torn: None, only_contents: false };

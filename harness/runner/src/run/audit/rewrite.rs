@@ -1,4 +1,8 @@
-//! Writes once more to the keys that a fault is most likely to have left locked. The load has retired them.
+//! Writes again to the keys that a fault is most likely to have left locked.
+//!
+//! For example, if a node is killed in the middle of a transaction, the store may never release
+//! that transaction's lock on a key. The load has retired the key by now, so only another write
+//! will reveal that it's stuck.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -29,32 +33,32 @@ use crate::run::load::clients::ClientPool;
 use crate::suite::plan::PlannedRun;
 use crate::suite::stop::is_provable_early;
 
-/// Each fault adds this many keys to the sample, for the writes that it has interrupted.
+/// How many extra keys we sample per fault, to cover the writes that it interrupted.
 const KEYS_PER_FAULT: usize = 16;
 
-/// The keys in a sample after a crash image. A search tests hundreds of images, so their samples add up.
+/// The sample size after a crash image. It can be small, because a search tests hundreds of images.
 const KEYS_PER_IMAGE: usize = 4;
 
-/// Each round of rewrites has its own range of values, because the checkers need unique ones.
+/// Each rewrite round gets its own value range, because the checkers need unique values.
 const VALUES_PER_ROUND: i64 = 100_000_000;
 
-/// The time that watches get to open before the first write.
+/// How long we give watches to open before the first write.
 const WATCH_HEAD_START: Duration = Duration::from_millis(200);
 
-/// Attempts go on this long after their deadline, because starvation is reported with a delay.
+/// We keep trying this long past the deadline, because starvation is reported with a delay.
 const OVERTIME: Micros = Micros(500_000);
 
-/// The failed attempts at one key.
+/// Tracks the failed attempts on one key.
 pub(super) struct Attempts<'a> {
     clock: Clock,
     events: &'a EventLog,
     op: &'a Op,
-    /// From the end of the first to the end of the latest.
+    /// The period from the first failure to the latest failure.
     failing: Option<Window>,
 }
 
 impl Attempts<'_> {
-    /// Records a failure. Returns `false` once the failures are enough to break the check `serving`.
+    /// Records a failure. Returns `false` once the failures are enough to fail the `serving` check.
     pub(super) fn try_again(&mut self) -> bool {
         let now = self.clock.now();
         let earlier = self.failing.unwrap_or(Window { from: now, to: now });
@@ -71,7 +75,7 @@ pub(super) fn attempts_at<'a>(events: &'a EventLog, clock: Clock, op: &'a Op) ->
     Attempts { clock, events, op, failing: None }
 }
 
-/// Returns the number of keys in a sample, which keeps its cost in proportion to the load.
+/// Returns how many keys to sample, keeping the cost proportional to the load.
 pub(super) fn sample_size(plan: &PlannedRun, clients: &Arc<ClientPool>) -> usize {
     if plan.image().is_some() {
         return KEYS_PER_IMAGE;
@@ -97,7 +101,8 @@ pub(super) async fn rewrite_keys(
         ),
     };
     if !workload.plan.known.iter().flat_map(KnownBug::anomalies).all(is_provable_early) {
-        // Only the final reads show that a write is lost. After a rewrite, it would look like a stale read.
+        // Leave damaged keys alone. Only the final reads can show a lost write, and after a rewrite
+        // it would look like a stale read.
         let damaged = with_history(
             &workload.clients,
             &workload.events,
@@ -117,7 +122,8 @@ pub(super) async fn rewrite_keys(
     let round = i64::from(stage == Stage::RewrittenAfterRestart);
     let values = AtomicI64::new(rewrite::FIRST_VALUE + round * VALUES_PER_ROUND);
 
-    // The load would not notice that open watches get no events, because its next watch finds them.
+    // The load wouldn't notice if open watches stopped getting events, because its next watch picks
+    // them up.
     let watches: Vec<_> = nodes.iter().filter_map(|node| last_watch(&history, *node)).collect();
     let watching = try_join_all(
         watches.iter().map(|(node, watch)| send_watch(&workload.clients, *node, watch)),
@@ -138,7 +144,8 @@ pub(super) async fn rewrite_keys(
     .await
 }
 
-/// Chooses the writes that a recovered store must accept. The crash may have come before the first one.
+/// Chooses the writes that a recovered store must accept, even if it crashed before the load's
+/// first write.
 fn writes_after_image(workload: &Workload<'_>, history: &History) -> Vec<LastWrite> {
     let mut writes = rewrite::choose(history, &[], sample_size(workload.plan, &workload.clients));
     if writes.is_empty() {
@@ -165,7 +172,7 @@ async fn send_watch(clients: &Arc<ClientPool>, node: NodeId, watch: &Op) -> anyh
     Ok(())
 }
 
-/// Rewrites keys from one client, up to the first that stays unwritable.
+/// Rewrites keys from one client, stopping at the first key that stays unwritable.
 async fn rewrite_share(
     workload: &Workload<'_>,
     nodes: &[NodeId],
@@ -186,14 +193,16 @@ async fn rewrite_share(
     Ok(())
 }
 
-/// Sends the successor of `last` to one node after the other, and returns whether the key is done.
+/// Tries the write that follows `last` on each node in turn. Returns whether we're done with the
+/// key.
 async fn try_rewrite(
     target: &Target,
     client: &mut Connections,
     last: &mut LastWrite,
     values: &AtomicI64,
 ) -> bool {
-    // Without a single leader, a key can be locked at one node only.
+    // Without a single leader, a key may be locked on just one node, so we stick to the node that
+    // last wrote it.
     let mut nodes = client.nodes_for(&last.op);
     nodes.retain(|node| has_one_leader(target) || *node == last.node);
 
@@ -211,7 +220,7 @@ async fn try_rewrite(
     nodes.is_empty()
 }
 
-/// Returns the last successful final watch at a node. It begins after all events so far.
+/// Returns a node's last successful final watch, which starts after all the events so far.
 fn last_watch(history: &History, node: NodeId) -> Option<(NodeId, &Op)> {
     let mut finals =
         history.operations.iter().filter(|read| read.is_final && read.reply().is_some());

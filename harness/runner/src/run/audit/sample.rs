@@ -1,4 +1,5 @@
-//! Samples the replicas of an eventually consistent store during the load, for the timeline.
+//! Samples an eventually consistent store's replicas during the load, so that the timeline can show
+//! when they differed.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,13 +19,15 @@ use crate::run::load::clients::ClientPool;
 /// The shortest pause between two samples.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
 
-/// The most samples of a run. A timeline has no more columns, and each sample is in the history.
+/// The maximum number of samples per run. The timeline has no room for more, and each sample adds
+/// to the history.
 const SAMPLES_MAX: u32 = 100;
 
-/// The number of reads in a sample. Of more keys, evenly spaced ones are read.
+/// The number of reads per sample. If there are more keys than this, we pick evenly spaced ones.
 const READS: usize = 16;
 
-/// Compares some keys again and again. A run at the maximum rate is a benchmark, and is not disturbed.
+/// Periodically compares a few keys across the replicas. Skips runs at the maximum rate, since we
+/// don't want to disturb a benchmark.
 pub(in crate::run) async fn sample_replicas(workload: &Workload<'_>) -> Infallible {
     let is_benchmark = workload.plan.rate.per_second().is_none();
     let converges = convergence_timeout(workload.plan, workload.target.description()).is_some();
@@ -52,13 +55,13 @@ pub(in crate::run) async fn sample_replicas(workload: &Workload<'_>) -> Infallib
         let comparison = Replicas::new(&nodes, reads).update(answers, asked, took);
         workload.events.emit(Event::Compared(comparison));
 
-        // Keep the store busy for at most a fifth of the time, but return soon after a timeout.
+        // Keep the store busy at most a fifth of the time, but don't wait too long after a timeout.
         let idle = Duration::from_micros(took.length().0 * 4);
         tokio::time::sleep(idle.clamp(pause, pause * 5)).await;
     }
 }
 
-/// Sends reads to a node, past any partition, until one gets no answer.
+/// Sends reads to a node, bypassing any partition. Stops at the first read that gets no response.
 async fn sample(
     cluster: &Cluster,
     clients: &Arc<ClientPool>,
@@ -66,7 +69,7 @@ async fn sample(
     reads: &[Op],
 ) -> Answers {
     let mut answers = Answers::new();
-    // A paused node would delay the sample by the timeout of a read.
+    // A paused node would hold up the sample until the read times out.
     if !cluster.status().borrow().answers(node) {
         return answers;
     }

@@ -1,5 +1,9 @@
-//! Waits until the healed cluster has settled: all nodes are ready, have opened their replicas, and have
-//! applied all committed entries.
+//! Waits for the healed cluster to settle: all nodes must be ready, have their replicas open, and
+//! have applied all committed entries.
+//!
+//! For example, say n3 restarts, and the commit index is 500 when the cluster becomes ready. We
+//! wait until every node has applied entry 500. If n3 is still behind at the timeout, we record
+//! that it never settled.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -48,18 +52,19 @@ pub(super) async fn settle(
     settling
 }
 
-/// Returns the time that the nodes have to catch up or converge.
+/// Returns how long the nodes get to catch up or converge.
 pub(super) fn catch_up_timeout(plan: &PlannedRun, target: &Target) -> Duration {
     let convergence = convergence_timeout(plan, target.description()).unwrap_or_default();
     settle_timeout(target).max(Duration::from_micros(convergence.0))
 }
 
-/// Returns whether a node need not come back. The operator's own failover can remove one for good.
+/// Returns whether it's acceptable for a node not to come back. The operator's own failover may
+/// remove a node permanently.
 pub(super) fn may_lose_nodes(plan: &PlannedRun, target: &Target) -> bool {
     !target.description().external.urls.is_empty() && !plan.faults.is_empty()
 }
 
-/// Waits until the nodes that answer have one leader.
+/// Waits until the responding nodes agree on one leader.
 async fn await_primary(workload: &Workload<'_>) -> Settling {
     let began = Instant::now();
     let is_ready = |status: &ClusterStatus| has_primary(status, began);
@@ -84,8 +89,9 @@ async fn await_primary(workload: &Workload<'_>) -> Settling {
     }
 }
 
-/// A cluster that lacks nodes cannot settle, so nothing is waited for but one status of the others. Those
-/// that have not caught up are behind too, but are not blamed: they may have lost their majority.
+/// Handles a cluster with nodes down. It can't settle, so we only wait for one fresh status from
+/// the surviving nodes. Survivors that haven't caught up count as behind too, but we don't blame
+/// them, since they may have lost their majority.
 async fn with_nodes_down(target: &Target, cluster: &Cluster, exited: Vec<NodeId>) -> Settling {
     let began = Instant::now();
     let others_answer = |status: &ClusterStatus| {
@@ -104,19 +110,20 @@ async fn with_nodes_down(target: &Target, cluster: &Cluster, exited: Vec<NodeId>
     Settling::Never { behind: behind.into_iter().collect(), why: reasons.join(", ") }
 }
 
-/// Waits for three things in turn: each group has as many replicas as `before` the load, the cluster is
-/// ready, and every node has applied what was committed by then. Returns how long that took, or which
-/// nodes stayed behind. If the nodes report no log positions, the third step is left out.
+/// Waits for three things in turn: each group has as many replicas as `before` the load, the
+/// cluster is ready, and every node has applied what was committed by then. Returns how long that
+/// took, or which nodes stayed behind. We skip the third step if the nodes don't report log
+/// positions.
 async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settling {
     let limit = catch_up_timeout(workload.plan, &workload.target);
-    // The same moment on two clocks: that of the run's events, and that of the status polls.
+    // Note the current time on both the run's event clock and the status polling clock.
     let healed = workload.clock.now();
     let began = Instant::now();
     let retired = &retired_nodes(&workload.events);
     let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
     let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
-    // Ignore a timeout: the judge reports any replica that stays away.
+    // Ignore a timeout, since the judge reports any replica that never comes back.
     let mut status = workload.cluster.status();
     timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
@@ -126,8 +133,8 @@ async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settl
     })
     .await;
 
-    // The nodes must reach the commit indices of this moment. They might never reach the latest ones,
-    // because stores keep committing entries of their own.
+    // The nodes only have to reach the commit indices as of now. They might never reach the latest
+    // ones, because stores keep committing their own entries.
     let when_ready = of_members(&status.borrow());
     let goals = when_ready.commit_indices();
     let Some(ready_since) = ready_since else {
@@ -151,9 +158,9 @@ async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settl
     }
 }
 
-/// Describes the nodes that lack entries which were committed `earlier`.
-/// A node can run and answer its status with an error, as when it
-/// cannot load its data, so that error is quoted.
+/// Describes the nodes that are missing entries that were committed as of `earlier`. A running node
+/// may respond to status requests with an error, for example if it can't load its data, so we quote
+/// that error.
 async fn unsettled(
     target: &Target,
     cluster: &Cluster,
@@ -191,20 +198,21 @@ fn has_advanced(node: NodeId, earlier: &ClusterStatus, now: &ClusterStatus) -> b
     })
 }
 
-/// Returns whether some nodes have answered since `began`, and follow one leader.
+/// Returns whether any nodes responded since `began`, and they agree on one leader.
 fn has_primary(status: &ClusterStatus, began: Instant) -> bool {
     let recent = status.since(began);
     recent.nodes().any(|node| recent.answers(node)) && recent.is_group_ready(GroupId::DEFAULT)
 }
 
-/// Returns whether no group has fewer replicas than before. A restarted node may open them late.
+/// Returns whether every group has at least as many replicas as before. A restarted node may be
+/// slow to open its replicas.
 fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
     let before = before.members();
     let mut groups = status.members().into_iter();
     groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
 }
 
-/// Builds the result from the nodes that are behind, each with the reason.
+/// Builds the result from the lagging nodes and the reason for each.
 fn never_settled(nodes: Vec<(NodeId, String)>) -> Settling {
     let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
     let why = if reasons.is_empty() {

@@ -1,4 +1,4 @@
-//! Checks, before the first run starts, that the hosts of all runs can execute them.
+//! Checks that every run's hosts can execute it, before we start the first run.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ pub(crate) fn check(runs: &[PlannedRun], targets: &Targets) -> Result<(), Diagno
 }
 
 fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
-    // These refusals need no login, so they come first.
+    // These checks don't need a login, so do them first.
     for run in runs {
         let target = &targets.get(run).target;
         if let Some(why) = run.refusal_of_hosts(target.description()) {
@@ -44,12 +44,12 @@ fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What an inspection depends on. Runs with the same subject share one inspection.
+/// Everything that an inspection depends on. Runs with the same subject share one inspection.
 #[derive(PartialEq)]
 struct Subject<'a> {
     hosts: &'a [HostName],
     target: &'a TargetSpec,
-    /// The programs to which faults upgrade nodes.
+    /// The programs that faults upgrade nodes to.
     upgrades: Vec<PathBuf>,
 }
 
@@ -65,10 +65,10 @@ impl<'a> Subject<'a> {
     }
 }
 
-/// What each host of a run offers.
+/// What each of a run's hosts supports.
 type HostInspections = Vec<(HostName, Inspection)>;
 
-/// The logins and the inspections so far, so that neither is repeated.
+/// Caches logins and inspections, so that we don't repeat them.
 #[derive(Default)]
 struct Inspections<'a> {
     inspectors: BTreeMap<&'a [HostName], Inspector>,
@@ -76,7 +76,7 @@ struct Inspections<'a> {
 }
 
 impl<'a> Inspections<'a> {
-    /// Returns what the hosts of `run` offer. Fails if one has another version of the target.
+    /// Returns what `run`'s hosts support. Fails if any host has a different target version.
     fn inspect(
         &mut self,
         run: &'a PlannedRun,
@@ -103,8 +103,8 @@ impl<'a> Inspections<'a> {
     }
 }
 
-/// Refuses a host with another version of the target, and warns about another build. The report names
-/// the version and the hash of the program on this machine.
+/// Rejects a host with a different target version, and warns about a different build. This matters
+/// because the report gives the version and hash of the program on this machine.
 fn check_program(
     host: &HostName,
     inspection: &Inspection,
@@ -127,7 +127,7 @@ fn check_program(
     Ok(())
 }
 
-/// Refuses a run with a fault that `host` cannot inject.
+/// Rejects a run with a fault that `host` can't inject.
 fn check_faults(
     run: &PlannedRun,
     target: &Target,
@@ -148,7 +148,7 @@ fn check_faults(
     Ok(())
 }
 
-/// Returns why the inspected host lacks a kernel feature that a fault needs, if it does.
+/// If the inspected host lacks a kernel feature that the fault needs, returns the reason.
 fn obstacle<'a>(
     planned: &PlannedFault,
     target: &Target,

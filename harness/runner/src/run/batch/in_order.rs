@@ -1,4 +1,7 @@
-//! Shows the progress of parallel runs as if they ran one after another.
+//! Shows progress for parallel runs as if they ran one after another.
+//!
+//! For example, if run 2 finishes while run 1 is still going, we hold back run 2's updates, and
+//! show them all as soon as run 1 finishes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +12,7 @@ use super::Progress;
 
 type Update = Box<dyn FnOnce(&dyn Progress) + Send>;
 
-/// Passes on the updates of the oldest unfinished run, and holds back those of later runs.
+/// Forwards updates from the oldest unfinished run, and holds back updates from later runs.
 pub(super) struct InOrder {
     progress: Arc<dyn Progress>,
     state: Mutex<State>,
@@ -17,7 +20,7 @@ pub(super) struct InOrder {
 
 #[derive(Default)]
 struct State {
-    /// The index of the run that is being shown.
+    /// The index of the run being shown.
     shown: usize,
     held: BTreeMap<usize, Vec<Update>>,
     finished: BTreeSet<usize>,
@@ -37,7 +40,7 @@ impl InOrder {
         }
     }
 
-    /// Records that a run has no further updates.
+    /// Marks a run as finished, so it will send no more updates.
     pub(super) fn finish(&self, run: usize) {
         let State { shown, held, finished } = &mut *self.state.lock();
         finished.insert(run);

@@ -1,7 +1,7 @@
-//! Finds the files that decide what a test does, apart from the suite itself.
+//! Finds the files that determine what a test does, apart from the suite itself.
 //!
-//! With `run: python3 kv.py`, the store is `kv.py` and not the interpreter. We hash these files, so that `merge`
-//! and `--resume` never combine results from different versions of them.
+//! For example, with `run: python3 kv.py`, the store is `kv.py`, not the interpreter. We hash these
+//! files, so that `merge` and `--resume` never combine results from different versions.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,13 +14,13 @@ use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::plan::PlannedRun;
 
-/// Hashes the code that a target's commands name, and the files that its nodes get a copy of. Returns `None`
-/// if there are no such files apart from `program`.
+/// Hashes the code that a target's commands refer to, and the files that are copied to its nodes.
+/// Returns `None` if there are none apart from `program`.
 pub fn hash_for_target(description: &Description, program: &Path) -> Option<String> {
     let json = serde_json::to_value(description).expect("a description is plain data");
     let mut files = BTreeSet::from_iter(description.launch.copies.values().map(PathBuf::from));
     for line in strings(&json) {
-        // Loading the description has made the paths of the user's files absolute.
+        // Paths to the user's files were made absolute when the target was loaded.
         let paths = words(line).filter(|word| word.is_absolute());
         files.extend(paths.flat_map(|path| with_modules(&path)));
     }
@@ -59,7 +59,8 @@ fn words(line: &str) -> impl Iterator<Item = PathBuf> {
     shlex::split(line).unwrap_or_default().into_iter().map(PathBuf::from)
 }
 
-/// Returns `file` if it is code. A script comes with its neighbors in the same language, which it may import.
+/// Returns `file` if it's code. For a script, we also include sibling files in the same language,
+/// since it may import them.
 fn with_modules(file: &Path) -> Vec<PathBuf> {
     if !file.is_file() || !is_code(file) {
         return Vec::new();
@@ -77,8 +78,8 @@ fn code_in(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     entries.map(|entry| entry.path()).filter(|path| path.is_file() && is_code(path))
 }
 
-/// Hashes only the contents, because the paths differ between machines. Whoever needs an unreadable file
-/// reports that error later.
+/// Hashes only the contents, because paths differ between machines. We skip unreadable files; the
+/// code that needs them reports the error later.
 fn hash_all(files: &BTreeSet<PathBuf>) -> Option<String> {
     let hashes = BTreeSet::from_iter(files.iter().filter_map(|file| hash(file).ok()));
     (!hashes.is_empty()).then(|| hexadecimal(&sha256(String::from_iter(hashes))))

@@ -8,7 +8,7 @@ use splitbrain_testbed::host::local::intercept;
 
 use crate::suite::plan::PlannedRun;
 
-/// Returns the reason why this machine cannot execute `run`, if there is one.
+/// Returns why this machine can't execute `run`, or `None` if it can.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {
     let placement = Placement::choose(description, &run.hosts);
     if !placement.is_on_this_machine() {
@@ -33,7 +33,7 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnosti
     run.faults.iter().find_map(|planned| obstacle_to_fault(run, &planned.fault, description))
 }
 
-/// Returns the reason why this machine cannot inject a fault of `run`, if there is one.
+/// Returns why this machine can't inject one of `run`'s faults, or `None` if it can.
 fn obstacle_to_fault(
     run: &PlannedRun,
     fault: &AnyFault,

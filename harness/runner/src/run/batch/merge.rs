@@ -1,6 +1,8 @@
-//! Merges the parts of a suite that ran on several machines into one summary.
+//! Merges the results from a suite that was split across several machines into one summary.
 //!
-//! Each part records its number and the plan of the whole suite, so a missing part is detected.
+//! Each part records its own number and the whole suite's plan, so we can tell when a part is
+//! missing. For example, merging parts `1/3` and `3/3` can't pass even if all their runs did,
+//! because part `2/3` is missing.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -16,17 +18,17 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::sparse::{Links, copy};
 use splitbrain_results::{abandoned, summary};
 
-/// The length of a SHA-256 in hexadecimal.
+/// The length of a hexadecimal SHA-256.
 const HASH_LENGTH: usize = 64;
 
-/// The help for a part that is incomplete or damaged.
+/// The help text for an incomplete or damaged part.
 const COPY_AGAIN: &str = "copy the part again from the machine that ran it";
 
 /// The results of one `run --part`.
 pub struct StoredPart {
     /// The directory, as given on the command line.
     path: String,
-    /// The summary of this part's runs.
+    /// This part's summary.
     pub summary: SuiteRecord,
     record: PartRecord,
 }
@@ -39,14 +41,14 @@ pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<StoredPart>> {
     Ok(parts)
 }
 
-/// Copies the runs of all parts to `directory`, and writes and returns the merged summary.
+/// Copies every part's runs to `directory`, then writes and returns the merged summary.
 pub fn merge(parts: &[StoredPart], directory: &SuiteDirectory) -> anyhow::Result<SuiteRecord> {
     for part in parts {
         let source = SuiteDirectory::at(Path::new(&part.path));
         for run in &part.summary.runs {
             let from = source.run(&run.directory);
             let to = directory.run(&run.directory);
-            // The directory of a run that passed may have been left out to save space.
+            // A passing run's directory may have been left out to save space.
             if from.path().exists() {
                 std::fs::create_dir_all(to.path().parent().unwrap_or(directory.path()))
                     .context("cannot create a directory")?;
@@ -60,12 +62,12 @@ pub fn merge(parts: &[StoredPart], directory: &SuiteDirectory) -> anyhow::Result
     Ok(summary)
 }
 
-/// A property that must be equal in all parts.
+/// A property that must be the same in all parts.
 struct Property {
-    /// The name in messages.
+    /// The property's name, for messages.
     name: String,
     value: String,
-    /// What to do if it differs.
+    /// What the user should do if the parts differ.
     help: &'static str,
 }
 
@@ -76,7 +78,8 @@ impl Property {
 }
 
 impl StoredPart {
-    /// Reads a part that has ended, and that has the directories of all runs that did not pass.
+    /// Reads a part. It must have finished, and must include the directory for every run that
+    /// didn't pass.
     fn open(path: &Path) -> anyhow::Result<StoredPart> {
         let (directory, summary) = summary::open(path)?;
         if abandoned::writer(path).is_some_and(|writer| writer.alive) {
@@ -118,7 +121,7 @@ impl StoredPart {
         Ok(StoredPart { path, summary, record })
     }
 
-    /// Returns the properties of the suite and of the harness.
+    /// Returns the suite and harness properties that all parts must share.
     fn shared_properties(&self) -> [Property; 6] {
         let StoredPart { summary, record, .. } = self;
         let parts = record.of.to_string();
@@ -135,18 +138,19 @@ impl StoredPart {
     }
 }
 
-/// Returns whether `name`, as a path, leads to something below the directory in which it begins.
+/// Returns whether the path `name` stays inside the directory that it's relative to.
 fn stays_inside(name: &str) -> bool {
     let mut components = Path::new(name).components();
     !name.is_empty() && components.all(|part| matches!(part, Component::Normal(_)))
 }
 
-/// Checks that these results of `run --part I/N` can be merged. Refuses duplicate parts, parts of different
-/// suites, and parts that tested different programs.
+/// Checks that these results from `run --part I/N` can be merged. Rejects duplicate parts, parts
+/// from different suites, and parts that tested different programs.
 fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
     let first = &parts[0];
     let mut parts_by_number = BTreeMap::new();
-    // For each target and its settings, the first part that tested it, and the program there.
+    // For each target and its settings, the first part that tested it, and the program that part
+    // used.
     let mut programs = BTreeMap::new();
 
     for part in parts {
@@ -170,7 +174,7 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// Returns the version and the hash of the program that a run tested.
+/// Returns the tested program's version and hash.
 fn find_program(target: &TargetRecord) -> Property {
     Property {
         name: format!("program of {}", target.name),
@@ -184,7 +188,7 @@ fn find_program(target: &TargetRecord) -> Property {
     }
 }
 
-/// Refuses two parts that have different values of a property.
+/// Returns an error if two parts disagree on a property.
 fn check_equal(
     first: &StoredPart,
     in_first: &Property,
@@ -209,7 +213,7 @@ fn check_equal(
     Err(Diagnostic::new(message, in_first.help))
 }
 
-/// Returns the summary of the whole suite. It is never a pass if a part or a run is missing.
+/// Returns the whole suite's summary. It never passes if a part or run is missing.
 fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
     let suite_runs = &parts[0].record.suite_runs;
     let mut runs: Vec<RunRecord> =
@@ -233,10 +237,11 @@ fn merge_summaries(parts: &[StoredPart], directory: &Path) -> SuiteRecord {
     })
 }
 
-/// Returns the place of a run among the names of all runs of the suite.
+/// Returns a run's position in the suite's list of run names.
 ///
-/// Controls and fault-free runs take the place of their canary. Their own name may not be in the list:
-/// canaries that share a fault-free run in the whole suite each get one in different parts.
+/// Controls and fault-free runs use their canary's position, because their own names may not be in
+/// the list. Canaries that would share one fault-free run in the whole suite each get their own if
+/// they're in different parts.
 fn position_in_suite(run: &RunRecord, suite_runs: &[String]) -> Option<usize> {
     let key = match &run.purpose {
         Purpose::Control { of } | Purpose::FaultFree { of, .. } => of,
@@ -245,7 +250,7 @@ fn position_in_suite(run: &RunRecord, suite_runs: &[String]) -> Option<usize> {
     suite_runs.iter().position(|name| name == key)
 }
 
-/// Turns the command line of a part into the one that runs the whole suite, for display.
+/// Strips `--part` from a command line, so that we can show the command for the whole suite.
 fn without_part_option(command: &str) -> String {
     let mut arguments = command.split(' ');
     let mut remaining = Vec::new();
@@ -292,7 +297,7 @@ mod tests {
         RunRecord { result: RunResult::Pass, ..RunRecord::new(&setup) }
     }
 
-    /// Returns the built-in suite in `of` parts, with all runs passed.
+    /// Returns the built-in suite split into `of` parts, with every run passing.
     fn parts(of: u32) -> Vec<StoredPart> {
         let whole = builtin();
         let part = |number: u32| format!("{number}/{of}").parse::<Part>().unwrap();
@@ -354,7 +359,8 @@ mod tests {
     fn a_part_that_ended_early_leaves_the_suite_undecided() {
         let mut parts = parts(2);
         let summary = &mut parts[1].summary;
-        // This fault-free run exists only in the part, so no run of the whole suite is missing.
+        // This fault-free run only exists in the part, so none of the whole suite's runs are
+        // missing.
         let extra = summary.runs.pop().unwrap();
         assert!(!parts[1].record.suite_runs.contains(&extra.name));
         let whole = merged(&parts);

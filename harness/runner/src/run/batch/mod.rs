@@ -1,4 +1,8 @@
-//! A batch is the set of runs of one command: they share a directory, targets and a summary.
+//! A batch is all the runs from one command. They share a directory, targets and a summary.
+//!
+//! For example, `splitbrain run` on a suite with three tests makes a batch with three runs. We open
+//! each target once, hand the runs to the pool, and rewrite `summary.json` as each run finishes. If
+//! an overloaded machine left a run undecided, we repeat that run on its own at the end.
 
 pub(crate) mod hosts;
 mod in_order;
@@ -33,66 +37,68 @@ use super::recording::Listener;
 use super::setup;
 use crate::suite::plan::PlannedRun;
 
-/// An observer of the runs of a batch, such as the progress bar.
+/// Observes a batch's runs, for example to draw the progress bar.
 pub trait Progress: Send + Sync {
-    /// Announces all runs of the batch.
+    /// Announces all the runs in the batch.
     fn batch_begins(&self, _runs: &[PlannedRun]) {}
     /// Announces a run. `number` counts from one.
     fn run_begins(&self, _number: usize, _of: usize, _run: &PlannedRun, _target: &TargetRecord) {}
-    /// Reports an event of the run, or with `None` only the time and the successful operations.
+    /// Reports a run event. If the event is `None`, this only updates the time and the successful
+    /// operation count.
     fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
     /// Reports a judged run.
     fn run_ends(&self, _run: &RunRecord) {}
-    /// Reports a run that an overloaded machine left undecided, and that will be repeated.
+    /// Reports a run that was left undecided by an overloaded machine, and will be repeated.
     fn run_deferred(&self, _run: &RunRecord) {}
 }
 
 /// Ignores all progress.
 impl Progress for () {}
 
-/// The provenance of a batch, as recorded in the summary and in each `plan.yaml`.
+/// Where a batch came from, as recorded in the summary and in each `plan.yaml`.
 #[derive(Clone, Debug)]
 pub struct Origin {
-    /// The name of the suite or search.
+    /// The suite or search name.
     pub name: String,
-    /// The SHA-256 of the suite file, if there is one.
+    /// The suite file's SHA-256, if there is a file.
     pub suite_sha256: Option<String>,
-    /// The seed of the plans.
+    /// The seed used for planning.
     pub seed: Seed,
     /// The command line.
     pub command: String,
-    /// The start time, RFC 3339.
+    /// The start time, in RFC 3339 format.
     pub started: String,
-    /// The part of the suite, with `run --part`.
+    /// The suite part selected by `run --part`, if any.
     pub part: Option<PartRecord>,
     /// The N of `run --repeat N`.
     pub repeat: Option<u32>,
     /// Whether the runs test the user's own settings, as in `run SUITE --set`.
     pub has_answer: bool,
-    /// The names of the settings that `--set` gave.
+    /// The names of all settings given with `--set`.
     pub given_settings: Vec<String>,
-    /// The shipped scenarios of the store, if the report has an answer.
+    /// The scenarios that ship with the store. Only set with `has_answer`.
     pub scenarios: Vec<Scenario>,
 }
 
-/// The context that the runs of one command share.
+/// The context shared by all runs from one command.
 pub struct Batch<'a> {
     /// The pool that executes the runs.
     pub pool: &'a Pool,
-    /// The targets of all plans that will be run.
+    /// The targets for all plans that will be run.
     pub targets: Targets,
     /// The directory for the summary and the runs.
     pub directory: SuiteDirectory,
-    /// The provenance of the runs.
+    /// Where the runs came from.
     pub origin: Origin,
-    /// Whether to keep the nodes' data of runs that pass.
+    /// Whether to keep node data for runs that pass.
     pub keep_data: bool,
-    /// The start of the batch.
+    /// When the batch started.
     pub began: Instant,
 }
 
 impl Batch<'_> {
-    /// Executes and judges a run of `plan`, which has no faults, with the commands of `prompt`.
+    /// Executes and judges an interactive run that takes its commands from `prompt`. `plan` has no
+    /// faults.
     pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
         let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
         let interrupt = self.pool.signals.interrupt.subscribe();
@@ -100,7 +106,7 @@ impl Batch<'_> {
         self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
     }
 
-    /// Returns a job that executes `plan` in a subdirectory of `parent` that is named after it.
+    /// Returns a job that executes `plan` in a subdirectory of `parent`, named after the plan.
     pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
         let OpenTarget { target, record } = self.targets.get(&plan).clone();
         let Origin { seed, started, command, .. } = &self.origin;
@@ -130,9 +136,9 @@ impl Batch<'_> {
         }
     }
 
-    /// Executes each plan once and returns the summary, with the runs in the order of `plans`.
+    /// Executes each plan once and returns the summary, with the runs in the same order as `plans`.
     ///
-    /// The summary is rewritten after each run, so that a killed harness loses only the current one.
+    /// We rewrite the summary after each run, so that a killed harness only loses the current run.
     pub fn run(
         &self,
         plans: &[PlannedRun],
@@ -141,10 +147,11 @@ impl Batch<'_> {
         self.run_after(self.summary(SuitePlan::default(), Vec::new()), plans, progress)
     }
 
-    /// Executes `plans` as further tests of `summary`, and saves it after each run.
+    /// Executes `plans` and adds their results to `summary`, saving it after each run.
     ///
-    /// A run that was undecided only because the machine was overloaded is repeated once, alone. No other run is
-    /// ever repeated: a second try must not turn a failure into a pass.
+    /// If a run was undecided only because the machine was overloaded, we repeat it once, on its
+    /// own. We never repeat any other run, because a second try must not turn a failure into a
+    /// pass.
     pub fn run_after(
         &self,
         mut summary: SuiteRecord,
@@ -189,7 +196,7 @@ impl Batch<'_> {
             let FinishedJob { index, plan, record, .. } = job;
             let record = match record {
                 Ok(record) => record,
-                // An error of the environment must not hide a violation in an earlier run.
+                // An environment error must not hide a violation from an earlier run.
                 Err(error) if summary.result == RunResult::Fail => {
                     self.record_of_error(&plan, &error)
                 }
@@ -218,7 +225,8 @@ impl Batch<'_> {
             && !self.pool.signals.is_interrupted()
     }
 
-    /// Tells `progress` that run `number` of `total` begins, and returns a job that reports to it.
+    /// Tells `progress` that run `number` of `total` is starting, and returns a job that reports to
+    /// it.
     fn announce_job(
         &self,
         plan: &PlannedRun,
@@ -239,14 +247,15 @@ impl Batch<'_> {
         Job { listener, ..job }
     }
 
-    /// Returns the record of a run whose job ended with an error of the environment.
+    /// Returns the record for a run whose job failed with an environment error.
     fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
         let OpenTarget { target, record } = self.targets.get(plan);
         let setup = setup(plan, target, record.clone());
         judge::without_files(RunRecord::new(&setup), Cause::Setup, format!("{error:#}"))
     }
 
-    /// Like [`Batch::save`], for the last summary of a command. It has the code with which the process exits.
+    /// Like [`Batch::save`], but for a command's final summary, which includes the process's exit
+    /// code.
     pub fn conclude(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
         let signals = &self.pool.signals;
         if signals.is_interrupted() {
@@ -259,7 +268,7 @@ impl Batch<'_> {
         Ok(summary)
     }
 
-    /// Gives a summary its result, and writes it.
+    /// Computes a summary's result, and writes it to disk.
     pub fn save(&self, summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
         let summary = self.judge(summary);
         self.write(&summary)?;
@@ -271,7 +280,8 @@ impl Batch<'_> {
         judge::conclude(SuiteRecord { took, ..summary })
     }
 
-    /// Writes a summary. An error is only logged if it would hide a proven violation.
+    /// Writes a summary. If the summary has a proven violation, we only log write errors, so that
+    /// they don't hide it.
     pub fn write(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
         match self.directory.write_summary(summary) {
             Err(error) if summary.result == RunResult::Fail => tracing::error!("{error:#}"),
@@ -280,7 +290,7 @@ impl Batch<'_> {
         Ok(())
     }
 
-    /// Returns a summary with the finished `runs` of `plan`. It is undecided until it is saved.
+    /// Returns a summary with `plan`'s finished `runs`. Its result is undecided until it's saved.
     pub fn summary(&self, mut plan: SuitePlan, runs: Vec<RunRecord>) -> SuiteRecord {
         let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
             self.origin.clone();
@@ -314,7 +324,7 @@ impl Batch<'_> {
     }
 }
 
-/// Returns a listener that forwards the events of a run to `progress`.
+/// Returns a listener that forwards a run's events to `progress`.
 pub(super) fn listener(progress: Arc<dyn Progress>) -> Listener {
     Box::new(move |at, event, ok| progress.event(at, event, ok))
 }

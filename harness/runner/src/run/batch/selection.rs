@@ -1,7 +1,8 @@
-//! Selects and multiplies the runs of a suite: `--only`, `--part` and `--repeat`.
+//! Selects and repeats a suite's runs, for `--only`, `--part` and `--repeat`.
 //!
-//! All three change the suite before it is planned, so a canary always keeps its control and its
-//! fault-free run, and each run's plan still derives from its name.
+//! For example, with five tests, `--part 2/3` keeps the second and the fifth. All three options
+//! change the suite before it's planned, so a canary always keeps its control and its fault-free
+//! run, and each run's plan still derives from its name.
 
 use std::fmt;
 use std::path::Path;
@@ -19,10 +20,10 @@ use super::inputs;
 use crate::suite::plan::{self, PlannedRun};
 use crate::suite::{self, Suite, limits};
 
-/// The share of a suite that one machine runs. `2/5` is the second of five parts.
+/// The slice of a suite that one machine runs. `2/5` is the second of five parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// The part's number, from 1.
+    /// The part's number, starting at 1.
     pub number: usize,
     /// The number of parts.
     pub of: usize,
@@ -47,23 +48,24 @@ impl fmt::Display for Part {
 }
 
 impl Part {
-    /// Returns whether the item with this name belongs to the part. That does not depend on the other
+    /// Returns whether the named item belongs to this part. The result doesn't depend on the other
     /// items, which may differ between machines.
     pub fn has_name(self, name: &str) -> bool {
         let hash = sha256(name);
         usize::from(u16::from_be_bytes([hash[0], hash[1]])) % self.of + 1 == self.number
     }
 
-    /// Returns the suite with only this part's runs. Runs are dealt round-robin, because neighbors
-    /// often take similar time. A part is empty if the suite has fewer runs than the part's number.
+    /// Returns the suite with only this part's runs. We deal runs out round-robin, because
+    /// neighboring runs often take about as long. A part is empty if its number exceeds the number
+    /// of runs.
     pub fn select(self, suite: &Suite) -> Suite {
         let runs = suite.tests.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
         Suite { tests: runs, ..suite.clone() }
     }
 
-    /// Returns the record that `merge` needs. `planned` are the runs of all parts.
+    /// Returns the record that `merge` needs. `planned` holds the runs from all parts.
     pub fn record(self, planned: &[PlannedRun]) -> anyhow::Result<PartRecord> {
-        // A description inside the suite contains paths, which differ between machines.
+        // An inline target description contains paths, which differ between machines.
         let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
         let mut plans = String::new();
         for run in planned {
@@ -87,7 +89,7 @@ impl Part {
 
 /// Removes the runs that `--only` does not select.
 pub fn retain_matching(suite: &mut Suite, kinds: &KnownTargets, glob: &str) -> anyhow::Result<()> {
-    // The planner knows how names match. These plans are not run, so the seed does not matter.
+    // Let the planner do the name matching. We don't run these plans, so the seed doesn't matter.
     let planned = plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
     suite.tests.retain(|run| planned.iter().any(|planned| planned.name == run.name));
     Ok(())
@@ -122,7 +124,8 @@ pub fn repeat(suite: &Suite, times: u32) -> anyhow::Result<Suite> {
     Ok(Suite { tests: runs, ..suite.clone() })
 }
 
-/// Returns `NAME-01` to `NAME-20` for 20 `times`. Shortens `name` so that the names stay valid.
+/// Returns numbered names, such as `NAME-01` to `NAME-20` if `times` is 20. Truncates `name` as
+/// needed to keep them valid.
 pub fn numbered_names(name: &str, times: u32) -> impl Iterator<Item = String> {
     let digits = times.to_string().len();
     let base: String = name.chars().take(limits::NAME_MAX - digits - 1).collect();
@@ -145,7 +148,7 @@ pub(super) mod tests {
         plan::expand(suite, &kinds(), Seed(1), None).unwrap()
     }
 
-    /// Only canaries of the same part share a fault-free run.
+    /// Clears which canaries share a fault-free run, since they can only share one within a part.
     fn without_sharing(mut run: PlannedRun) -> PlannedRun {
         if let Purpose::FaultFree { shared_with, .. } = &mut run.purpose {
             shared_with.clear();

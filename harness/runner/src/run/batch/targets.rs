@@ -1,4 +1,4 @@
-//! Opens the targets of a batch, and checks that this machine can run its plans.
+//! Opens a batch's targets, and checks that this machine can run its plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -21,23 +21,23 @@ use crate::suite::plan::PlannedRun;
 /// An opened target with its record.
 #[derive(Clone)]
 pub struct OpenTarget {
-    /// The target, which all of its runs share.
+    /// The target, shared by all its runs.
     pub target: Arc<Target>,
     /// What the report says about the target.
     pub record: TargetRecord,
 }
 
-/// The targets of a batch. Each is opened once.
+/// A batch's targets. Each is only opened once.
 pub struct Targets {
     /// Keyed by the whole specification, because two targets can have the same name.
     opened: Vec<(TargetSpec, OpenTarget)>,
 }
 
 impl Targets {
-    /// Opens the targets of `runs`, of which `jobs` will execute in parallel.
+    /// Opens the targets for `runs`, which will execute `jobs` at a time.
     ///
-    /// Fails if a target, a program that a fault needs, or enough file descriptors are not
-    /// available.
+    /// Fails if a target or a program that a fault needs is unavailable, or if there aren't enough
+    /// file descriptors.
     pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
         for planned in runs.iter().flat_map(|run| &run.faults) {
             check_programs_and_variables(&planned.fault)?;
@@ -85,7 +85,7 @@ impl Targets {
         Ok(Targets { opened })
     }
 
-    /// Returns the name, the version and the hash of each program.
+    /// Returns each program's name, version and hash.
     pub fn programs(&self) -> BTreeSet<String> {
         let records = self.opened.iter().map(|(_, opened)| &opened.record);
         records
@@ -97,14 +97,15 @@ impl Targets {
             .collect()
     }
 
-    /// Returns the target of a run. Panics if [`Targets::open`] did not get a run with that target.
+    /// Returns a run's target. Panics if no run passed to [`Targets::open`] used that target.
     pub fn get(&self, run: &PlannedRun) -> &OpenTarget {
         let same = self.opened.iter().find(|(spec, _)| *spec == run.target);
         same.map(|(_, opened)| opened).expect("it was among those that were opened")
     }
 }
 
-/// Checks that the program of an upgrade, and the environment variables in a fault's commands, exist.
+/// Checks that a fault's upgrade program exists, and that the environment variables in its commands
+/// are set.
 fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
     let needs = fault.needs();
     if let Some(Replacement::File(program)) = &needs.program {
@@ -118,8 +119,8 @@ fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// Refuses a run with a fault that the target does not support. The settings may have changed the
-/// description since the suite was validated.
+/// Rejects a run with a fault that the target doesn't support. We check again here, because
+/// settings may have changed the target since the suite was validated.
 fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
     for planned in &run.faults {
         let fault = &planned.fault;
@@ -144,8 +145,8 @@ fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// Refuses a run that may exceed the limit of open files. A client without a file descriptor would
-/// look as if the store had refused it.
+/// Rejects a run that might exceed the open file limit. If a client ran out of file descriptors, it
+/// would look like the store had refused it.
 fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), Diagnostic> {
     let needed = open_files_of(run, target) * u64::from(jobs);
 
@@ -164,13 +165,13 @@ fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), 
     Err(Diagnostic { message, help })
 }
 
-/// Estimates the most file descriptors that a run has open.
+/// Estimates a run's peak number of open file descriptors.
 fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
-    /// Two for the listener and three sockets, for each client proxy.
+    /// Per client proxy: two for the listener, plus three sockets.
     const PER_PROXY: u64 = 5;
     /// A listener and a few sockets for each directed pair of nodes.
     const PER_PAIR: u64 = 8;
-    /// Files, and sockets that are open briefly while a peer is identified.
+    /// Files, plus sockets that are briefly open while we identify a peer.
     const PER_RUN: u64 = 128;
 
     let nodes = u64::from(target.nodes() + target.spares());
@@ -179,7 +180,7 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
 
-/// Checks that the program of an upgrade can be executed.
+/// Checks that an upgrade's program is executable.
 fn check_executable(program: &Path) -> Result<(), Diagnostic> {
     use std::os::unix::fs::PermissionsExt;
 
@@ -200,7 +201,7 @@ fn check_executable(program: &Path) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// Describes a target for the report. `hashes` has the programs that were already hashed.
+/// Describes a target for the report. `hashes` caches the programs that we've already hashed.
 fn target_record(
     spec: &TargetSpec,
     target: &Target,
@@ -227,7 +228,7 @@ fn target_record(
     })
 }
 
-/// Returns the hash of a program, and reads each program only once.
+/// Returns a program's hash, reading each program only once.
 fn hash_program(
     program: &Path,
     hashes: &mut BTreeMap<PathBuf, String>,

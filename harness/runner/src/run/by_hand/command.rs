@@ -1,4 +1,4 @@
-//! The commands of `cluster up`, and their parser.
+//! Parses the commands that the user types in `cluster up`.
 
 use std::str::FromStr;
 
@@ -9,7 +9,7 @@ use splitbrain_history::operation::{Consistency, Key, NodeId};
 
 use crate::suite::fault::FaultSpec;
 
-/// The form and the meaning of each command.
+/// Each command's syntax and description.
 pub const COMMANDS: [(&str, &str); 15] = [
     ("status", "show each node's role and position"),
     ("put NODE KEY VALUE", "write a number or a word"),
@@ -28,10 +28,10 @@ pub const COMMANDS: [(&str, &str); 15] = [
     ("quit", "stop the cluster without a verdict, as Ctrl-D does"),
 ];
 
-/// The words that a fault accepts in the place of a node's name.
+/// The words that a fault accepts instead of a node name.
 pub const ROLES: [&str; 3] = ["leader", "follower", "all"];
 
-/// One line of the user.
+/// One line of user input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`COMMANDS` describes each variant")]
 pub enum PromptCommand {
@@ -54,7 +54,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 impl FromStr for PromptCommand {
     type Err = String;
 
-    /// Parses a line that the user typed at the prompt of `cluster up`. The error says what was expected.
+    /// Parses a line typed at the `cluster up` prompt. The error says what was expected.
     fn from_str(line: &str) -> Result<PromptCommand, String> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let get = |node, key, consistency| {
@@ -104,7 +104,8 @@ fn parse_node(word: &str) -> Result<NodeId, String> {
     number.map(NodeId).ok_or_else(|| format!("expected a node such as n1, got \"{word}\""))
 }
 
-/// Descriptions put keys into URLs, paths and queries, so only plain ones are safe in all stores.
+/// Parses a key. Targets insert keys into URLs, paths and queries, so only plain keys are safe with
+/// every store.
 fn parse_key(word: &str) -> Result<Key, String> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     if word.len() <= 32 && word.chars().all(is_plain) {
@@ -113,7 +114,7 @@ fn parse_key(word: &str) -> Result<Key, String> {
     Err(format!("expected a key of at most 32 letters, digits, - and _, got \"{word}\""))
 }
 
-/// Explains a line that is no command.
+/// Returns the error message for a line that isn't a valid command.
 fn explain(first: &str, line: &str) -> String {
     if let Some((_, (form, _))) = names().zip(COMMANDS).find(|(name, _)| *name == first) {
         return format!("expected `{form}`, got \"{line}\"");

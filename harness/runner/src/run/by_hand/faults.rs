@@ -18,7 +18,7 @@ use crate::run::injection::record_ended_faults;
 use crate::suite;
 use crate::suite::plan::PlannedRun;
 
-/// A fault lasts until `heal`, or for this long.
+/// A fault lasts until `heal`, but no longer than this.
 const LONGEST: Time = Time::from_secs(24 * 3600);
 
 /// In the saved plan, the load continues for this long after the last command.
@@ -30,7 +30,7 @@ pub(super) struct Faults<'a> {
     by_hand: &'a ByHand,
     injection: &'a mut Injection,
     began: Instant,
-    /// All faults so far. Those that were healed have their true length.
+    /// All faults so far. Healed faults have their actual duration.
     planned: Vec<PlannedFault>,
 }
 
@@ -48,7 +48,7 @@ impl<'a> Faults<'a> {
             return Ok(Err(format!("this store does not support it: {}", refusal.reason)));
         }
 
-        // The first fault on links starts the watch for traffic around the proxies.
+        // On the first link fault, start watching for traffic that bypasses the proxies.
         if fault.needs().links.is_some() && !self.by_hand.uses_links.swap(true, Ordering::Relaxed) {
             self.run.cluster.links().watch_bypasses()?;
         }
@@ -63,7 +63,7 @@ impl<'a> Faults<'a> {
         Ok(await_in_force(events, id, kind.name()).await)
     }
 
-    /// Heals all faults, and says what each has done.
+    /// Heals all faults, and describes each fault's effect.
     pub(super) async fn heal(&mut self) -> anyhow::Result<Reply> {
         self.note_ends();
         let (records, healed) = self.injection.heal_all().await;
@@ -75,7 +75,8 @@ impl<'a> Faults<'a> {
         Ok(Ok(if lines.is_empty() { "no fault is active".to_string() } else { lines.join("\n") }))
     }
 
-    /// Replaces `plan.yaml`, so that `replay` repeats the faults at their times, under a generated load.
+    /// Overwrites `plan.yaml`, so that `replay` can repeat the faults at the same times under a
+    /// generated load.
     pub(super) fn save_plan(mut self) -> anyhow::Result<()> {
         self.note_ends();
         let duration = self.elapsed().plus(RECOVERY);
@@ -85,7 +86,7 @@ impl<'a> Faults<'a> {
         write(&self.run.directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))
     }
 
-    /// Gives the faults that are still active the length that they have now.
+    /// Sets each active fault's duration to how long it has lasted so far.
     fn note_ends(&mut self) {
         let now = self.elapsed();
         for fault in self.planned.iter_mut().filter(|fault| fault.end == End::After(LONGEST)) {
@@ -99,7 +100,7 @@ impl<'a> Faults<'a> {
     }
 }
 
-/// Follows the steps of the fault `id` until it is active, skipped or over, and says which.
+/// Follows fault `id`'s events until it's active, skipped or over, and replies with the outcome.
 async fn await_in_force(mut events: Subscription, id: FaultId, kind: &str) -> Reply {
     let mut hit = String::new();
     while let Some(record) = events.recv().await {

@@ -1,5 +1,5 @@
-//! The endpoints at which other programs, such as curl or a benchmark, use a cluster through the proxies.
-//! `cluster up` prints them, and `init` inspects the store through them.
+//! Endpoints that let other programs, such as curl or a benchmark, reach a cluster through our
+//! proxies. `cluster up` prints them, and `init` uses them to inspect the store.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,10 +16,10 @@ use crate::run::ready::await_ready;
 use crate::run::{RunContext, Workload, begin};
 use crate::suite::plan::PlannedRun;
 
-/// The client address of a node, which is that of its proxy, or the address of a sidecar.
+/// An address for clients: either a node's proxy, or a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// The name of the node or sidecar.
+    /// The node or sidecar name.
     pub name: String,
     /// The address to connect to.
     pub address: SocketAddr,
@@ -29,7 +29,7 @@ pub struct Endpoint {
     pub examples: Vec<String>,
 }
 
-/// A callback that gets the endpoints when the cluster is ready.
+/// A callback that receives the endpoints once the cluster is ready.
 pub type OnReady<'a> = Box<dyn FnOnce(&[Endpoint]) + 'a>;
 
 /// Runs the cluster until it is interrupted. Fails if it does not become ready.
@@ -114,18 +114,19 @@ fn examples(target: &Target, cluster: &Cluster, node: NodeId, address: SocketAdd
     examples
 }
 
-/// Expands a command line of the description for `node`, masks its secrets, and quotes it for a shell.
+/// Expands one of the target's command lines for `node`, masks its secrets, and quotes it for a
+/// shell.
 fn shell_command(target: &Target, line: &str, node: NodeId, topology: &Topology) -> Option<String> {
     let argv = target.argv(line, node, topology).ok()?;
     let masked: Vec<String> = argv.iter().map(|argument| secret::masked(argument)).collect();
     shlex::try_join(masked.iter().map(String::as_str)).ok()
 }
 
-/// Returns a write and a read as curl commands, if the client of the target can express them so.
+/// Returns curl commands for a write and a read, if the target's client can express them that way.
 fn curl_examples(target: &Target, topology: &Arc<Topology>, address: SocketAddr) -> Vec<String> {
     let client = target.client(topology, address, &BTreeMap::new(), Duration::from_secs(1));
 
-    // `check` knows only the operations of the prompt, so the examples use a key of their own.
+    // `check` only knows about operations typed at the prompt, so the examples use a separate key.
     let key = Key::new("example");
     let write = Op::Write { key: key.clone(), value: Value(7) };
     let read = Op::Read { key, consistency: Consistency::Linearizable };

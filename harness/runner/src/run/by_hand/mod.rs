@@ -1,7 +1,9 @@
-//! A run whose operations and faults are the commands of a user, for `cluster up`.
+//! An interactive run for `cluster up`, where the user types the operations and faults.
 //!
-//! The commands take the place of the load. All other phases, the recorder, the faults and the judge
-//! are those of every run.
+//! The user's commands replace the load. Everything else works as in any other run, including the
+//! recorder, the faults and the judge. For example, the user types `put n1 x 1`, `kill n1` and
+//! `check`. We record the write, inject the fault, and then heal the cluster and audit it to see if
+//! `x` survived.
 
 pub mod command;
 mod faults;
@@ -24,22 +26,22 @@ use crate::run::by_hand::interactive::open_endpoints;
 use crate::run::injection::inject;
 use crate::run::interrupt::interrupted;
 
-/// The text that answers a command, or why the command has changed nothing.
+/// A command's output, or the reason why it did nothing.
 pub type Reply = Result<String, String>;
 
-/// The run's end of the prompt. The run ends without a verdict when `commands` is closed.
+/// The run's side of the prompt. If `commands` is closed, the run ends without a verdict.
 pub struct Prompt {
-    /// Gets the endpoints when the cluster is ready.
+    /// Receives the endpoints once the cluster is ready.
     pub ready: oneshot::Sender<Vec<Endpoint>>,
-    /// The commands, each with the way back. `check` gets no reply.
+    /// The user's commands, each with a channel for the reply. `check` gets no reply.
     pub commands: mpsc::Receiver<(PromptCommand, oneshot::Sender<Reply>)>,
 }
 
-/// What distinguishes such a run from others.
+/// The extra state for an interactive run.
 pub(super) struct ByHand {
-    /// `None` once the commands have begun.
+    /// The prompt, or `None` once we've started executing commands.
     prompt: parking_lot::Mutex<Option<Prompt>>,
-    /// Whether a fault has changed links.
+    /// Whether any fault has affected links.
     uses_links: AtomicBool,
 }
 
@@ -53,16 +55,16 @@ impl ByHand {
     }
 }
 
-/// How the commands have ended.
+/// How the interactive session ended.
 #[derive(PartialEq, Eq)]
 pub(super) enum End {
-    /// The run goes on with the heal and the audit.
+    /// The run continues by healing the faults and auditing the cluster.
     Check,
     Quit,
 }
 
-/// Executes the commands that the user types in `cluster up`, in place of a load, until `check`, `quit`
-/// or a signal. `unfinished` is kept current, so that the caller can heal the faults however this ends.
+/// Executes the commands that the user types in `cluster up`, until `check`, `quit` or a signal. We
+/// keep `unfinished` up to date, so that the caller can heal the faults no matter how this ends.
 pub(super) async fn execute_commands(
     run: &Run<'_>,
     by_hand: &ByHand,
@@ -94,7 +96,7 @@ pub(super) async fn execute_commands(
     Ok(end)
 }
 
-/// Executes one command after the other and sends its reply, until `check`, `quit` or the end of input.
+/// Executes commands one at a time and replies to each, until `check`, `quit` or end of input.
 async fn answer_commands(
     run: &Run<'_>,
     commands: &mut mpsc::Receiver<(PromptCommand, oneshot::Sender<Reply>)>,

@@ -1,4 +1,4 @@
-//! The commands `put` and `get`. Each node has one client, whose operations are recorded.
+//! The `put` and `get` commands. We use one client per node, and record its operations.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,14 +11,14 @@ use super::Reply;
 use crate::run::Run;
 use crate::run::load::clients::Worker;
 
-/// Histories hold numbers, so the words that the user writes are stored as numbers from here on.
+/// Histories only hold numbers, so we map the user's words to numbers, starting with this one.
 const FIRST_WORD: i64 = 1_000_001;
 
 /// The clients that send the user's reads and writes.
 pub(super) struct Operations<'a> {
     run: &'a Run<'a>,
     clients: BTreeMap<NodeId, Worker>,
-    /// The words that were written, in the order of their numbers.
+    /// The words written so far, ordered by their assigned numbers.
     words: Vec<String>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Operations<'a> {
         Ok(Ok(self.describe_read(&outcome)))
     }
 
-    /// Returns why `put` and `get` cannot be sent to `node`, if they cannot.
+    /// Returns why `put` and `get` can't be sent to `node`, or `None` if they can.
     fn refusal(&self, node: NodeId) -> Option<String> {
         if !matches!(self.run.plan.workload, WorkloadSpec::Register(_)) {
             return Some("this store has no registers; use its own client".to_string());
@@ -86,7 +86,7 @@ impl<'a> Operations<'a> {
         Some(format!("expected one of {}, got {node}", names.join(", ")))
     }
 
-    /// Returns the number as which a word is stored. A new word gets the next one.
+    /// Returns the number that represents a word, assigning the next free number to a new word.
     fn number_of(&mut self, word: &str) -> i64 {
         let known = self.words.iter().position(|known| known == word);
         let index = known.unwrap_or_else(|| {

@@ -1,4 +1,4 @@
-//! The command `status`.
+//! The `status` command.
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::Replica;
@@ -6,7 +6,7 @@ use splitbrain_testbed::Testbed as _;
 
 use crate::run::Run;
 
-/// Returns a line for each replica, from a status that is newer than the command.
+/// Fetches a fresh cluster status, and returns a line for each replica.
 pub(super) async fn describe(run: &Run<'_>) -> String {
     let status = run.cluster.fresh_status().await;
     let groups = status.groups();

@@ -1,7 +1,9 @@
 //! Counts the work that the user's commands do, and records when they did it.
 //!
-//! For a server that is their requests, which pass our network. For an embedded database it is their changes to
-//! files.
+//! With a server, we count the requests that they send through our network. With an embedded
+//! database, we count their file changes. For example, if a script sends 30 requests between two
+//! samples, we record 30 for that interval. If it never connects, the count stays at zero, and we
+//! know that it tested nothing.
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -24,10 +26,10 @@ use super::environment::SCRATCH;
 use crate::run::Workload;
 use crate::suite::template::TestCommand;
 
-/// The time between two samples, and so the error in the time of a request.
+/// The sampling interval, which also limits how accurate a request's timestamp is.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// The work of all commands in a run.
+/// Measures the work done by all commands in a run.
 pub(super) struct Meter {
     cluster: Arc<Cluster>,
     events: Arc<EventLog>,
@@ -42,14 +44,14 @@ struct State {
     source: Option<Source>,
     total: u64,
     sampled: Micros,
-    /// The time of the latest sample that showed work.
+    /// When a sample last showed any work.
     worked: Micros,
-    /// The node that got most requests in that sample.
+    /// The node that got the most requests in the last sample that showed work.
     busiest: Option<NodeId>,
 }
 
 enum Source {
-    /// The messages from these processes, with the totals so far by receiver.
+    /// Messages sent by these processes, with the running total for each receiver.
     Requests(Vec<NodeId>, BTreeMap<NodeId, u64>),
     Files(FileWatch),
     /// The requests go to a database at a URL, or stay inside a container.
@@ -66,7 +68,7 @@ impl Meter {
         }
     }
 
-    /// Begins to count the work of `commands`.
+    /// Starts counting the work done by `commands`.
     pub(super) fn begin(
         &self,
         workload: &Workload<'_>,
@@ -74,7 +76,8 @@ impl Meter {
     ) -> anyhow::Result<()> {
         let description = workload.target.description();
 
-        // A node's messages to its peers are not the work of a command in its container.
+        // If a command runs in a node's container, we can't count that node's peer messages as the
+        // command's work.
         let mut senders =
             Vec::from_iter(commands.iter().map(|command| self.cluster.process_at(command.place)));
         senders.retain(|process| !workload.target.is_node(*process));
@@ -145,7 +148,7 @@ impl Meter {
         self.state.lock().total
     }
 
-    /// Returns the node that the commands have used most of late.
+    /// Returns the node that got the most requests from the commands in the last active sample.
     pub(super) fn busiest(&self) -> NodeId {
         self.state.lock().busiest.unwrap_or(NodeId(1))
     }
@@ -157,7 +160,7 @@ impl Meter {
     }
 }
 
-/// Counts the changes below some directories, with inotify(7).
+/// Counts file changes below a set of directories, using inotify(7).
 struct FileWatch {
     inotify: Inotify,
     roots: Vec<PathBuf>,
@@ -165,7 +168,7 @@ struct FileWatch {
 }
 
 impl FileWatch {
-    /// Reads are left out, because our own observers read these files too.
+    /// We ignore reads, because our own observers read these files too.
     const CHANGES: AddWatchFlags = AddWatchFlags::IN_MODIFY
         .union(AddWatchFlags::IN_CLOSE_WRITE)
         .union(AddWatchFlags::IN_CREATE)
@@ -179,7 +182,7 @@ impl FileWatch {
         Ok(watch)
     }
 
-    /// Watches a directory and those below it, unless it is already watched or gone.
+    /// Recursively watches a directory, unless it's already watched or no longer exists.
     fn add(&mut self, directory: &Path) {
         let Ok(descriptor) = self.inotify.add_watch(directory, Self::CHANGES) else { return };
         if self.directories.insert(descriptor, directory.into()).is_some() {

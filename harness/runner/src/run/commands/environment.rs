@@ -1,4 +1,5 @@
-//! The command line, the variables and the working directory of each of the user's commands.
+//! Builds the command line, environment variables and working directory for each of the user's
+//! commands.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,16 +18,16 @@ use super::junit;
 use crate::run::Workload;
 use crate::suite::template::TestCommand;
 
-/// The directory that all commands of a run share, in the run directory. No fault touches it.
+/// The run subdirectory that all commands share. No fault touches it.
 pub(super) const SCRATCH: &str = "scratch";
 
-/// What all executions in a run have in common.
+/// The environment shared by all executions in a run.
 pub(super) struct Environment {
     /// The suite's `env`.
     given: BTreeMap<String, String>,
-    /// The variables with paths and addresses on this machine.
+    /// Variables that hold paths and addresses on this machine.
     local: BTreeMap<String, String>,
-    /// The words of `run`.
+    /// The `run` command line, split into words.
     line: Vec<String>,
     directory: PathBuf,
     advice: String,
@@ -61,7 +62,8 @@ impl Environment {
             .map(|line| workload.target.command_line(&with_scratch(line), &topology, routes));
         let mut line = line.transpose()?.unwrap_or_default();
 
-        // An embedded database keeps its files in the working directory, unless the suite says where.
+        // An embedded database keeps its files in the working directory, unless the suite specifies
+        // a location.
         let mut directory = spec.directory.clone();
         let names_data =
             spec.env.values().chain(&spec.run).any(|text| template::names(text).contains(&"data"));
@@ -72,7 +74,7 @@ impl Environment {
         Ok(Environment { given, local, line, directory, advice })
     }
 
-    /// Describes one execution of a command, whose files go into `own`.
+    /// Describes how to execute a command once. That execution's files go in `own`.
     pub(super) fn invocation(&self, command: &TestCommand, seed: u64, own: &Path) -> Invocation {
         let mut env = BTreeMap::from([("SPLITBRAIN_SEED".to_string(), seed.to_string())]);
         let mut directory = own.to_path_buf();
@@ -94,13 +96,13 @@ impl Environment {
         Invocation { name: command.name.clone(), argv, env, directory, output: own.join(OUTPUT) }
     }
 
-    /// Tells the user how commands reach the store.
+    /// Returns advice for the user on how commands can reach the store.
     pub(super) fn advice(&self) -> &str {
         &self.advice
     }
 }
 
-/// Returns the variables that lead to the store, as templates.
+/// Returns the variables that tell a command where the store is, as templates.
 fn addresses(workload: &Workload<'_>) -> Vec<(String, String)> {
     let description = workload.target.description();
     if description.runs_commands() {
@@ -137,7 +139,7 @@ fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> Stri
     )
 }
 
-/// Makes those words of a command line absolute that name a file in `directory`, or a directory below it.
+/// Makes command-line words absolute if they name a file or subdirectory in `directory`.
 fn anchor(words: &mut [String], directory: &Path) {
     for (index, word) in words.iter_mut().enumerate() {
         let is_on_path = index == 0 && !word.contains('/');

@@ -31,15 +31,15 @@ use crate::suite::template::TestCommand;
 /// How long a command may take to exit after SIGTERM, as with `docker stop`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the executions so far mean for the schedule.
+/// What the scheduler needs to know about the executions so far.
 #[derive(Clone, Default)]
 pub(super) struct Progress {
-    /// The names of the commands in the load that have exited by themselves.
+    /// The names of load commands that exited on their own.
     pub(super) finished: BTreeSet<String>,
-    /// Whether a command has failed, other than through a known bug.
+    /// Whether any command failed, not counting known bugs.
     pub(super) has_any_failed: bool,
     pub(super) has_only_driver_ended: bool,
-    /// Whether we have ended a command before it was done.
+    /// Whether we stopped any command before it finished.
     pub(super) was_any_cut_off: bool,
 }
 
@@ -53,9 +53,9 @@ pub(super) struct Executor {
     pool: Arc<ClientPool>,
     run_directory: PathBuf,
     seed: Seed,
-    /// How often each command was started.
+    /// How many times each command was started.
     starts: Mutex<BTreeMap<String, u32>>,
-    /// The executions whose end has not been recorded, by number.
+    /// The executions whose end we haven't recorded yet, by number.
     open: Mutex<BTreeMap<u32, Execution>>,
     progress: Mutex<Progress>,
 }
@@ -91,13 +91,14 @@ impl Executor {
         self.progress.lock().clone()
     }
 
-    /// Waits until no fault keeps a command from starting.
+    /// Waits until no fault prevents the command from starting.
     pub(super) async fn await_place(&self, command: &TestCommand) {
         self.cluster.await_place(command.place).await;
     }
 
-    /// Runs a command. If `overdue` returns first, the command is stopped, and that is its end. If this future is
-    /// dropped, the command is killed, and [`Executor::finish`] records that.
+    /// Runs a command. If `overdue` completes first, we stop the command and use `overdue`'s result
+    /// as its outcome. If this future is dropped, the command is killed, and [`Executor::finish`]
+    /// records that.
     pub(super) async fn execute(
         &self,
         command: &TestCommand,
@@ -135,8 +136,8 @@ impl Executor {
         Ok(end)
     }
 
-    /// Numbers an execution, and derives its seed. The seed does not depend on how commands interleave, and
-    /// fits a signed 32-bit integer.
+    /// Assigns an execution its number and seed. The seed doesn't depend on how commands
+    /// interleave, and fits in a signed 32-bit integer.
     fn next_execution(&self, command: &TestCommand) -> (Execution, u64) {
         let TestCommand { name, kind, .. } = command.clone();
         let mut starts = self.starts.lock();
@@ -158,7 +159,7 @@ impl Executor {
         (execution, seed)
     }
 
-    /// Emits the last assertions and the end of an execution.
+    /// Emits an execution's last assertions and its outcome.
     async fn record(&self, number: u32, end: ExecutionEnd) {
         let mut execution =
             Execution { ended: self.events.now(), end, ..self.open.lock()[&number].clone() };
@@ -166,7 +167,8 @@ impl Executor {
             junit::read(&self.run_directory.join(execution.directory()), &mut execution);
         }
         if execution.failed() {
-            // Whether the command reached the store decides what its failure means.
+            // What a failure means depends on whether the command reached the store, so take a
+            // fresh sample.
             self.activity.sample();
         }
         execution.output = self.files.collect(&execution).await;
@@ -191,7 +193,7 @@ impl Executor {
         }
     }
 
-    /// Kills the running commands, and all background processes that commands have left.
+    /// Kills the running commands, and any background processes that commands left behind.
     pub(super) async fn finish(&self) -> anyhow::Result<()> {
         self.cluster.kill_commands().await?;
 
@@ -203,8 +205,8 @@ impl Executor {
     }
 }
 
-/// Stops an overdue command with SIGTERM, and then with SIGKILL. Returns `end`, unless a driver that was working
-/// responds by exiting with 0. That is how an endless driver reports success.
+/// Stops an overdue command with SIGTERM, then SIGKILL. Returns `end`, unless a driver that was
+/// still working responds by exiting with 0, which is how an endless driver reports success.
 async fn stop(
     mut running: RunningCommand<'_>,
     command: &TestCommand,

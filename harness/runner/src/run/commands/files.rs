@@ -1,4 +1,4 @@
-//! Follows the files of each execution: reads its assertions, and caps its output.
+//! Follows each execution's files, reading its assertions and capping its output size.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -20,17 +20,18 @@ use crate::run::checks::last_lines;
 /// The file with a command's standard output and standard error.
 pub(super) const OUTPUT: &str = "output.log";
 
-/// The bytes that are kept at the end of each file.
+/// How many trailing bytes we keep from each file.
 const KEPT: u64 = 256 << 10;
 
-/// The time between two reads, and so the error in the time of an assertion.
+/// The polling interval, which also limits how accurate an assertion's timestamp is.
 const INTERVAL: Duration = Duration::from_millis(20);
 
-/// The files of all executions in a run, by the execution's number.
+/// The files for all executions in a run, by execution number.
 pub(super) struct CommandFiles {
     assertions: Arc<Assertions>,
     all: Mutex<BTreeMap<u32, Arc<ExecutionFiles>>>,
-    /// The running ones. The files of background processes that a command has left are read only at the end.
+    /// The executions that are still running. If a command leaves background processes behind, we
+    /// only read their files at the end.
     live: Mutex<BTreeMap<u32, Arc<ExecutionFiles>>>,
 }
 
@@ -38,7 +39,7 @@ struct ExecutionFiles {
     reporter: Reporter,
     directory: PathBuf,
     assertions: Mutex<Tails>,
-    /// Whether the command exited by itself, so that no signal of ours can have torn its last line.
+    /// Whether the command exited on its own. If so, our signals can't have cut off its last line.
     has_exited: AtomicBool,
 }
 
@@ -59,7 +60,7 @@ impl CommandFiles {
         self.live.lock().insert(number, files);
     }
 
-    /// Follows the files of running commands.
+    /// Follows the running commands' files.
     pub(super) async fn watch(&self) -> Infallible {
         loop {
             tokio::time::sleep(INTERVAL).await;
@@ -70,7 +71,8 @@ impl CommandFiles {
         }
     }
 
-    /// Reads the assertions of a command that has exited. Returns the end of its output if a report may need it.
+    /// Reads an exited command's assertions. Returns its last output lines if a report may need
+    /// them.
     pub(super) async fn collect(&self, execution: &Execution) -> Vec<String> {
         let files = self.all.lock()[&execution.number].clone();
         self.live.lock().remove(&execution.number);
@@ -83,7 +85,8 @@ impl CommandFiles {
         last_lines(&tail(&files.directory.join(OUTPUT), KEPT).unwrap_or_default())
     }
 
-    /// Reads all files to their ends, because daemons may have written to any of them, and trims them.
+    /// Reads all files to the end, since daemons may have written to any of them, and then trims
+    /// them.
     pub(super) async fn close(&self) -> anyhow::Result<()> {
         let all = Vec::from_iter(self.all.lock().values().cloned());
         let (exited, killed) =

@@ -1,4 +1,4 @@
-//! Reads the names of the failed tests from the JUnit files that a command has left.
+//! Reads failed test names from any JUnit files that a command left behind.
 
 use std::collections::BTreeMap;
 use std::io::BufReader;
@@ -13,7 +13,7 @@ use splitbrain_results::nofollow::{self, Access};
 
 const PYTEST_OPTIONS: &str = "PYTEST_ADDOPTS";
 
-/// The limits on what an event keeps.
+/// Limits on how much we keep in an event.
 const TESTS_MAX: usize = 100;
 const NAME_MAX: usize = 200;
 
@@ -25,7 +25,7 @@ pub(super) fn request(env: &mut BTreeMap<String, String>, directory: &Path) {
     env.insert(PYTEST_OPTIONS.into(), format!("{option} {}", own.unwrap_or_default()));
 }
 
-/// Adds the tests from the XML files in `directory` to the record of an execution.
+/// Adds the tests from the XML files in `directory` to an execution's record.
 pub(super) fn read(directory: &Path, execution: &mut Execution) {
     let files = directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "xml")) {
@@ -36,8 +36,8 @@ pub(super) fn read(directory: &Path, execution: &mut Execution) {
     }
 }
 
-/// Returns the tests with a `<failure>`, and those with an `<error>`. The rest of a malformed file may have had a
-/// failure, so its errors do not count.
+/// Returns the tests with a `<failure>` and the tests with an `<error>`. We ignore the errors in a
+/// malformed file, because the unreadable part may have held a failure.
 fn parse(file: impl std::io::BufRead) -> (Vec<String>, Vec<String>) {
     let mut reader = Reader::from_reader(file);
     let mut buffer = Vec::new();

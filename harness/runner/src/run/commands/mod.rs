@@ -1,11 +1,16 @@
-//! Runs the user's own workload: commands in any language, scheduled as in an Antithesis test template.
+//! Runs the user's own workload: commands in any language, scheduled as in an Antithesis test
+//! template.
 //!
 //! ```text
 //! first_ -> drivers and anytime_ -> first request -> faults -> heal -> drivers end -> finally_ -> eventually_
 //! ```
 //!
-//! This file decides what runs when. [`schedule`] chooses the commands, [`executor`] runs one and records its end,
-//! [`activity`] counts their requests, and [`files`] follows their assertions.
+//! For example, `first_setup.py` runs once to create a table. We then run
+//! `parallel_driver_insert.py` over and over, and start the fault schedule at its first request.
+//! After the heal, `eventually_check.py` verifies the data.
+//!
+//! This file decides what runs when. [`schedule`] chooses the commands, [`executor`] runs one and
+//! records its outcome, [`activity`] counts their requests, and [`files`] follows their assertions.
 
 mod activity;
 mod environment;
@@ -33,42 +38,42 @@ use crate::run::Workload;
 use crate::suite::limits;
 use crate::suite::template::TestCommand;
 
-/// The default of `timeout`.
+/// The default for `timeout`.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The shortest time between two starts of an `anytime_` command.
+/// The minimum interval between starting the same `anytime_` command twice.
 const ANYTIME_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a driver that may be endless gets to exit by itself when the load ends.
+/// How long a possibly endless driver gets to exit on its own when the load ends.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// Commands that have sent no request for this long are no longer working.
+/// If the commands send no requests for this long, we assume that they've stopped making progress.
 const SILENCE: Duration = Duration::from_secs(5);
 
 /// The user's workload in one run.
 pub(super) struct CommandLoad {
     spec: CommandsSpec,
     executor: Executor,
-    /// The commands that the seed has chosen, once they are known.
+    /// The commands chosen by the seed, once they're known.
     schedule: OnceLock<Schedule>,
     stage: watch::Sender<Stage>,
     seed: Seed,
     /// The number of drivers that can run at a time.
     clients: u16,
-    /// The shortest time between two starts by one client, which enforces the run's `rate`.
+    /// The minimum interval between one client's command starts. This enforces the run's `rate`.
     interval: Duration,
     duration: Duration,
     timeout: Duration,
 }
 
-/// How far the drivers and the `anytime_` commands have got.
+/// The current stage for the drivers and `anytime_` commands.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Waiting,
     Running,
-    /// No command starts any more.
+    /// We no longer start new commands.
     Ending,
-    /// None runs any more, or those that do no longer count.
+    /// All commands have ended, or any still running no longer count.
     Ended,
 }
 
@@ -101,7 +106,8 @@ impl CommandLoad {
         Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
     }
 
-    /// Like [`CommandLoad::prepare`], after a crash. Only the `eventually_` commands run then.
+    /// Like [`CommandLoad::prepare`], but for recovery from a crash, where only the `eventually_`
+    /// commands run.
     pub(super) async fn prepare_checks(&self, workload: &Workload<'_>) -> anyhow::Result<()> {
         let mut commands = schedule::find(&self.spec, workload).await?;
         commands.retain(|command| command.kind == CommandKind::Eventually);
@@ -147,17 +153,18 @@ impl CommandLoad {
         }
     }
 
-    /// Starts the drivers, and waits for their first request. Returns `false` if a command has failed before it.
+    /// Starts the drivers, and waits for their first request. Returns `false` if a command fails
+    /// before then.
     ///
     /// # Errors
     ///
-    /// If the commands do not reach the store.
+    /// If the commands never reach the store.
     pub(super) async fn begin(&self) -> anyhow::Result<bool> {
         let activity = &self.executor.activity;
         let before = activity.sample();
         self.stage.send_replace(Stage::Running);
 
-        // A driver may take long to start, but one that has exited has had its chance.
+        // A driver may be slow to start, but if it already exited, it's had its chance.
         let began = Instant::now();
         let has_failed = loop {
             let progress = self.executor.progress();
@@ -186,13 +193,13 @@ impl CommandLoad {
         bail!(Diagnostic::new(message, self.executor.environment.advice()))
     }
 
-    /// Starts no more commands, and waits for the running ones.
+    /// Stops starting new commands, and waits for the running ones.
     pub(super) async fn end(&self) {
         self.stage.send_modify(|stage| *stage = Stage::Ending.max(*stage));
         self.reaches(Stage::Ended).await;
     }
 
-    /// Kills the running commands. Whatever our own teardown does to them must not count.
+    /// Kills the running commands, so that failures caused by our own teardown don't count.
     pub(super) fn abandon(&self) {
         self.stage.send_replace(Stage::Ended);
     }
@@ -223,7 +230,8 @@ impl CommandLoad {
             }
         };
 
-        // Each `anytime_` command has its own rotation, so that a long one starves no other.
+        // Each `anytime_` command has its own rotation, so that a slow command doesn't starve the
+        // others.
         let checks = self.schedule().anytime.iter().map(|rotation| self.repeat(rotation, &turns));
         tokio::try_join!(drivers, try_join_all(checks))?;
 
@@ -232,7 +240,7 @@ impl CommandLoad {
         Ok(())
     }
 
-    /// Runs the only driver. Like a node, it starts again after a fault has killed it.
+    /// Runs the singleton driver. Like a node, it's restarted if a fault kills it.
     async fn run_once(&self, command: &TestCommand) -> anyhow::Result<()> {
         while self.during_load(self.executor.await_place(command)).await.is_some() {
             if self.executor.execute(command, self.overdue(command)).await? != ExecutionEnd::Killed
@@ -243,7 +251,8 @@ impl CommandLoad {
         Ok(())
     }
 
-    /// Runs one command after the other. Parallel drivers share `turns`, and a serial one holds it alone.
+    /// Runs commands back to back. Parallel drivers hold `turns` in shared mode, and serial drivers
+    /// hold it exclusively.
     async fn repeat(&self, rotation: &Rotation, turns: &RwLock<()>) -> anyhow::Result<()> {
         while let Some(command) = rotation.next() {
             let next_start =
@@ -266,8 +275,8 @@ impl CommandLoad {
         Ok(())
     }
 
-    /// Waits until a command of the load must be stopped, and returns what that means. A fault may block a
-    /// command for any time, so its time counts only from the end of the load.
+    /// Waits until a load command must be stopped, and returns the outcome to record. A fault can
+    /// block a command indefinitely, so its timeout only starts when the load ends.
     async fn overdue(&self, command: &TestCommand) -> ExecutionEnd {
         self.reaches(Stage::Ending).await;
         let silence = || self.executor.activity.silence();
@@ -277,7 +286,8 @@ impl CommandLoad {
             return if silence() < SILENCE { ExecutionEnd::TimedOut } else { ExecutionEnd::Stuck };
         }
 
-        // A command is meant to exit if it has done so before, or if a `finally_` command waits for that.
+        // We expect a command to exit if it exited before, or if a `finally_` command is waiting
+        // for it.
         let grace = GRACE.min(self.timeout);
         sleep(grace).await;
         let is_finite = || self.executor.progress().finished.contains(&command.name);
@@ -293,7 +303,7 @@ impl CommandLoad {
         }
     }
 
-    /// Waits until the command line in `run` has had its time after the load.
+    /// Waits until the `run` command line has used up its time after the load.
     async fn await_line(&self, command: &TestCommand) {
         if self.spec.timeout.is_some() {
             return sleep(self.timeout).await;
@@ -314,7 +324,7 @@ impl CommandLoad {
 
     /// Runs a command before or after the load.
     async fn execute_to_end(&self, command: &TestCommand) -> anyhow::Result<ExecutionEnd> {
-        // If its process has crashed, the command counts as killed.
+        // If its host process crashed, the command counts as killed.
         timeout(self.timeout, self.executor.await_place(command)).await.ok();
         let overdue = async {
             sleep(self.timeout).await;
@@ -323,7 +333,8 @@ impl CommandLoad {
         self.executor.execute(command, overdue).await
     }
 
-    /// Waits for `count` more requests, or until none can follow or a failed command has ruled out a pass.
+    /// Waits for `count` more requests. Returns early if no more can arrive, or if a failed command
+    /// already rules out a pass.
     pub(super) async fn await_requests(&self, count: u64) {
         let enough = self.executor.activity.total() + count;
         loop {
@@ -354,7 +365,7 @@ impl CommandLoad {
         Ok(())
     }
 
-    /// Kills whatever still runs, and reads the last assertions.
+    /// Kills anything that's still running, and reads the last assertions.
     pub(super) async fn finish(&self) -> anyhow::Result<()> {
         self.executor.finish().await
     }

@@ -1,4 +1,4 @@
-//! Finds the user's commands, and lets the seed choose among them.
+//! Finds the user's commands, and uses the seed to choose among them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use splitbrain_workloads::CommandsSpec;
 use crate::run::Workload;
 use crate::suite::template::{self, TestCommand};
 
-/// The commands that the seed has chosen for a run.
+/// The commands chosen for a run, based on the seed.
 pub(super) struct Schedule {
     pub(super) first: Option<TestCommand>,
     pub(super) drivers: Drivers,
@@ -66,7 +66,7 @@ impl Schedule {
     }
 }
 
-/// Returns the commands of a run whose cluster is ready, sorted by kind and name.
+/// Finds the run's commands, sorted by kind and name. The cluster must be ready.
 pub(super) async fn find(
     spec: &CommandsSpec,
     workload: &Workload<'_>,
@@ -87,7 +87,8 @@ pub(super) async fn find(
     Ok(commands)
 }
 
-/// Returns one test template of a Compose project. A template's commands can be spread over several containers.
+/// Returns one test template from a Compose project. A template's commands can be spread across
+/// several containers.
 async fn in_containers(
     spec: &CommandsSpec,
     workload: &Workload<'_>,
@@ -121,7 +122,7 @@ async fn in_containers(
             commands.extend(template::in_line(line, spec, Place::Container(process)));
         }
         _ if commands.iter().any(|command| command.kind.is_in_load()) => {}
-        // A project without a template has its workload as the entrypoint of a container.
+        // If a project has no template, its workload is a container's entrypoint.
         (Some((name, process)), None) => {
             workload.cluster.adopt_entrypoint(process);
             let (kind, place) = (CommandKind::SingletonDriver, Place::Entrypoint(process));

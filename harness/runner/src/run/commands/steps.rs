@@ -1,4 +1,4 @@
-//! The steps that only a run with the user's own commands has.
+//! Extra steps for runs that use the user's own commands.
 
 use crate::run::injection::{pending_faults, record_ended_faults};
 use crate::run::interrupt::unless_interrupted;
@@ -11,7 +11,7 @@ pub(in crate::run) async fn supervise_commands(workload: &Workload<'_>) -> anyho
     }
 }
 
-/// Runs the `first_` command of the user's workload. Returns `false` if there can be no load.
+/// Runs the user's `first_` command. Returns `false` if the load can't start.
 pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<bool> {
     let Some(commands) = &run.main_workload().commands else { return Ok(true) };
     let succeeded = step_before_load(run, commands.prepare(run.main_workload())).await?;
@@ -21,8 +21,8 @@ pub(in crate::run) async fn run_first_command(run: &Run<'_>) -> anyhow::Result<b
     Ok(succeeded)
 }
 
-/// Starts the user's drivers, and waits for their first request, from which the faults count their time.
-/// Returns `false` if there can be no load.
+/// Starts the user's drivers and waits for their first request, which is time zero for the faults.
+/// Returns `false` if the load can't start.
 pub(in crate::run) async fn start_commands(run: &Run<'_>) -> anyhow::Result<bool> {
     let Some(commands) = &run.main_workload().commands else { return Ok(true) };
     step_before_load(run, commands.begin()).await

@@ -1,13 +1,18 @@
-//! Sorts the moments of a life into classes, and picks one moment of each.
+//! Groups the moments in a recorded run (a "life") into classes, and picks one crash point from
+//! each.
 //!
-//! A life has thousands of file operations, but most are the same few over and over. We expect a store to recover
-//! in the same way from two crashes if these traits are equal:
+//! A life has thousands of file operations, but most are the same few over and over. We expect a
+//! store to recover from two crashes in the same way if they share these traits:
 //!
-//! 1. the kind of crash, and the operation that was about to happen, with the numbers in file names left out;
-//! 2. the file that the node had worked on before;
-//! 3. the kinds of files that exist, those with unsynced changes, and whether a write was just acknowledged.
+//! 1. the kind of crash, and the operation that was about to happen, ignoring numbers in file
+//!    names;
+//! 2. the file that the node worked on before that;
+//! 3. which kinds of files exist, which have unsynced changes, and whether a write was just
+//!    acknowledged.
 //!
-//! A search tries a new first trait before a new second or third one.
+//! For example, kills just before a write to `wal/3.wal` and to `wal/7.wal` share the first trait.
+//! If the other two match as well, we only test one of them. A search tries a new first trait
+//! before a new second or third one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -26,21 +31,24 @@ use splitbrain_testbed::FileCall;
 use super::directory_model::{DirectoryModel, Operation};
 use super::life::{Cut, FileOperation, Life, Zero};
 
-/// The number of preceding operations, and of unsynced changes, that an image lists.
+/// The maximum number of preceding operations that an image lists. The same limit applies to
+/// unsynced changes.
 const LISTED_MAX: usize = 6;
 
-/// An operation must occur this often under load for a live fault to count on meeting it again.
+/// An operation must occur this many times under load before a live fault can rely on seeing it
+/// again.
 const REPEATED_MIN: usize = 6;
 
 /// A sync counts as slow if it ends this long after the node's last file operation.
 const SLOW_SYNC: Micros = Micros(100_000);
 
-/// What happened in a life beside the file operations.
+/// Everything that happened in a life apart from the file operations.
 pub(super) struct Timeline {
     pub zero: Zero,
     /// The times at which we may cut.
     pub period: Range<Micros>,
-    /// The times at which we may not, because the user's notes were incomplete.
+    /// The times at which we must not cut, because the user's commands were halfway through writing
+    /// a note.
     pub half_written: Vec<Range<Micros>>,
     pub load_began: Micros,
     pub acknowledgements: BTreeSet<Micros>,
@@ -56,7 +64,7 @@ impl Timeline {
     }
 }
 
-/// Returns one random cut of each class in the recordings of `nodes`.
+/// Returns one random cut per class, from the recordings for `nodes`.
 pub(super) fn find(
     directory: &RunDirectory,
     nodes: &[NodeId],
@@ -91,10 +99,10 @@ pub(super) fn find(
 struct Classes<'a> {
     timeline: &'a Timeline,
     first_starts: BTreeMap<NodeId, Micros>,
-    /// The periods in which some node may have had changes in mapped memory that the recording lacks.
+    /// The periods in which some node may have had memory-mapped changes that the recording missed.
     mapped: Vec<Range<Micros>>,
     rng: Stream,
-    /// For each class, the number of its moments so far, and the one that we have picked.
+    /// For each class, how many moments we've seen so far, and the cut that we picked.
     chosen: BTreeMap<u64, (u32, Cut)>,
     operations: BTreeMap<FileOperation, usize>,
 }
@@ -112,15 +120,15 @@ struct Moment<'a> {
 #[derive(Default)]
 struct Past {
     operations: VecDeque<String>,
-    /// The time of the last one.
+    /// When the last operation happened.
     at: Micros,
-    /// The patterns of the last two different files, the earlier one first.
+    /// The name patterns for the last two distinct files, oldest first.
     files: [String; 2],
 }
 
 impl Classes<'_> {
-    /// Notes when a node was first started, and when it had files mapped. The kernel passes such changes on only
-    /// later, so they may be as old as the process.
+    /// Notes when a node first started, and when it had files memory-mapped. The kernel only writes
+    /// back mapped changes later, so they may be as old as the process.
     fn note_processes(&mut self, node: NodeId, mut recording: Reader) -> anyhow::Result<()> {
         let mut started = Micros(0);
         while let Some(entry) = recording.next_entry()? {
@@ -165,7 +173,8 @@ impl Classes<'_> {
         Ok(())
     }
 
-    /// Counts a moment for each kind of crash that leaves something there which the neighboring moments do not.
+    /// Counts this moment once for each kind of crash that would leave a different state here than
+    /// at neighboring moments.
     fn add(&mut self, moment: &Moment<'_>) {
         let Moment { at, operation, directory, past, .. } = *moment;
         if let Some(call) = operation.call.filter(|_| at > self.timeline.load_began) {
@@ -183,8 +192,8 @@ impl Classes<'_> {
         let can_lose = !unsynced.is_empty() || directory.has_uncommitted_names();
         let context = hash((directory.shape(), self.is_in_task(moment)));
 
-        // A sync changes nothing that a kill would keep, and a write changes nothing that a power failure would.
-        // But with each acknowledgement there is more to lose.
+        // A sync doesn't change what survives a kill, and a write doesn't change what survives a
+        // power failure. But each acknowledgement means there's more to lose.
         let acknowledged = is_after_acknowledgement && (is_sync || is_write);
         if self.can_kill(at) && !is_sync {
             self.count(moment, Crash::Kill, hash((context, acknowledged)));
@@ -202,11 +211,13 @@ impl Classes<'_> {
         }
     }
 
-    /// Adds a moment to its class, whose every moment has the same chance to be picked (reservoir sampling).
+    /// Adds a moment to its class. Every moment in a class is equally likely to be picked
+    /// (reservoir sampling).
     fn count(&mut self, moment: &Moment<'_>, crash: Crash, surroundings: u64) {
         let Moment { at, operation, past, .. } = *moment;
 
-        // A store that acknowledges too early is exposed only until its sync ends, which is usually at once.
+        // A store that acknowledges too early is only vulnerable until its sync finishes, which is
+        // usually immediately.
         let is_slow_sync = crash == Crash::PowerFailure
             && operation.call == Some(FileCall::Sync)
             && at - past.at > SLOW_SYNC;
@@ -235,7 +246,8 @@ impl Classes<'_> {
         let started = self.first_starts.iter().filter(|(_, start)| **start < at);
         let started = Vec::from_iter(started.map(|(node, _)| *node));
 
-        // A node that comes late must catch up from the others, and they must do without what it has.
+        // A node that restarts late must catch up from the others, and they must manage without its
+        // data.
         let any = *started.choose(&mut self.rng).expect("the node itself has started");
         let late = if self.rng.random_ratio(1, 4) { node } else { any };
         let head_start = self.timeline.head_start.filter(|_| at > self.timeline.load_began);
@@ -287,7 +299,7 @@ impl Past {
         }
     }
 
-    /// Returns the pattern of the last file that does not have this one.
+    /// Returns the most recent file pattern that differs from `pattern`.
     fn file_before(&self, pattern: &str) -> &str {
         &self.files[usize::from(self.files[1] != pattern)]
     }

@@ -1,6 +1,8 @@
-//! Follows a recording without touching a disk, to describe each moment: which files exist, and what is unsynced.
+//! Replays a recording in memory, to track which files exist and what's unsynced at each moment.
 //!
-//! This only sorts moments into classes and explains them. What an image contains is up to the file layer.
+//! For example, after a node writes `state.tmp` and renames it to `state` without syncing, the
+//! model shows that `state` has unsynced contents and an unsynced name. We only use this to
+//! classify and explain moments. The file layer decides what an image actually contains.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsStr;
@@ -16,17 +18,18 @@ use super::file_names::pattern;
 pub(super) struct DirectoryModel {
     files: HashMap<Inode, File>,
     names: BTreeMap<String, Inode>,
-    /// The number of names with each pattern, separately for empty files.
+    /// How many names match each pattern. Empty files are counted separately.
     census: BTreeMap<(String, bool), usize>,
     /// The files with unsynced contents.
     dirty: BTreeMap<Inode, Dirt>,
-    /// The names that have changed since their directory was synced, and whether the journal has committed each.
+    /// The names that changed since their directory was last synced, and whether the journal has
+    /// committed each.
     new_names: BTreeMap<String, bool>,
 }
 
 #[derive(Default)]
 struct File {
-    /// Its latest name; `None` if that was removed.
+    /// The file's latest name, or `None` if that name was removed.
     name: Option<String>,
     pattern: String,
     has_contents: bool,
@@ -35,25 +38,26 @@ struct File {
 #[derive(Default)]
 struct Dirt {
     bytes: u64,
-    /// Whether the file was renamed meanwhile. Its new name may then outlive its contents.
+    /// Whether the file was renamed while dirty. If so, its new name may survive a crash that loses
+    /// its contents.
     was_renamed: bool,
 }
 
-/// A change that a crash can come before.
+/// A change that we can crash just before.
 pub(super) struct Operation {
-    /// Such as `write`.
+    /// The operation's name, such as `write`.
     pub verb: &'static str,
-    /// The family of system calls that triggers know it by.
+    /// The system call family that triggers use to refer to this operation.
     pub call: Option<FileCall>,
-    /// The pattern of the file's name.
+    /// The file name pattern.
     pub pattern: String,
-    /// Such as `write of 412 bytes to wal/0.wal`.
+    /// A readable description, such as `write of 412 bytes to wal/0.wal`.
     pub text: String,
 }
 
 impl DirectoryModel {
-    /// Describes a change that has not been applied yet. Returns `None` for one that no recovery can depend on, such
-    /// as a write to a deleted file.
+    /// Describes a change that hasn't been applied yet. Returns `None` if the change can't affect
+    /// recovery, such as a write to a deleted file.
     pub(super) fn describe(&self, change: &Change) -> Option<Operation> {
         let name_of = |file| self.files.get(file)?.name.clone();
         let (verb, call, name) = match change {
@@ -102,7 +106,7 @@ impl DirectoryModel {
             Change::Remove { path } => _ = self.remove_name(&text(path)),
             Change::Rename { from, to } => self.rename(&text(from), &text(to)),
             Change::Exchange { from, to } => {
-                // No file has a name with a null byte.
+                // Swap via a temporary name. Real file names can't contain a null byte.
                 let (from, to) = (text(from), text(to));
                 [(&from[..], "\0"), (&to, &from), ("\0", &to)]
                     .into_iter()
@@ -135,17 +139,19 @@ impl DirectoryModel {
         self.census.iter().map(|(kind, count)| (kind, *count > 1)).collect()
     }
 
-    /// Returns the patterns of the files with unsynced contents, and whether each was renamed in that state.
+    /// Returns the patterns for files with unsynced contents, and whether each was renamed while
+    /// unsynced.
     pub(super) fn unsynced_files(&self) -> BTreeSet<(&str, bool)> {
         self.named_dirty().map(|(file, dirt)| (file.pattern.as_str(), dirt.was_renamed)).collect()
     }
 
-    /// Returns whether ext4 could lose a name. Its journal commits all of them at any sync.
+    /// Returns whether ext4 could lose a name. Its journal commits all pending names on any sync.
     pub(super) fn has_uncommitted_names(&self) -> bool {
         self.new_names.values().any(|is_committed| !is_committed)
     }
 
-    /// Returns the patterns of the names that only a file system without such a journal could lose.
+    /// Returns the patterns for names that could only be lost on a file system without an
+    /// ext4-style journal.
     pub(super) fn committed_unsynced_names(&self) -> BTreeSet<String> {
         self.new_names
             .iter()
@@ -154,7 +160,8 @@ impl DirectoryModel {
             .collect()
     }
 
-    /// Describes all that is not durable. `by_posix` includes the names that the journal has committed.
+    /// Describes everything that isn't durable yet. With `by_posix`, this includes unsynced names
+    /// that the journal has committed.
     pub(super) fn describe_unsynced(&self, by_posix: bool) -> Vec<String> {
         let contents = self.named_dirty().map(|(file, dirt)| {
             format!(

@@ -1,4 +1,5 @@
-//! Turns file names into glob patterns that are the same in every run.
+//! Turns file names into glob patterns that are the same in every run. For example, `wal/17.wal`
+//! becomes `wal/*.wal`.
 
 use glob::Pattern;
 
@@ -7,7 +8,7 @@ pub(super) fn pattern(file: &str) -> String {
     words(file).concat()
 }
 
-/// Returns the patterns of a name's words and separators.
+/// Splits a name into words and separators, and returns the pattern for each.
 fn words(file: &str) -> Vec<String> {
     // Python's `tempfile` appends eight lowercase letters, digits or underscores.
     if let Some((before, rest)) = file.rsplit_once("tmp") {

@@ -1,4 +1,9 @@
-//! Turns the recordings of a finished life into the cuts that are worth testing.
+//! Turns a finished life's recordings into the cuts that are worth testing.
+//!
+//! A life is an ordinary run whose file operations we recorded, and a cut is a moment at which we
+//! simulate a crash, such as "a power failure just before n2 syncs its log". We first verify that
+//! the recordings reproduce the real data directories. Then we work out when it's safe to cut, and
+//! pick one cut per class.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
@@ -23,17 +28,18 @@ use super::classes::{self, Timeline};
 use crate::run::evaluate::{read_events, read_history};
 use crate::suite::plan::PlannedRun;
 
-/// What the last node to restart may wait, beyond the time that the cluster needed for its first start.
+/// How long the last node to restart may wait, in addition to the time that the cluster's first
+/// start took.
 const HEAD_START: Duration = Duration::from_secs(2);
 
-/// The size of a page, and the longest time between two pieces of one `write`.
+/// The page size, and the longest gap between two pieces of one `write`.
 const PAGE: u64 = 4096;
 const SPLIT_WRITE_MAX: Micros = Micros(200_000);
 
-/// What a life offers to a search.
+/// What a search can use from a life.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Life {
-    /// One cut of each class, for all kinds of crash.
+    /// One cut per class, covering all kinds of crash.
     pub cuts: Vec<Cut>,
     /// The file operations that the nodes repeat under load.
     pub operations: BTreeSet<FileOperation>,
@@ -41,39 +47,41 @@ pub struct Life {
     pub why_no_cuts: Option<String>,
 }
 
-/// A moment of a life at which we can crash the cluster.
+/// A moment in a life at which we can crash the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
-    /// The image that results.
+    /// The resulting crash image.
     pub image: CrashImage,
-    /// Three ever finer descriptions of the moment, as hashes. The last one is its *class*.
+    /// Three hashes that describe the moment, from coarsest to finest. The last one is its *class*.
     pub traits: [u64; 3],
-    /// Whether we know what a kill would leave. We do not while a node has changes in mapped memory.
+    /// Whether we know what a kill would leave on disk. We don't while a node has memory-mapped
+    /// changes.
     pub can_kill: bool,
 }
 
 impl Cut {
-    /// Returns its class. We expect the store to recover in the same way from all images of a class.
+    /// Returns the cut's class. We expect the store to recover from all images in a class in the
+    /// same way.
     pub fn class(&self) -> u64 {
         self.traits[2]
     }
 }
 
-/// The system calls of one family on the files with one pattern.
+/// A system call family applied to files that match a pattern, such as syncs on `wal/*.wal`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FileOperation {
-    /// The family.
+    /// The system call family.
     pub call: FileCall,
     /// The glob pattern, relative to the data directory.
     pub pattern: String,
 }
 
-/// The zero of a life's clock, by two other clocks.
+/// A life's time zero, as measured by two other clocks.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Zero {
-    /// The clock of the recordings.
+    /// Time zero on the clock that the recordings use.
     monotonic: Duration,
-    /// The clock of file timestamps.
+    /// Time zero on the clock that file timestamps use.
     wall: SystemTime,
 }
 
@@ -90,15 +98,17 @@ impl Zero {
         self.wall + Duration::from_micros(at.0)
     }
 
-    /// Converts the time of a change. A cut at the result comes before the change.
+    /// Converts a change's timestamp to the run's clock. A cut at the returned time comes before
+    /// the change.
     pub(super) fn to_run(self, time: Duration) -> Micros {
         micros(time.saturating_sub(self.monotonic))
     }
 }
 
-/// Prepares the directory of a life, and relates its clock to that of the recordings.
+/// Prepares a life's directory, and saves how the run's clock maps to the recordings' clock.
 pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyhow::Result<()> {
-    // If the two clocks were read far apart, an image could lack a write that its history acknowledges.
+    // If we read the two clocks too far apart, an image could lack a write that its history shows
+    // as acknowledged.
     let zero = loop {
         let before = clock.now();
         let monotonic = recording::now();
@@ -113,13 +123,14 @@ pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyh
 }
 
 impl Life {
-    /// Reads what a finished life offers. The error says why its recordings cannot be used.
+    /// Reads the saved analysis for a finished life. The error says why its recordings can't be
+    /// used.
     pub fn read(directory: &RunDirectory) -> Result<Life, String> {
         read_json(&life_file(directory))
             .unwrap_or_else(|_| Err("the run did not finish".to_string()))
     }
 
-    /// Examines the recordings of a life that has just ended, and saves the result for [`Life::read`].
+    /// Analyzes the recordings when a life ends, and saves the result for [`Life::read`].
     pub(super) fn save(
         plan: &PlannedRun,
         target: &Target,
@@ -173,7 +184,7 @@ fn verify(recording: &Path, real: &Path) -> anyhow::Result<()> {
     recording::verify(recording, real, &recording.with_extension("replayed"))
 }
 
-/// Collects what happened beside the nodes' file operations.
+/// Collects everything that happened apart from the nodes' file operations.
 fn timeline(
     plan: &PlannedRun,
     target: &Target,
@@ -184,14 +195,15 @@ fn timeline(
     let load_began = time_of(events, Phase::Load).context("the load never began")?;
     let load_ended = time_of(events, Phase::CloseClients).context("the load never ended")?;
 
-    // We cannot tell how much of a setup step has taken effect, so we could neither repeat nor skip it.
+    // Don't cut during setup. We can't tell how much of a setup step took effect, so we could
+    // neither repeat nor skip it.
     let description = target.description();
     let launch = &description.launch;
     let has_setup =
         plan.workload.is_commands() || !launch.after.is_empty() || !launch.after_each.is_empty();
     let first_cut = if has_setup { load_began } else { Micros(0) };
 
-    // A late node can show something only if the others elect a leader without it.
+    // Restarting a node late is only interesting if the others can elect a leader without it.
     let leaders = events.iter().filter_map(|record| match &record.event {
         Event::Led(leadership) => Some(leadership.node),
         _ => None,
@@ -223,7 +235,8 @@ fn task(record: &EventRecord) -> Option<(NodeId, Range<Micros>)> {
     fault.is_task().then_some((*fault.victims.first()?, period))
 }
 
-/// Returns the times at which a write was acknowledged. The user's commands note that in the scratch directory.
+/// Returns the times at which writes were acknowledged. The user's commands record theirs in the
+/// scratch directory.
 fn acknowledgements(
     plan: &PlannedRun,
     directory: &RunDirectory,
@@ -251,8 +264,9 @@ fn acknowledgements(
     Ok(times)
 }
 
-/// Returns the periods in which the scratch directory may have had half of one `write`. The kernel splits that call
-/// at page boundaries, and the user's check would take half a line for a lost write.
+/// Returns the periods in which the scratch directory may have held a partial `write`. The kernel
+/// splits writes at page boundaries, and the user's check would mistake half a line for a lost
+/// write.
 fn half_written(directory: &RunDirectory, zero: Zero) -> anyhow::Result<Vec<Range<Micros>>> {
     let mut periods = Vec::new();
     let mut last_writes = HashMap::new();

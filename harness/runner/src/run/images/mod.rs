@@ -1,12 +1,19 @@
-//! Crash images: we record the file operations of one run, and then test only the recovery from each crash.
+//! Crash images: we record one run's file operations, and then test just the recovery from each
+//! possible crash.
 //!
 //! ```text
 //! a life:    an ordinary run on a recording file layer --> verify --> cuts, one for each class
 //! an image:  cut --> restore the nodes' data and the history --> recovery --> the ordinary audit and judge
 //! ```
 //!
-//! Both kinds of run take place in a [`sandbox`], where every cluster has the same addresses and paths. The method is
-//! that of ALICE (Pillai et al., OSDI 2014) and PACE (Alagappan et al., OSDI 2016).
+//! For example, take a cut at 2.5 s, just before n1 syncs its log. We rebuild every node's data
+//! directory as a power failure would have left it then, and truncate the history at 2.5 s. We
+//! start the cluster on that data, and the audit checks that every write acknowledged by then is
+//! still there.
+//!
+//! Both kinds of run take place in a [`sandbox`], where every cluster has the same addresses and
+//! paths. The method comes from ALICE (Pillai et al., OSDI 2014) and PACE (Alagappan et al., OSDI
+//! 2016).
 
 mod classes;
 mod directory_model;

@@ -1,7 +1,7 @@
-//! The phases of a run that starts from a crash image.
+//! The phases for a run that starts from a crash image.
 //!
-//! To the judge it is a run whose load ends with a crash of all nodes. So the ordinary checks decide whether the
-//! nodes come back, and whether they have every write that was acknowledged.
+//! To the judge, this looks like a run whose load ended with all nodes crashing. So the ordinary
+//! checks decide whether the nodes come back, and whether they still have every acknowledged write.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -24,7 +24,7 @@ use crate::run::injection::{heal, inject, pending_faults, record_ended_faults};
 use crate::run::tolerated::restart_tolerated_nodes;
 use crate::run::{CleanupState, Run, Workload};
 
-/// One of this many keys is deleted before the tasks run again.
+/// We delete one in this many keys before running the tasks again.
 const DELETED_ONE_IN: usize = 4;
 
 /// Starts the cluster on the image, and examines it.
@@ -82,7 +82,8 @@ async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
     let head_start = Duration::from_micros(head_start.unwrap_or_default().0);
     match run.cluster.recover(&image.started, late, head_start).await {
         Ok(()) => {
-            // A timeout is no error here. The audit waits for the cluster to settle, and reports it.
+            // A timeout isn't an error here. The audit reports it when it waits for the cluster to
+            // settle.
             let limit = run.target.description().timeouts().start;
             timeout(limit, run.cluster.status().wait_for(ClusterStatus::is_ready)).await.ok();
             fault.healed = Some(run.clock.now());
@@ -97,8 +98,9 @@ async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Runs the plan's tasks after a crash in one of them. What an interrupted task leaves behind is read only when
-/// it runs again, and does harm only if it is outdated by then. So we first delete some keys.
+/// Reruns the plan's tasks after a crash interrupted one. An interrupted task's leftovers are only
+/// read when it runs again, and only cause trouble if they're outdated by then, so we delete some
+/// keys first.
 async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
     if run.plan.workload.kinds().contains(&OpKind::Delete) {
         delete_some_keys(run.main_workload()).await?;

@@ -1,11 +1,11 @@
-//! Writes the files of a crash image.
+//! Writes a crash image's files.
 //!
 //! ```text
-//! image/image.json      what the image is
+//! image/image.json      describes the image
 //!       history.jsonl   the operations up to the crash
-//!       start.sh        starts the store on it, without Splitbrain
+//!       start.sh        starts the store on the image, without Splitbrain
 //!       nodes/n1/data/  only if the run did not pass
-//!       scratch/        the same
+//!       scratch/        only if the run did not pass
 //! ```
 
 use std::io::BufWriter;
@@ -23,7 +23,7 @@ use super::life::{Zero, read_json};
 use super::{Imaging, Source};
 use crate::run::evaluate::read_history;
 
-/// Puts the nodes' data of an image into the directory of a new run, and saves the history up to the crash.
+/// Restores an image's node data into a new run's directory, and saves the history up to the crash.
 pub(in crate::run) fn restore(
     image: &CrashImage,
     source: &Source,
@@ -41,7 +41,8 @@ pub(in crate::run) fn restore(
     write_data(image, source, run).context("cannot write the crash image")
 }
 
-/// Writes the nodes' data once more, for whoever looks into the run. The recovery has changed the first copy.
+/// Writes a second copy of the nodes' data for the user to inspect, since recovery modified the
+/// first copy.
 pub(in crate::run) fn keep_image(
     image: &CrashImage,
     source: &Source,
@@ -52,7 +53,7 @@ pub(in crate::run) fn keep_image(
     Ok(run.erase_secrets()?)
 }
 
-/// Returns what is needed to repeat an earlier run, if that has started from a crash image.
+/// If an earlier run started from a crash image, returns what we need to repeat it.
 pub fn saved_image(run: &RunDirectory) -> anyhow::Result<Option<Imaging>> {
     let saved = run.image();
     if !saved.path().exists() {
@@ -106,8 +107,8 @@ fn cut(image: &CrashImage, life: &RunDirectory, to: &RunDirectory) -> anyhow::Re
     Ok(())
 }
 
-/// Returns the history as the clients would have recorded it after a crash: the open operations end without a
-/// response.
+/// Returns the history as the clients would have recorded it after a crash: in-flight operations
+/// end without a response.
 fn until(history: History, crash: Micros) -> History {
     let mut operations = history.operations.into_vec();
     operations.retain(|operation| operation.invoked.at <= crash);

@@ -1,7 +1,8 @@
-//! Executes a run in a process of its own, which enters a [`sandbox`].
+//! Executes a run in a child process that enters a [`sandbox`].
 //!
-//! The parent writes one line with the [`Request`] to the child's standard input. A further byte interrupts the run.
-//! At the end of the input the child exits at once, so it never outlives its parent.
+//! The parent writes the [`Request`] to the child's standard input as one line. Any byte after that
+//! interrupts the run: on Ctrl-C, for example, the parent writes `!`. At end of input, the child
+//! exits immediately, so it never outlives its parent.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -23,12 +24,12 @@ use crate::run::{self, RunContext};
 use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
 
-/// The hidden subcommand of the child.
+/// The hidden subcommand that runs the child.
 pub const COMMAND: &str = "__sandbox";
 
 #[derive(Serialize, Deserialize)]
 struct Request {
-    /// The run's directory, which has its plan.
+    /// The run's directory, which contains its plan.
     directory: PathBuf,
     imaging: Imaging,
     setup: RunSetup,
@@ -43,7 +44,7 @@ pub(in crate::run) async fn execute(
 ) -> anyhow::Result<()> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-    // Signals from the terminal must reach only us.
+    // Use a separate process group, so that signals from the terminal only reach us.
     let mut child = command.process_group(0).spawn().context("cannot start a sandbox")?;
 
     let request = Request { directory: directory.path().into(), imaging, setup };
@@ -67,7 +68,7 @@ pub(in crate::run) async fn execute(
     }
 }
 
-/// Runs the child. It must be called before any thread exists.
+/// The child's entry point. Must be called before any threads are spawned.
 pub fn main() -> ExitCode {
     let Err(error) = serve() else { return ExitCode::SUCCESS };
     writeln!(io::stderr(), "{}", sandbox::with_outer_paths(format!("{error:#}"))).ok();
@@ -95,7 +96,7 @@ fn serve() -> anyhow::Result<()> {
     };
     pool.block_on(run::execute(&plan, setup, context))??;
 
-    // The file layers may still be writing, so this comes before the reaper kills them.
+    // The file layers may still be writing, so do this before the reaper kills them.
     if plan.is_recorded() {
         Life::save(&plan, &target, &directory)?;
     }

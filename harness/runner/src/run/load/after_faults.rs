@@ -1,4 +1,5 @@
-//! `stop: after-faults` and `after-failover`: end the load as soon as more of it would not change the result.
+//! Implements `stop: after-faults` and `after-failover`, which end the load as soon as continuing
+//! wouldn't change the result.
 
 use std::time::Duration;
 
@@ -11,11 +12,12 @@ use crate::run::audit::{settle_timeout, with_history};
 use crate::run::load::drive::await_writes;
 use crate::run::{Run, Workload};
 
-/// The acknowledged writes after the last heal: more than the evidence of a run requires.
+/// How many acknowledged writes we wait for after the last heal. This is more than a run's evidence
+/// requires.
 const WRITES: u64 = 40;
 
-/// Waits until the store has recovered from the faults that have `ended`, has had its time for that, has
-/// `failed` in one of them, or has crashed.
+/// Waits until the outcome is known. Either the faults have `ended` and the store recovered or ran
+/// out of time, or the store `failed` during a fault, or it crashed.
 pub(super) async fn outcome_is_certain(
     run: &Run<'_>,
     ended: impl Future<Output = ()>,
@@ -33,7 +35,7 @@ pub(super) async fn outcome_is_certain(
     }
 }
 
-/// Waits until the healed store has served enough of this workload, or has had its time for that.
+/// Waits until the healed store has served enough of this workload, or runs out of time.
 async fn await_recovery(workload: &Workload<'_>) {
     let served = async {
         match &workload.commands {

@@ -1,8 +1,10 @@
-//! The clients of a run. Each sends its requests to one node, and has one operation open at a time.
+//! A run's clients. Each sends its requests to one node, with one operation in flight at a time.
 //!
-//! A client never retries. After an operation with an unknown outcome it continues under a new id and
-//! on a new connection, like a process in Jepsen. So does a client that moves to another node.
-//! Following a redirect is no retry, because the first node has definitely done nothing.
+//! A client never retries. After an unknown outcome, it continues with a new ID and a new
+//! connection, like a process in Jepsen. For example, if client 3's write times out, the write may
+//! still take effect at any time, so we retire ID 3 and send the next operation under a fresh ID.
+//! The same happens when a client moves to another node. Following a redirect isn't a retry,
+//! because the first node definitely did nothing.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,26 +27,27 @@ use tokio::time::Instant;
 use super::direct_client::DirectClient;
 use super::recorder::{Recorder, Route};
 
-/// The shortest timeout of the harness's own operations. A suite may test a shorter one with the load.
+/// The minimum timeout for the harness's own operations. A suite may use a shorter timeout for the
+/// load.
 const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// The state that all clients of a workload share.
+/// The state shared by all clients in a workload.
 pub(crate) struct ClientPool {
     target: Arc<Target>,
     cluster: Arc<Cluster>,
     topology: Arc<Topology>,
     pub recorder: Arc<Recorder>,
-    /// Holds a client whose write triggers a fault.
+    /// Blocks a client whose write triggers a fault, until the fault is injected.
     pub acknowledgements: Arc<Acknowledgements>,
-    /// The owners of the keys, if the store is sharded.
+    /// Each key's owner, if the store is sharded.
     pub owners: Option<Arc<Owners>>,
-    /// The timeout of an operation.
+    /// The operation timeout.
     timeout: Duration,
-    /// The id of the next logical client.
+    /// The next logical client ID.
     next: AtomicU32,
-    /// The proxies of all clients so far.
+    /// Every client proxy opened so far.
     proxies: Mutex<Vec<ClientProxy>>,
-    /// The nodes at which an operation succeeded although its proxy carried no byte.
+    /// The nodes where an operation succeeded even though no bytes passed through its proxy.
     bypassed: Mutex<BTreeSet<NodeId>>,
 }
 
@@ -76,7 +79,7 @@ impl ClientPool {
         bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
     }
 
-    /// Resets the connections of all clients, so that no held request can arrive later.
+    /// Resets all client connections, so that a delayed request can't arrive later.
     pub(crate) async fn close_connections(&self) -> anyhow::Result<()> {
         let proxies = self.proxies.lock().clone();
         for proxy in proxies {
@@ -91,17 +94,18 @@ impl ClientPool {
         Ok(proxy)
     }
 
-    /// Creates a client of the load.
+    /// Creates a client for the load.
     pub(crate) async fn worker(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
         self.worker_with(node, self.timeout).await
     }
 
-    /// Creates a client of the final audit.
+    /// Creates a client for the final audit.
     pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
         self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await
     }
 
-    /// Creates a client of a node, with proxies to the other nodes if the target redirects.
+    /// Creates a client for `node`. If the target uses redirects, the client also gets proxies to
+    /// the other nodes.
     async fn worker_with(
         self: &Arc<Self>,
         node: NodeId,
@@ -124,7 +128,7 @@ impl ClientPool {
         Box::new(DirectClient { client, node, recorder: self.recorder.clone() })
     }
 
-    /// Returns a node, and the nodes to which it can redirect a client.
+    /// Returns `node`, plus every node that it may redirect a client to.
     fn reachable_from(&self, node: NodeId) -> impl Iterator<Item = NodeId> + use<> {
         let mut nodes = BTreeSet::from([node]);
         if self.target.description().client.redirect.is_some() {
@@ -145,18 +149,19 @@ impl ClientPool {
         self.target.client(&self.topology, proxies[&node].addr(), &routes, timeout)
     }
 
-    /// Allocates a client id.
+    /// Allocates a client ID.
     pub(crate) fn next_id(&self) -> ClientId {
         ClientId(self.next.fetch_add(1, Ordering::Relaxed))
     }
 }
 
-/// A sequence of logical clients, one at a time.
+/// Sends operations one at a time. A worker acts as a series of logical clients, each with its own
+/// ID.
 pub(crate) struct Worker {
     pub(super) pool: Arc<ClientPool>,
-    /// The node to which requests go first.
+    /// The node that we send requests to first.
     node: NodeId,
-    /// The proxies to that node, to earlier ones, and to those that a redirect can name.
+    /// Proxies to the current node, to earlier nodes, and to any node that we may be redirected to.
     proxies: BTreeMap<NodeId, ClientProxy>,
     id: ClientId,
     client: Box<dyn Client>,
@@ -164,12 +169,12 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Returns the id of the current logical client.
+    /// Returns the current logical client's ID.
     pub(crate) fn id(&self) -> ClientId {
         self.id
     }
 
-    /// Returns the node to which requests go first.
+    /// Returns the node that we send requests to first.
     pub(crate) fn node(&self) -> NodeId {
         self.node
     }
@@ -183,8 +188,8 @@ impl Worker {
         target.client_nodes().into_iter().filter(|node| *node != self.node).collect()
     }
 
-    /// Executes one operation of the current session at `node`. A session without a token is tied to its
-    /// own node, and stays there.
+    /// Executes one operation on `node` as part of the current session. A session without a token
+    /// is tied to its own node, so it stays there.
     pub(super) async fn visit(&mut self, node: NodeId, op: &Op, origin: Origin) -> Outcome {
         let Some(token) = self.client.session_position() else {
             return self.call(op, origin).await;
@@ -213,8 +218,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Continues at `node`. If that is another one, a new logical client begins, because a session
-    /// ends with its connection.
+    /// Switches to `node`. If it's a different node, we start a new logical client, because a
+    /// session ends with its connection.
     pub(super) async fn move_to(&mut self, node: NodeId) -> anyhow::Result<()> {
         if node == self.node {
             return Ok(());
@@ -227,10 +232,11 @@ impl Worker {
         Ok(())
     }
 
-    /// Executes and records one of the final reads. A watch or a poll is continued until it returns
-    /// nothing new, and the result is the last outcome.
+    /// Executes and records a final read. For a watch or poll, we keep going until it returns
+    /// nothing new, and return the last outcome.
     pub(crate) async fn final_read(&mut self, op: &Op) -> Outcome {
-        // Each step returns a message, so a stream with far more steps than writes has no end.
+        // Each step returns a message, so if we take far more steps than there were writes, the
+        // stream must be endless.
         let mut steps_left = 2 * self.pool.recorder.writes_sent();
         let mut op = op.clone();
         loop {
@@ -244,8 +250,8 @@ impl Worker {
         }
     }
 
-    /// Records a final local read without sending it, because the status of the node shows that it
-    /// has no replica of the key.
+    /// Records a final local read without sending it, because the node's status shows that it
+    /// doesn't hold the key.
     pub(crate) fn skip_final_read(&self, op: &Op) -> Outcome {
         let outcome = Outcome::Fail(Reason::new(Reason::NO_REPLICA));
         self.pool.recorder.invoke(self.id, self.node, Origin::Final, op);
@@ -253,7 +259,7 @@ impl Worker {
         outcome
     }
 
-    /// Returns whether another node than its own answered the last operation.
+    /// Returns whether the last operation was served by a node other than this client's own.
     pub(crate) fn was_redirected(&self) -> bool {
         self.client.redirected_to().is_some_and(|other| other != self.node)
     }
@@ -261,7 +267,7 @@ impl Worker {
     /// Sends one operation to the store, records its invocation and its completion in the history, and
     /// returns its outcome.
     pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
-        // In a sharded store, keep the known owners of the load's keys up to date.
+        // In a sharded store, keep track of which group owns each key that the load uses.
         let is_load = matches!(origin, Origin::Load(_));
         if is_load && let Some(owners) = &self.pool.owners {
             op.keys().into_iter().for_each(|key| owners.request(key));
@@ -278,9 +284,9 @@ impl Worker {
             Origin::Load(_) | Origin::Probe => self.client.call(op).await,
         };
 
-        // `route.node` is where the request went in the end, after any redirect. After an unknown outcome
-        // (`Info`) the connection is replaced. If closing it shows that the request never reached that
-        // node, the outcome becomes a definite failure.
+        // `route.node` is where the request ended up, after any redirect. We replace the connection
+        // after an unknown outcome (`Info`). If closing it shows that the request never reached
+        // that node, the outcome becomes a definite failure.
         let route = self.route(&bytes_before, &outcome);
         let must_reconnect = matches!(outcome, Outcome::Info(_));
         if must_reconnect {
@@ -298,7 +304,8 @@ impl Worker {
         if is_load {
             self.pool.recorder.count(route.node, op, &outcome);
             if op.is_acknowledged_write(&outcome) {
-                // A fault that is triggered by this write holds the client here until it is injected.
+                // If this write triggers a fault, the client waits here until the fault is
+                // injected.
                 self.pool.acknowledgements.report(route.node).await;
             }
         }
@@ -310,8 +317,8 @@ impl Worker {
         self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect()
     }
 
-    /// Returns the route of the last operation, and notes if it bypassed the proxies. `forwarded` has
-    /// their byte counts before it.
+    /// Returns the last operation's route, and notes if it bypassed the proxies. `forwarded` holds
+    /// the proxies' byte counts from before the operation.
     fn route(&self, forwarded: &BTreeMap<NodeId, u64>, outcome: &Outcome) -> Route {
         let node = self.client.redirected_to().unwrap_or(self.node);
         let was_sent_to = |node: &NodeId| self.proxies[node].forwarded() > forwarded[node];
@@ -325,7 +332,8 @@ impl Worker {
         Route { invoked_at: self.node, node, via }
     }
 
-    /// Closes the connection of an unanswered operation, and returns whether it may have reached `node`.
+    /// Closes the connection after an operation got no response. Returns whether the request may
+    /// have reached `node`.
     async fn disconnect(&mut self, node: NodeId, forwarded: u64, began: Instant) -> bool {
         let proxy = &self.proxies[&node];
         if self.pool.topology.driver.is_none() {
@@ -333,8 +341,9 @@ impl Worker {
             return !matches!(proxy.settle(forwarded).await, Ok(0));
         }
 
-        // A driver's library may buffer a request and send it later, so no count is final. Its connection
-        // is reset only after a timeout, when a late response could be mistaken for the next one.
+        // A driver's library may buffer a request and send it later, so the count is never final.
+        // We only reset its connection after a timeout, when a late response could be mistaken for
+        // the next one.
         if began.elapsed() >= self.timeout {
             proxy.settle(forwarded).await.ok();
         }

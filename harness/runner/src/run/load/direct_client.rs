@@ -9,7 +9,7 @@ use splitbrain_targets::Client;
 
 use super::recorder::{Recorder, Route};
 
-/// A client of one node, for the preflight and for samples of the replicas.
+/// A client for one node, used by the preflight and for sampling replicas.
 pub(super) struct DirectClient {
     pub client: Box<dyn Client>,
     pub node: NodeId,
@@ -23,7 +23,8 @@ impl DirectClient {
         outcome
     }
 
-    /// Each call has its own id, because a cancelled call stays open in the history.
+    /// Records the invocation. Each call gets its own ID, because a cancelled call stays open in
+    /// the history.
     fn invoke(&self, op: &Op) -> ClientId {
         let id = self.recorder.next_probe_id();
         self.recorder.invoke(id, self.node, Origin::Probe, op);

@@ -1,4 +1,9 @@
-//! The load phase: clients, faults and the backup run side by side until there is enough evidence.
+//! The load phase, where the clients, faults and backup run concurrently until there's enough
+//! evidence.
+//!
+//! For example, with `duration: 10s`, we run the clients and the fault schedule for 10 s and then
+//! heal the faults. The clients keep going until we've seen enough operations after the heal. An
+//! interrupt or a proven violation can end the phase early.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -37,7 +42,8 @@ pub(in crate::run) async fn run_load(
     unfinished: &mut CleanupState,
 ) -> anyhow::Result<()> {
     let loads = try_join_all(run.workloads().map(|workload| new_load(workload))).await?;
-    // Only now look for traffic that no fault can affect: during the setup, nodes may connect directly.
+    // Only start watching for traffic that bypasses our faults now, since nodes may connect
+    // directly during setup.
     if uses_links(run) {
         run.cluster.links().watch_bypasses()?;
     }
@@ -57,8 +63,8 @@ pub(in crate::run) async fn run_load(
     Ok(())
 }
 
-/// Runs the clients of all workloads, and the tasks that accompany them. Returns the number of shed
-/// arrivals of each workload.
+/// Runs every workload's clients, along with the background tasks. Returns the number of shed
+/// arrivals per workload.
 async fn drive_clients(
     run: &Run<'_>,
     loads: Vec<Load>,
@@ -75,7 +81,7 @@ async fn drive_clients(
         .map(|(workload, load)| drive(workload, load, is_stopped.clone()));
     let mut clients = pin!(try_join_all(Vec::from_iter(drives)));
 
-    // Sampling and adjusting never end; they are polled only so that they run.
+    // Sampling and load adjustment never finish. We only poll them to keep them running.
     let schedule =
         async { tokio::join!(run_faults(run, injection), back_up_under_load(run.observed())).0 };
     tokio::select! {
@@ -83,9 +89,9 @@ async fn drive_clients(
         never = sample_replicas(run.observed()) => match never {},
         never = adjust_load_to_faults(run, &routers) => match never {},
         ended = schedule => ended?,
-        // A run that records the nodes' functions needs its load only for that.
+        // If the run is recording the nodes' functions, the load can stop as soon as that's done.
         recorded = record_functions(run.main_workload()), if plan.records_functions => recorded?,
-        // During the stop, `clients` is not polled and starts no operation.
+        // While we're stopping, `clients` isn't polled, so it starts no new operations.
         kind = live_check.proven() => stop_early(run.observed(), kind).await?,
         () = interrupted(&run.interrupt) => {}
     }
@@ -149,7 +155,7 @@ async fn new_load(workload: &Workload<'_>) -> anyhow::Result<Load> {
         balancer.as_ref().map_or_else(|| workload.target.client_nodes(), |selected| selected());
     anyhow::ensure!(!nodes.is_empty(), "the Service selects none of the store's pods");
 
-    // The user's commands have clients of their own.
+    // The user's commands bring their own clients.
     let clients = if workload.commands.is_some() { 0 } else { plan.clients };
     for node in nodes.iter().cycle().take(clients.into()) {
         workers.push(workload.clients.worker(*node).await?);

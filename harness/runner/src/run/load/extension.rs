@@ -1,4 +1,9 @@
-//! Keeps the load running after the heal until the run has enough evidence. `duration` is only a minimum.
+//! Keeps the load running after the heal until the run has enough evidence. `duration` is only a
+//! minimum.
+//!
+//! For example, if the last fault heals just before the duration is up, no client has written to
+//! the healed cluster yet, so we can't tell if it recovered. We keep the clients going, and recheck
+//! the history until we can tell or time runs out.
 
 use std::time::Duration;
 
@@ -14,19 +19,21 @@ use crate::run::audit::{extended, may_write, settle_timeout, with_history};
 use crate::run::tolerated::missing_nodes;
 use crate::suite::plan::PlannedRun;
 
-/// The shortest pause between two looks at the history.
+/// The minimum pause between history checks.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The load goes on this long after a proven failure, because starvation is reported with a delay.
+/// We keep the load going this long after a proven failure, because starvation is reported with a
+/// delay.
 const OVERTIME: Duration = Duration::from_secs(1);
 
-/// The requests that the user's commands should send after the last heal, as a built-in workload does.
+/// How many requests the user's commands should send after the last heal, to match a built-in
+/// workload.
 const AFTER_HEAL: u64 = 64;
 
 /// What the load has shown so far.
 struct Evidence {
     service: Service,
-    /// Whether the checkers or the measures would gain from more operations.
+    /// Whether the checkers or measurements need more operations.
     is_thin: bool,
 }
 
@@ -39,7 +46,8 @@ impl Evidence {
     }
 }
 
-/// Ends the open operations of a running load, which would otherwise look like an outage without end.
+/// Ends a running load's in-flight operations, which would otherwise look like a never-ending
+/// outage.
 pub(super) fn ended_now(history: History) -> History {
     let mut operations = history.operations.into_vec();
     let at = operations.last().map(|last| last.invoked.at).unwrap_or_default();
@@ -53,7 +61,8 @@ pub(super) fn ended_now(history: History) -> History {
     History { operations: Operations::in_order(operations), ..history }
 }
 
-/// Counts the commands' requests since the last heal or, without faults, since the start of the load.
+/// Counts the commands' requests since the last heal, or since the load started if there were no
+/// faults.
 fn requests_since_heal(events: &[EventRecord]) -> u64 {
     let ends = events.iter().filter_map(|record| match &record.event {
         Event::Phase(Phase::Load) => Some(record.us),
@@ -69,7 +78,7 @@ fn requests_since_heal(events: &[EventRecord]) -> u64 {
     counts.sum()
 }
 
-/// Waits until more load would not change the result, or the load has had its time.
+/// Waits until more load wouldn't change the result, or time runs out.
 pub(super) async fn await_evidence(workload: &Workload<'_>) -> anyhow::Result<()> {
     if let Some(commands) = &workload.commands {
         let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&workload.events.records()));
@@ -81,7 +90,8 @@ pub(super) async fn await_evidence(workload: &Workload<'_>) -> anyhow::Result<()
 
     let from = workload.clock.now();
     let began = Instant::now();
-    // To prove that a node does not serve, several operations must time out after its deadline.
+    // To prove that a node isn't serving requests, several operations must time out after its
+    // deadline.
     let liveness = workload.plan.liveness.unwrap_or_default().duration();
     let proof_limit =
         2 * settle_timeout(&workload.target).max(liveness) + 10 * workload.plan.timeout.duration();

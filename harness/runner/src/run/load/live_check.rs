@@ -1,11 +1,13 @@
-//! The live check: runs the checkers on the history so far, repeatedly, while the run is in progress.
+//! The live check, which periodically runs the checkers on the history while the run is in
+//! progress.
 //!
-//! It reports the first violation as an event, and tells the run when to stop early. A violation in a
-//! prefix of the history stays one, but the verdict still comes from the whole history. A write that is
-//! missing so far proves nothing, because a later read may show it.
+//! It reports the first violation as an event, and tells the run when to stop early. For example, a
+//! stale read at 2 s is a violation no matter what happens later, so we can report it right away. A
+//! missing write proves nothing yet, because a later read may still show it. The final verdict
+//! always comes from the whole history.
 //!
-//! To leave the run undisturbed, it reads the file that the recorder writes anyway, on a thread of the
-//! lowest priority, and sleeps ten times as long as it works.
+//! To avoid disturbing the run, we read the file that the recorder writes anyway, use a
+//! lowest-priority thread, and sleep ten times as long as we work.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::path::PathBuf;
@@ -26,17 +28,17 @@ use tokio::sync::watch;
 use crate::run::evaluate::read_history;
 use crate::suite::stop::{StopTrigger, is_provable_early};
 
-/// The shortest sleep between two checks. The recorder writes to the file about as often.
+/// The minimum sleep between checks. The recorder writes to the file about this often.
 const SLEEP_MIN: Duration = Duration::from_millis(250);
 
-/// The ratio of sleeping to checking, so that the run loses at most a tenth of one core.
+/// How much longer we sleep than check, so that we use at most a tenth of one core.
 const SLEEP_RATIO: u32 = 10;
 
-/// The largest file that is checked, in bytes. A check of registers takes three times as much memory,
-/// and the nodes are on the same machine.
+/// The largest history file that we check, in bytes. Checking registers takes three times this much
+/// memory, and the nodes are on the same machine.
 const FILE_MAX: u64 = 128 << 20;
 
-/// The lowest priority of a thread.
+/// The lowest thread priority.
 const NICEST: i32 = 19;
 
 /// A running live check. Dropping it ends the check without waiting for the thread.
@@ -45,8 +47,8 @@ pub(crate) struct LiveCheck {
     proven: watch::Receiver<Option<AnomalyKind>>,
 }
 
-/// The checker's access to the event stream. It is emptied when the check ends, so that a slow thread
-/// cannot emit an event after the end of the run.
+/// The checker thread's handle to the event stream. We clear it when the check ends, so that a slow
+/// thread can't emit an event after the run is over.
 struct EventSlot(Mutex<Option<Arc<EventLog>>>);
 
 impl EventSlot {
@@ -62,7 +64,7 @@ impl EventSlot {
 }
 
 impl LiveCheck {
-    /// Starts to check a history file. `wanted` is the anomaly on which the run stops.
+    /// Starts checking a history file. `wanted` is the anomaly that should stop the run.
     pub(crate) fn start(
         history: PathBuf,
         wanted: Option<StopTrigger>,
@@ -87,7 +89,7 @@ impl LiveCheck {
         LiveCheck { events, proven }
     }
 
-    /// Waits until the wanted anomaly is proven, which may be never.
+    /// Waits until the wanted anomaly is proven, which may never happen.
     pub(crate) async fn proven(&self) -> AnomalyKind {
         let mut proven = self.proven.clone();
         let kind = proven.wait_for(Option::is_some).await.map(|kind| *kind);
@@ -104,7 +106,7 @@ impl Drop for LiveCheck {
     }
 }
 
-/// The state of the thread that checks.
+/// The checker thread's state.
 struct Checker {
     history: PathBuf,
     wanted: Option<StopTrigger>,
@@ -115,7 +117,7 @@ struct Checker {
 }
 
 impl Checker {
-    /// Runs the checks. If they end with an error or a panic, that becomes an event.
+    /// Runs the checks, and reports any error or panic as an event.
     fn run_and_report_failure(&mut self) {
         let result = match panic::catch_unwind(AssertUnwindSafe(|| self.run())) {
             Ok(result) => result,
@@ -126,9 +128,9 @@ impl Checker {
         }
     }
 
-    /// Checks again and again, until the live check is dropped or there is nothing more to look for.
+    /// Checks repeatedly, until the live check is dropped or there's nothing left to look for.
     fn run(&mut self) -> anyhow::Result<()> {
-        // On Linux this sets the priority of the calling thread. If it fails, the sleeps must do.
+        // On Linux, this only affects the calling thread. If it fails, we rely on the sleeps alone.
         setpriority_process(None, NICEST).ok();
 
         let mut sleep = SLEEP_MIN;
@@ -169,7 +171,7 @@ impl Checker {
         Ok(found.is_some())
     }
 
-    /// Returns when the first fault came into force.
+    /// Returns when the first fault became active.
     fn first_in_force(&self) -> Option<Micros> {
         let mut subscription = self.events.lock().as_ref()?.subscribe();
         let is_in_force =
@@ -180,7 +182,7 @@ impl Checker {
     }
 }
 
-/// Returns the violation whose proof was complete first.
+/// Returns the violation that became provable first.
 fn first_violation(judgements: &[Judgement], history: &History) -> Option<EarlyViolation> {
     let (proven, anomaly) = judgements
         .iter()
@@ -204,7 +206,7 @@ fn proven_at(anomaly: &Anomaly, history: &History) -> Option<Timestamp> {
     stamps.max_by_key(|stamp| stamp.seq)
 }
 
-/// Returns the kind of a proven anomaly that matches `wanted`.
+/// If a proven anomaly matches `wanted`, returns its kind.
 fn find_wanted(
     judgements: &[Judgement],
     history: &History,

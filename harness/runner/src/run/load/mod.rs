@@ -1,23 +1,26 @@
-//! The load: the clients of a run, the history that they write, and the reasons to stop them early.
+//! The load: a run's clients, the history that they write, and the conditions for stopping them.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`clients`] | send operations through the proxies, for the load and for the audit |
+//! | [`clients`] | sends operations through the proxies, for the load and the audit |
 //! | [`direct_client`] | sends the harness's own probes straight to a node |
-//! | [`routing`] | decides which node a client asks |
-//! | [`roaming`] | takes sessions to other nodes |
+//! | [`routing`] | decides which node a client talks to |
+//! | [`roaming`] | moves sessions to other nodes |
 //! | [`retirement`] | keeps the load from overwriting damage |
 //! | [`recorder`] | writes the history |
-//! | [`live_check`] | judges the history so far, and can end the load at a violation |
-//! | [`after_faults`] | ends the load when more of it would not change the result |
+//! | [`live_check`] | judges the history so far, and can stop the load on a violation |
+//! | [`after_faults`] | stops the load when continuing wouldn't change the result |
 //! | [`extension`] | continues the load after the heal until there is enough evidence |
 //!
 //! This file decides when each client starts its next operation.
 //!
-//! With a rate the loop is open: arrivals follow a seeded Poisson process, whether or not the store
-//! keeps up. An arrival waits for a free client, and that wait counts towards its latency, as in wrk2.
-//! An arrival that waits for a whole timeout is shed and counts against availability. Without a rate
-//! the loop is closed: every client sends its next operation as soon as it has a response.
+//! With a rate, we use an open loop: requests arrive according to a seeded Poisson process, whether
+//! or not the store keeps up. Each arrival waits for a free client, and that wait counts towards
+//! its latency, as in wrk2. For example, if all clients are stuck on a paused node, new arrivals
+//! queue up. Any that wait for a whole timeout are shed, and count against availability.
+//!
+//! Without a rate, we use a closed loop: each client sends its next operation as soon as it gets a
+//! response.
 
 pub(crate) mod after_faults;
 pub(crate) mod clients;
@@ -50,12 +53,12 @@ use self::clients::Worker;
 use self::roaming::Roaming;
 use self::routing::Router;
 
-/// The source of a workload's operations, which all its clients share.
+/// A workload's operation generator, shared by all its clients.
 pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator + Send>>>;
 
-/// The parameters and clients of the load.
+/// The load's parameters and clients.
 pub(super) struct Load {
-    /// The clients. The index of a client is its slot.
+    /// The clients. We call a client's index its slot.
     pub workers: Vec<Worker>,
     /// Moves clients to the leader.
     pub router: Arc<Router>,
@@ -63,7 +66,7 @@ pub(super) struct Load {
     pub generator: SharedGenerator,
     /// Arrivals per second over all clients; `None` for a closed loop.
     pub rate: Option<u32>,
-    /// The longest time that an arrival waits for a free client.
+    /// How long an arrival may wait for a free client.
     pub queue_timeout: Duration,
     /// The random stream for the arrival times.
     pub arrivals: Stream,
@@ -73,20 +76,20 @@ pub(super) struct Load {
 enum WorkerState {
     /// The client in this slot can start an operation.
     Free(usize),
-    /// The workload makes the client pause, possibly for the rest of the run.
+    /// The workload told the client to pause, possibly until the run ends.
     Pausing,
     /// The pause is over.
     Resumed,
 }
 
 impl Load {
-    /// Runs the clients until `stop` becomes true, then waits for the open operations
-    /// to complete or time out. Returns the number of shed arrivals: requests that were due
-    /// within the planned `duration`, but found no free client in time.
+    /// Runs the clients until `stop` becomes true, then waits for in-flight operations to complete
+    /// or time out. Returns the number of shed arrivals, which are requests that were due within
+    /// the planned `duration` but didn't get a free client in time.
     ///
     /// # Errors
     ///
-    /// A client panicked, so the load was not the planned one.
+    /// If a client panicked, since the load then didn't go as planned.
     pub(super) async fn drive(
         self,
         duration: Duration,
@@ -94,8 +97,8 @@ impl Load {
     ) -> anyhow::Result<u64> {
         let end = Instant::now() + duration;
 
-        // Each client is a task that reports when it is free. It then gets a turn, which allows one
-        // operation.
+        // Each client is a task that reports when it's free. We then give it a turn, which lets it
+        // run one operation.
         let (reports, mut states) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
         let mut turns = Vec::new();
@@ -108,7 +111,7 @@ impl Load {
             tasks.spawn(work(slot, worker, router, generator, receiver, reports.clone()));
         }
 
-        // The count is outside of `dispatch`, which is dropped if the load is stopped.
+        // Keep the count outside `dispatch`, which is dropped when the load stops.
         let mut shed = 0;
         let dispatch = async {
             match self.rate {
@@ -126,7 +129,7 @@ impl Load {
             () = dispatch => {}
         }
 
-        // Closing the channels makes the clients exit after their open operations.
+        // Closing the channels makes the clients exit once their in-flight operations finish.
         drop(turns);
         while let Some(ended) = tasks.join_next().await {
             ended.context("a load client crashed")?;
@@ -135,9 +138,9 @@ impl Load {
     }
 }
 
-/// Runs the client with the index `slot` until the load ends. It `reports` to the dispatcher when it is
-/// free, and executes one operation for each turn that it gets back. A turn carries the time for which its
-/// request has waited for a free client.
+/// Runs the client in `slot` until the load ends. The client `reports` to the dispatcher when it's
+/// free, and executes one operation for each turn that it gets back. A turn says how long its
+/// request waited for a free client.
 async fn work(
     slot: usize,
     mut worker: Worker,
@@ -155,7 +158,8 @@ async fn work(
         report(WorkerState::Free(slot));
         let Some(waited) = turns.recv().await else { return };
 
-        // If followers refuse operations, some clients move to the leader: always, or after a failure.
+        // If followers reject operations, some clients move to the leader, either always or after a
+        // failure.
         if let Some(leader) = router.destination(slot, has_failed)
             && let Err(error) = worker.move_to(leader).await
         {
@@ -164,14 +168,14 @@ async fn work(
 
         let id = worker.id();
         let Some((op, pause)) = next_operation(&generator, id) else {
-            // The workload has run out of operations, so the client pauses for the rest of the run.
+            // The workload ran out of operations, so the client pauses until the run ends.
             worker.pool.recorder.note_exhausted();
             report(WorkerState::Pausing);
             return;
         };
         if let Some(pause) = pause {
             report(WorkerState::Pausing);
-            // A pausing client gets no turn, so `recv` returns only when the load ends.
+            // A paused client gets no turns, so `recv` only returns when the load ends.
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 _ = turns.recv() => return,
@@ -183,7 +187,8 @@ async fn work(
         generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
 
-        // An unmet condition, such as the mismatch of a compare-and-set, is a proper answer of the node.
+        // An unmet condition, such as a compare-and-set mismatch, is a normal response rather than
+        // a node failure.
         has_failed = matches!(outcome, Outcome::Fail(_)) && !outcome.is_unmet_condition();
         if has_failed {
             router.back_off(slot, worker.node()).await;
@@ -191,7 +196,7 @@ async fn work(
     }
 }
 
-/// Returns the next operation of a client, and the pause that the workload wants before it.
+/// Returns a client's next operation, and how long the workload wants it to pause first.
 fn next_operation(generator: &SharedGenerator, client: ClientId) -> Option<(Op, Option<Duration>)> {
     let mut generator = generator.lock();
     let op = generator.next(client)?;
@@ -199,14 +204,14 @@ fn next_operation(generator: &SharedGenerator, client: ClientId) -> Option<(Op, 
     Some((op, pause))
 }
 
-/// The arrival process of an open loop.
+/// The arrival process for an open loop.
 struct Arrivals {
     /// Arrivals per second.
     rate: u32,
     random: Stream,
-    /// The longest time that an arrival waits for a free client.
+    /// How long an arrival may wait for a free client.
     queue_timeout: Duration,
-    /// The end of the planned duration. Later arrivals are not counted as shed.
+    /// When the planned duration ends. Later arrivals don't count as shed.
     end: Instant,
 }
 
@@ -218,9 +223,9 @@ impl Arrivals {
     }
 }
 
-/// Lets requests arrive at random times, however fast the store answers. Each waits in
-/// a queue for a free client, or is dropped after `arrivals.queue_timeout` and counted in `shed`. Clients
-/// report in `states` when they are free, and get a request through their entry in `turns`.
+/// Generates requests at random times, regardless of how fast the store responds. Each request
+/// queues for a free client, or is dropped after `arrivals.queue_timeout` and counted in `shed`.
+/// Clients report on `states` when they're free, and receive requests on their channel in `turns`.
 async fn open_loop(
     turns: &[mpsc::Sender<Micros>],
     states: &mut mpsc::UnboundedReceiver<WorkerState>,
@@ -246,8 +251,8 @@ async fn open_loop(
             report = states.try_recv().ok();
         }
 
-        // Queue the arrivals that are due. Their wait counts from `now` and not from the planned time,
-        // because a late timer of the harness is no latency of the store.
+        // Queue the arrivals that are due. We measure their wait from `now` rather than the planned
+        // time, so that a late harness timer doesn't count as store latency.
         let now = Instant::now();
         while next_arrival <= now {
             next_arrival += arrivals.gap();
@@ -259,17 +264,18 @@ async fn open_loop(
     }
 }
 
-/// The arrivals of an open loop that wait for a client, and the clients that wait for an arrival.
+/// Matches an open loop's waiting arrivals with free clients.
 struct ArrivalQueue<'a> {
     /// The channel to each client, by its slot.
     turns: &'a [mpsc::Sender<Micros>],
-    /// The times of the arrivals that have no client yet, the oldest first.
+    /// When each waiting request arrived, oldest first.
     waiting: VecDeque<Instant>,
-    /// The slots of the clients that can start an operation.
+    /// The slots for clients that can start an operation.
     free: VecDeque<usize>,
-    /// The number of clients that the workload makes pause.
+    /// How many clients the workload has paused.
     pausing: usize,
-    /// Each arrival that finds no free client adds `pausing`; at `turns.len()` one arrival is dropped.
+    /// Tracks when to excuse an arrival. Each arrival that finds no free client adds `pausing`, and
+    /// we drop one arrival whenever this reaches `turns.len()`.
     excused: usize,
 }
 
@@ -292,8 +298,9 @@ impl<'a> ArrivalQueue<'a> {
         }
     }
 
-    /// Queues an arrival. Of those that find no free client, the share of the pausing clients is dropped
-    /// and not counted as shed: it would wait for the workload, not for the store.
+    /// Queues an arrival. If no client is free, we drop the paused clients' share of the arrivals
+    /// without counting them as shed, since they'd be waiting for the workload rather than the
+    /// store. For example, if one of four clients is paused, we drop every fourth such arrival.
     fn add_arrival(&mut self, now: Instant) {
         let finds_no_client = self.free.len() <= self.waiting.len();
         if finds_no_client {
@@ -306,7 +313,7 @@ impl<'a> ArrivalQueue<'a> {
         self.waiting.push_back(now);
     }
 
-    /// Gives the oldest arrivals to the free clients. If all clients pause, the rest is dropped.
+    /// Hands the oldest arrivals to the free clients. If all clients are paused, drops the rest.
     fn dispatch(&mut self, now: Instant) {
         let served = self.free.len().min(self.waiting.len());
         for (slot, arrived) in self.free.drain(..served).zip(self.waiting.drain(..served)) {
@@ -318,7 +325,8 @@ impl<'a> ArrivalQueue<'a> {
         }
     }
 
-    /// Removes the arrivals that have waited for `timeout`, and counts those from before `end`.
+    /// Removes arrivals that have waited for `timeout`, and returns how many of them arrived before
+    /// `end`.
     fn shed_expired(&mut self, now: Instant, timeout: Duration, end: Instant) -> u64 {
         let expired = self.waiting.iter().take_while(|arrived| now - **arrived >= timeout).count();
         self.waiting.drain(..expired).filter(|arrived| *arrived < end).count() as u64
@@ -347,7 +355,8 @@ mod tests {
 
     use super::*;
 
-    /// Counts the shed arrivals if none of four clients is ever free and `pausing` of them pause.
+    /// Counts the shed arrivals with four clients that are never free, `pausing` of which are
+    /// paused.
     async fn shed(pausing: usize) -> u64 {
         let (turns, _receivers): (Vec<_>, Vec<_>) = (0..4).map(|_| mpsc::channel(1)).unzip();
         let (reports, mut states) = mpsc::unbounded_channel();

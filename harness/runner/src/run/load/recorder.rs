@@ -1,8 +1,11 @@
-//! Writes the history. Every invocation and completion gets its sequence number here, under one
-//! lock.
+//! Writes the history. Every invocation and completion gets its sequence number here, under a
+//! single lock.
 //!
-//! The file is written during the run, so that a killed run leaves its history, but no client waits
-//! for the disk. The checkers read the file back, so they judge exactly what is on disk.
+//! For example, if client 1's write completes before client 2 starts a read, the completion gets
+//! the lower number, so the checkers know that the write came first.
+//!
+//! We write the file during the run, so that a killed run still leaves a history, but clients never
+//! wait for the disk. The checkers read the file back, so they judge exactly what's on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -16,10 +19,11 @@ use splitbrain_history::{History, Micros, Operation, Origin, Timestamp};
 use splitbrain_results::write_behind::WriteBehind;
 use splitbrain_testbed::clock::Clock;
 
-/// The first client id of probes. The clients of the load keep the small numbers, which reports show.
+/// The first client ID for probes. This leaves the small IDs, which appear in reports, for the
+/// load's clients.
 const FIRST_PROBE_ID: u32 = 1_000_000_000;
 
-/// The writer of a history, with counters for the progress display and the conditions of faults.
+/// Writes a history, and keeps counters for the progress display and for fault conditions.
 pub(crate) struct Recorder {
     clock: Clock,
     file: Mutex<HistoryFile>,
@@ -39,25 +43,26 @@ struct LoadCounts {
     written: BTreeSet<Key>,
 }
 
-/// The nodes of one operation.
+/// The nodes that one operation went through.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Route {
-    /// The node that the invocation names.
+    /// The node recorded in the invocation.
     pub invoked_at: NodeId,
-    /// The node that was asked last.
+    /// The node that the request ended up at.
     pub node: NodeId,
     /// The node that redirected the client.
     pub via: Option<NodeId>,
 }
 
 impl Route {
-    /// Returns the route of an operation that was not redirected.
+    /// Returns the route for an operation that wasn't redirected.
     pub(crate) fn to(node: NodeId) -> Route {
         Route { invoked_at: node, node, via: None }
     }
 }
 
-/// The file and its numbering. They share a lock, so that the lines are in the order of their numbers.
+/// The history file and its sequence counter. They share a lock, so that lines are written in
+/// sequence order.
 struct HistoryFile {
     next_seq: u64,
     /// `None` once the history is finished.
@@ -65,7 +70,7 @@ struct HistoryFile {
 }
 
 impl Recorder {
-    /// Creates a history file that continues `past`, which has no open operation.
+    /// Creates a history file that continues from `past`, which must have no open operations.
     pub(crate) fn create(path: &Path, past: &History, clock: Clock) -> io::Result<Recorder> {
         let operations = &past.operations;
         let next_seq =
@@ -86,17 +91,17 @@ impl Recorder {
         Ok(recorder)
     }
 
-    /// Allocates the client id of a probe.
+    /// Allocates a client ID for a probe.
     pub(super) fn next_probe_id(&self) -> ClientId {
         ClientId(FIRST_PROBE_ID + self.probes.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Records that a client is about to send the first byte of an operation.
+    /// Records an invocation, just before the client sends its first byte.
     pub(crate) fn invoke(&self, client: ClientId, node: NodeId, origin: Origin, op: &Op) {
         self.write(None, |writer, stamp| writer.invoke(stamp, client, Some(node), origin, op));
     }
 
-    /// Records that a client has read the last byte of the response, or has given up.
+    /// Records a completion, once the client has read the whole response or given up.
     pub(crate) fn complete(&self, client: ClientId, route: Route, outcome: &Outcome) {
         let Route { invoked_at, node, via } = route;
         // Take the time before waiting for the lock.
@@ -107,7 +112,7 @@ impl Recorder {
         });
     }
 
-    /// Counts a completed operation of the load, which `node` answered.
+    /// Counts a completed load operation that `node` responded to.
     pub(crate) fn count(&self, node: NodeId, op: &Op, outcome: &Outcome) {
         let mut load = self.load.lock();
         load.succeeded += u64::from(matches!(outcome, Outcome::Ok(_)));
@@ -116,14 +121,14 @@ impl Recorder {
         load.written.extend(op.written_keys(outcome).into_iter().cloned());
     }
 
-    /// Counts a successful driver command as one write that `node` has acknowledged.
+    /// Counts a successful driver command as one write acknowledged by `node`.
     pub(crate) fn count_command(&self, node: NodeId) {
         let mut load = self.load.lock();
         load.succeeded += 1;
         *load.acknowledged.entry(node).or_default() += 1;
     }
 
-    /// Returns the number of writes of the load that one node, or any node, has acknowledged.
+    /// Returns how many load writes `node` acknowledged, or all nodes together if `None`.
     pub(crate) fn acknowledged(&self, node: Option<NodeId>) -> u64 {
         let acknowledged = &self.load.lock().acknowledged;
         match node {
@@ -132,7 +137,7 @@ impl Recorder {
         }
     }
 
-    /// Returns the number of successful operations of the load.
+    /// Returns how many load operations succeeded.
     pub(crate) fn succeeded(&self) -> u64 {
         self.load.lock().succeeded
     }
@@ -162,14 +167,14 @@ impl Recorder {
         file.writer.as_mut().map_or(Ok(()), Writer::flush)
     }
 
-    /// Writes the trailer, waits for the disk, and returns the first error of any write. Operations
-    /// that are recorded afterwards are dropped.
+    /// Writes the trailer, waits for the disk, and returns the first write error, if any.
+    /// Operations recorded after this are dropped.
     pub(crate) fn finish(&self) -> io::Result<()> {
         let writer = self.file.lock().writer.take();
         writer.map_or(Ok(()), |writer| writer.finish().map(drop))
     }
 
-    /// Writes a line with the next sequence number. Its time is `at`, or else the current time.
+    /// Writes a line with the next sequence number, timestamped with `at` or else the current time.
     fn write(
         &self,
         at: Option<Micros>,

@@ -1,4 +1,9 @@
-//! Tells the workloads when data is most likely to be damaged, so that the load does not repair it.
+//! Tells the workloads when data is most likely to be damaged, so that the load doesn't repair it
+//! by accident.
+//!
+//! For example, killing the leader may lose the last write to `r0`. If a client then overwrites
+//! `r0`, the final reads will never notice. So around each fault, the workload retires its current
+//! keys and moves on to new ones.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,11 +17,11 @@ use crate::run::Run;
 /// A moment around which writes are at risk.
 #[derive(Clone, Copy)]
 enum Moment {
-    /// A fault has taken effect, or its heal begins.
+    /// A fault took effect, or is starting to heal.
     Fault,
-    /// A node's process has started.
+    /// A node's process started.
     Restart,
-    /// A node has rejoined, caught up or become the leader.
+    /// A node rejoined, caught up or became the leader.
     Recovery,
 }
 
@@ -38,7 +43,8 @@ impl Moment {
     fn protect_writes(self, generator: &mut dyn Generator, has_one_leader: bool) {
         match self {
             Moment::Fault => generator.retire_keys(),
-            // Such a node accepts writes before it has caught up. They must also hit keys that it had before.
+            // Without a single leader, a node accepts writes before it has caught up. Some of those
+            // writes must hit keys that it already had.
             _ if !has_one_leader => generator.preserve_next_writes(Preserve::Half),
             Moment::Restart => generator.preserve_next_writes(Preserve::All),
             Moment::Recovery => {
@@ -49,19 +55,20 @@ impl Moment {
     }
 }
 
-/// Makes the workloads keep the writes around each fault and each recovery, and makes sure that no
-/// client sleeps through one.
+/// Tells the workloads to preserve the writes around each fault and recovery, and wakes up any
+/// clients that might sleep through one.
 pub(super) async fn adjust_load_to_faults(run: &Run<'_>, routers: &[Arc<Router>]) -> Infallible {
     let has_one_leader = run.target.description().general.leaders.is_one();
 
-    // The first start of the cluster is not a recovery.
+    // The cluster's first start isn't a recovery.
     let mut events = run.events.subscribe();
     while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
 
     while let Some(record) = events.recv().await {
         let Some(moment) = Moment::from_event(&record.event) else { continue };
         for (workload, router) in run.workloads().zip(routers) {
-            // A crash image has no later write that could repair it, and each further key costs reads.
+            // Crash images don't need this: there are no later writes to repair them, and each
+            // extra key costs reads.
             if !run.plan.is_recorded() {
                 moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
             }

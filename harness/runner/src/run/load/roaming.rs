@@ -1,8 +1,9 @@
-//! Sends some session reads to other nodes, with the session's token.
+//! Sends some session reads to other nodes, along with the session's token.
 //!
-//! A node has usually applied what its own clients have seen, so a store that ignores the token looks
-//! correct until a session changes its node. The client returns after each such read, which keeps the load
-//! spread over the nodes.
+//! A node has usually applied whatever its own clients have seen, so a store that ignores the token
+//! looks correct until a session switches nodes. For example, a client writes on n1 and then reads
+//! on n2, which must honor the token and return that write. The client goes back to n1 after the
+//! read, which keeps the load spread across the nodes.
 
 use std::collections::VecDeque;
 
@@ -11,24 +12,24 @@ use splitbrain_history::operation::{Consistency, NodeId, Op, Outcome};
 
 use super::clients::Worker;
 
-/// One of this many session reads of a roaming client goes to another node.
+/// A roaming client sends one in this many session reads to another node.
 const INTERVAL: u64 = 3;
 
-/// The visits of one client to other nodes.
+/// Tracks one client's visits to other nodes.
 pub(super) struct Roaming {
-    /// The nodes to visit, the next one first; none if the client stays.
+    /// The nodes to visit, in order. Empty if this client doesn't roam.
     nodes: VecDeque<NodeId>,
     reads: u64,
 }
 
 impl Roaming {
-    /// Only every second client roams, so that one unreachable node cannot block all of them.
+    /// Only every other client roams, so that one unreachable node can't block them all.
     pub(super) fn new(slot: usize, other_nodes: Vec<NodeId>) -> Roaming {
         let nodes = if slot.is_multiple_of(2) { other_nodes.into() } else { VecDeque::new() };
         Roaming { nodes, reads: 0 }
     }
 
-    /// Executes an operation, at another node if a visit is due.
+    /// Executes an operation, on another node if a visit is due.
     pub(super) async fn call(&mut self, worker: &mut Worker, op: &Op, origin: Origin) -> Outcome {
         match self.destination(op) {
             Some(node) => worker.visit(node, op, origin).await,

@@ -1,7 +1,10 @@
-//! Decides which node each client of the load asks.
+//! Decides which node each load client talks to.
 //!
-//! Clients begin spread over the nodes, and stay there if every node serves. If followers refuse writes,
-//! most of the load would only be refused, so clients then move as their [`Policy`] says.
+//! Clients start out spread across the nodes, and stay there if every node serves requests. If
+//! followers reject writes, most of the load would be wasted, so clients then move according to
+//! their [`Policy`]. For example, with three nodes and five clients, the first three stay put, one
+//! per node. The fourth moves to the leader after a failure, and the fifth always follows the
+//! leader.
 
 use std::time::Duration;
 
@@ -12,37 +15,39 @@ use splitbrain_testbed::host::Balancer;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::sync::{Notify, watch};
 
-/// The number of writes that followers of a healthy cluster must refuse, before they accept any, to show
-/// that only the leader serves. One refusal may be a conflict.
+/// If a healthy cluster's followers reject this many writes before accepting any, we conclude that
+/// only the leader accepts writes. A single rejection could just be a conflict.
 const REFUSALS: u8 = 3;
 
-/// The longest pause of a refused client. It limits the wait while the store serves no one.
+/// The longest that a rejected client pauses. This bounds the wait while the store isn't serving
+/// anyone.
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 /// When a client moves to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Policy {
-    /// Never. One such client at each node meets every fault and every second leader.
+    /// Never. Keeping one client on each node ensures that we see every fault and any second
+    /// leader.
     Stay,
-    /// After an operation has failed, like a connection pool. It uses a deposed leader for as long as
-    /// that answers.
+    /// After a failed operation, like a connection pool. The client keeps using a deposed leader as
+    /// long as it responds.
     AfterFailure,
     /// Before every operation, like a client that watches the cluster.
     Always,
 }
 
-/// What the load has shown about the followers.
+/// What we've learned about the followers from the load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Followers {
-    /// They have refused this many writes, and accepted none.
+    /// The followers have rejected this many writes, and accepted none.
     Unknown(u8),
-    /// They accept, forward or redirect writes.
+    /// The followers accept, forward or redirect writes.
     Serve,
     /// Only the leader accepts writes.
     Refuse,
 }
 
-/// The routing of all clients of the load.
+/// Routes all the load's clients.
 pub(crate) struct Router {
     routing: Routing,
     /// The number of nodes that clients use.
@@ -52,12 +57,13 @@ pub(crate) struct Router {
     status: watch::Receiver<ClusterStatus>,
     followers: Mutex<Followers>,
     wake_up: Notify,
-    /// Overrides `routing`: like a connection, a client stays at its node until a request fails.
+    /// A load balancer that overrides `routing`. Like a real connection, a client stays on its node
+    /// until a request fails.
     pub(crate) balancer: Option<Balancer>,
 }
 
 impl Router {
-    /// Creates the router for clients that begin at `nodes` nodes in turn.
+    /// Creates a router for clients that start out round-robin across `nodes` nodes.
     pub(crate) fn new(
         routing: Routing,
         nodes: usize,
@@ -76,8 +82,8 @@ impl Router {
         }
     }
 
-    /// Returns the node at which the client in `slot` must continue, if it follows the leader now.
-    /// `has_failed` is whether its last operation failed.
+    /// Returns the node that the client in `slot` should move to, if it should follow the leader
+    /// now. `has_failed` is whether its last operation failed.
     pub(super) fn destination(&self, slot: usize, has_failed: bool) -> Option<NodeId> {
         if let Some(balancer) = &self.balancer {
             return has_failed.then(balancer)?.into_iter().cycle().nth(slot);
@@ -89,10 +95,11 @@ impl Router {
         }
     }
 
-    /// Pauses the client in `slot` after a failure at `node`, if it stays at a follower that refuses.
+    /// Pauses the client in `slot` after a failure on `node`, if it's pinned to a follower that
+    /// rejects writes.
     ///
-    /// It waits for one success per node. So all such clients together send fewer operations than
-    /// succeed, even if the leader is slow and they are the only free clients.
+    /// The client waits for one success per node. That way, the pinned clients together send fewer
+    /// operations than succeed, even if the leader is slow and they're the only free clients.
     pub(super) async fn back_off(&self, slot: usize, node: NodeId) {
         if self.must_back_off(slot, node) {
             let mut successes = self.successes.subscribe();
@@ -105,7 +112,7 @@ impl Router {
         }
     }
 
-    /// Ends the pauses of [`Self::back_off`], which can be longer than a fault.
+    /// Wakes clients from [`Self::back_off`], since a pause could outlast a whole fault.
     pub(crate) fn wake_clients(&self) {
         self.wake_up.notify_waiters();
     }
@@ -114,7 +121,8 @@ impl Router {
         self.is_mixed() && self.policy(slot) == Policy::Stay && self.leader() != Some(node)
     }
 
-    /// Counts an operation that was sent to `node`, and learns from it whether followers serve.
+    /// Counts an operation sent to `node`, and uses its outcome to learn whether followers accept
+    /// writes.
     pub(crate) fn observe(&self, node: NodeId, op: &Op, outcome: &Outcome) {
         if matches!(outcome, Outcome::Ok(_)) {
             self.successes.send_modify(|count| *count += 1);
@@ -147,7 +155,8 @@ impl Router {
             && *self.followers.lock() == Followers::Refuse
     }
 
-    /// The first client of each node stays. The others alternate between the two ways to move.
+    /// Returns a client's policy. Each node's first client stays put, and the rest alternate
+    /// between the two moving policies.
     fn policy(&self, slot: usize) -> Policy {
         match slot.checked_sub(self.nodes) {
             Some(extra) if self.is_mixed() => [Policy::AfterFailure, Policy::Always][extra % 2],
@@ -155,7 +164,7 @@ impl Router {
         }
     }
 
-    /// Returns the leader of a store with one group.
+    /// Returns the leader, if the store has exactly one group.
     fn leader(&self) -> Option<NodeId> {
         let status = self.status.borrow();
         let mut groups = status.groups().into_iter();
@@ -176,13 +185,13 @@ mod tests {
 
     use super::*;
 
-    /// Returns the status of nodes that all name `n2` as the leader, and have no epochs.
+    /// Returns a status in which all nodes report `n2` as the leader, without epochs.
     fn cluster(roles: [Role; 3]) -> ClusterStatus {
         let replica = |role| Some(Replica { leader: Some(NodeId(2)), ..Replica::new(role) });
         NodeId::first(3).zip(roles.map(replica)).collect()
     }
 
-    /// Returns a router that has seen these outcomes of writes at a follower.
+    /// Returns a router that has seen these write outcomes from a follower.
     fn after(routing: Routing, outcomes: &[Outcome]) -> (Router, watch::Sender<ClusterStatus>) {
         let (sender, status) = watch::channel(cluster([Follower, Leader, Follower]));
         let router = Router::new(routing, 3, status);

@@ -1,4 +1,4 @@
-//! Records the facts that we know only at the end of a run, such as crashes that show only in a log.
+//! Records facts that we only know once a run ends, such as crashes that only show up in a log.
 
 use std::collections::BTreeSet;
 
@@ -15,10 +15,11 @@ use crate::run::injection::uses_links;
 use crate::run::preflight::replication::nodes_talk;
 use crate::suite::plan::PlannedRun;
 
-/// The characters of a log line that an event keeps. The reader of events rejects very long lines.
+/// How many characters of a log line we keep in an event. The event reader rejects very long lines.
 const LOG_LINE_MAX: usize = 2_000;
 
-/// Records the traffic that the network did not treat as a real one would, or did not carry.
+/// Records traffic that bypassed our network, or that it handled differently than a real network
+/// would.
 pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
     if uses_links(run) {
         let bypasses = run.cluster.links().bypasses().await?;
@@ -28,7 +29,8 @@ pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> 
         }
     }
 
-    // Nodes that never exchanged a packet may have tried that socket instead, from the very start.
+    // If the nodes never exchanged a packet, they may have been trying the unreachable socket all
+    // along.
     if run.target.nodes() > 1
         && let Some(why) = run.cluster.links().unreachable_socket()
         && !nodes_talk(&run.target, &run.cluster)
@@ -39,7 +41,7 @@ pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> 
     run.cluster.record_network_findings()
 }
 
-/// Records the delays that were measured between the regions, if the run has any.
+/// Records the measured delays between regions, if the run has any.
 pub(in crate::run) fn record_regions(plan: &PlannedRun, cluster: &Cluster, events: &EventLog) {
     if let Some(regions) = &plan.regions {
         let delay = |links: &[_]| cluster.measured_delay(links);
@@ -47,7 +49,7 @@ pub(in crate::run) fn record_regions(plan: &PlannedRun, cluster: &Cluster, event
     }
 }
 
-/// Records the lines in the logs of the nodes that show a crash.
+/// Records node log lines that indicate a crash.
 pub(in crate::run) async fn record_logged_crashes(
     cluster: &Cluster,
     events: &EventLog,
@@ -58,7 +60,7 @@ pub(in crate::run) async fn record_logged_crashes(
         events.emit(Event::CrashLogged { node, line });
     }
 
-    // Such a line often only announces the error, as Python's "Traceback" does.
+    // A crash line often just introduces the real error, like Python's "Traceback".
     let crashed = events.records().into_iter().filter_map(|record| match record.event {
         Event::CrashLogged { node, .. }
         | Event::Process {

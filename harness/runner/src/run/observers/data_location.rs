@@ -1,4 +1,8 @@
-//! Observes whether the load's writes go to the data directories, which are all that disk faults reach.
+//! Checks whether the load's writes go to the data directories, since disk faults can't reach
+//! anything else.
+//!
+//! For example, if a store keeps its data elsewhere, a simulated power failure would discard
+//! nothing, and passing would be meaningless.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -12,15 +16,16 @@ use splitbrain_testbed::{DataDir, Testbed as _};
 
 use crate::suite::plan::PlannedRun;
 
-/// The time between two listings of a data directory.
+/// How often we list a data directory.
 const INTERVAL: Duration = Duration::from_millis(40);
 
 pub(super) fn planned_effects_on_data(plan: &PlannedRun) -> impl Iterator<Item = OnData> {
     plan.faults.iter().filter_map(|planned| planned.fault.needs().data)
 }
 
-/// In a run with a power cut, records the first change to the data of a node that is serving. What a
-/// node writes while it starts, such as a pid file, says nothing about the load.
+/// In a run with a power failure, records the first data change on a node that's serving requests.
+/// We ignore what a node writes during startup, such as a pid file, since that says nothing about
+/// the load.
 pub(in crate::run) async fn watch_data(
     plan: &PlannedRun,
     cluster: &Cluster,
@@ -38,7 +43,7 @@ async fn await_data_change(cluster: &Cluster, events: &EventLog) -> NodeId {
         tokio::time::sleep(INTERVAL).await;
     }
 
-    // The times are kept for each process, so that the writes of a restart do not count.
+    // Track the times per process, so that writes during a restart don't count.
     let mut nodes = cluster.nodes_with_file_layer();
     nodes.extend(cluster.services());
     let mut modified = BTreeMap::new();
@@ -54,7 +59,7 @@ async fn await_data_change(cluster: &Cluster, events: &EventLog) -> NodeId {
     }
 }
 
-/// Returns the process of a node that is ready, and the time of the latest change to its data.
+/// If the node is ready, returns its process ID and when its data last changed.
 async fn data_of_serving(cluster: &Cluster, node: NodeId) -> Option<(u32, Option<SystemTime>)> {
     let pid = cluster.process(node).await?.pid;
     if !cluster.is_ready(node).await {

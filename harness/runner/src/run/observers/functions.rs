@@ -11,16 +11,17 @@ use splitbrain_testbed::events::EventLog;
 use crate::run::Workload;
 use crate::run::load::drive::await_writes;
 
-/// The acknowledged writes after which the clients have connected, and the load is steady.
+/// After this many acknowledged writes, we assume that the clients are connected and the load is
+/// steady.
 const WRITES_BEFORE: u64 = 40;
 
 /// A function counts if it runs in each of two periods of this length. A stall waits a little longer for it.
 const PERIOD: Duration = Duration::from_millis(1500);
 
-/// The most bytes of a name. The reader of events rejects very long lines.
+/// The maximum function name length in bytes. The event reader rejects very long lines.
 const NAME_MAX: usize = 1_000;
 
-/// Emits an event for each function that a node enters again and again.
+/// Emits an event for each function that a node enters repeatedly.
 pub(in crate::run) async fn record_functions(workload: &Workload<'_>) -> anyhow::Result<()> {
     await_writes(&workload.clients, WRITES_BEFORE).await;
     try_join_all(

@@ -1,8 +1,12 @@
-//! Observers of the nodes and the machine. They send no operations, and record what they see as events.
+//! Observers watch the nodes and the machine. They send no operations, and record what they see as
+//! events.
 //!
-//! - [`data_location`] finds out whether the store keeps its data where disk faults reach it.
+//! - [`data_location`] finds out whether the store keeps its data where disk faults can reach it.
 //! - [`functions`] records which functions the nodes enter under load.
-//! - [`starvation`] notices when the harness gets no processor time.
+//! - [`starvation`] notices when the harness gets no CPU time.
+//!
+//! For example, if our timer fires 300 ms late, we record that the machine was starved, so that the
+//! judge doesn't blame the store for that delay.
 
 pub(super) mod at_end;
 pub(crate) mod data_location;

@@ -1,10 +1,12 @@
-//! Finds files that hold the load's writes but lie outside the data directories, where no disk fault reaches them.
+//! Finds files that hold the load's writes but lie outside the data directories, where disk faults
+//! can't reach them.
 //!
-//! Of the files that changed during the load, such a file is one that
+//! For example, if a store keeps its log in `/tmp/wal`, a simulated power failure won't touch it,
+//! and the test proves nothing. We report an outside file that changed during the load if it
 //!
-//! - lies behind a symbolic link in a data directory, or
-//! - has the load's keys. If the data directories have them too, it must also have been read again, which an
-//!   access log is not.
+//! - is reached through a symbolic link in a data directory, or
+//! - contains the load's keys. If the data directories contain them too, the file must also have
+//!   been read back, which rules out access logs.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -27,16 +29,17 @@ use crate::run::Run;
 use crate::run::evaluate::read_history;
 use crate::run::observers::data_location::planned_effects_on_data;
 
-/// The time between two looks at the nodes' processes.
+/// How often we inspect the nodes' processes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of written keys that are searched for.
+/// How many written keys we search for.
 const KEYS: usize = 4;
 
-/// The number of bytes that are searched at the start of each file. The keys are the first of the load.
+/// How many bytes we search in each file. We only need the beginning, since we look for the load's
+/// first keys.
 const SEARCHED_BYTES: u64 = 16 << 20;
 
-/// The most entries that are listed in one directory tree. A link may lead anywhere.
+/// The maximum number of entries to list in one directory tree, since a link may lead anywhere.
 const ENTRIES_MAX: usize = 50_000;
 
 /// Where the nodes may have written, besides their own directories.
@@ -47,7 +50,7 @@ pub(crate) struct Places {
     paths: BTreeSet<PathBuf>,
 }
 
-/// In a run with disk faults on this machine, keeps noting the files that the nodes use.
+/// Keeps track of the files that the nodes use, if the run has disk faults and is on this machine.
 pub(in crate::run) async fn watch_places(run: &Run<'_>, places: &mut Places) -> Infallible {
     let has_disk_fault = planned_effects_on_data(run.plan).any(OnData::is_in_data_directory);
     let placement = Placement::choose(run.target.description(), &run.plan.hosts);
@@ -81,8 +84,8 @@ pub(in crate::run) async fn locate_writes(run: &Run<'_>, places: Places) {
     }
 }
 
-/// Returns the files that a process has open for writing, and the new files and directories that its command
-/// line or its environment names.
+/// Returns the files that a process has open for writing, plus any new files and directories
+/// mentioned in its command line or environment.
 fn paths_in_use(pid: u32, run_began: SystemTime) -> Vec<PathBuf> {
     let Ok(process) = Process::new(pid as i32) else { return Vec::new() };
 
@@ -107,7 +110,7 @@ fn paths_in_use(pid: u32, run_began: SystemTime) -> Vec<PathBuf> {
     paths
 }
 
-/// Returns the path of an outside file with the load's writes, for display.
+/// Finds an outside file that holds the load's writes, and returns its path for display.
 fn find(directory: &RunDirectory, nodes: u16, places: Places) -> Option<String> {
     let since = places.load_began?;
     let run = directory.path().canonicalize().ok()?;
@@ -147,7 +150,8 @@ fn first_written_keys(history: &Path) -> Option<BTreeSet<String>> {
     None
 }
 
-/// Returns a file of `outside` that holds the keys, in its name or its contents. The load began at `since`.
+/// Returns a file from `outside` that has the keys in its name or contents. The load started at
+/// `since`.
 fn only_outside(
     keys: &BTreeSet<String>,
     inside: &BTreeSet<PathBuf>,
@@ -168,7 +172,7 @@ fn only_outside(
         return named_after(outside, keys.first()?);
     }
 
-    // The search itself changes the access times.
+    // Check the access times first, because searching the files changes them.
     let (read, unread): (Vec<_>, Vec<_>) =
         outside.iter().partition(|file| was_read_since(file, since));
     let has_keys = |file: &&PathBuf| count_keys(file, keys) == keys.len();
@@ -185,7 +189,7 @@ fn was_read_since(file: &Path, since: SystemTime) -> bool {
     times.is_ok_and(|(accessed, created)| accessed > created.max(since))
 }
 
-/// Returns the usual ways to store a key: as it is or escaped, and each in hexadecimal.
+/// Returns the usual ways to store a key: verbatim or escaped, and each of those in hexadecimal.
 fn spellings(key: &str) -> Vec<String> {
     let escaped = ["/", "%2F", "_"].map(|slash| key.replace('/', slash));
     escaped.into_iter().flat_map(|text| [hexadecimal(text.as_bytes()), text]).collect()
@@ -212,7 +216,8 @@ struct Tree {
 }
 
 impl Tree {
-    /// Follows links only in the `roots`, which may be files too.
+    /// Lists the trees under `roots`, which may also be plain files. We only follow links in the
+    /// roots themselves.
     fn list(roots: impl IntoIterator<Item = PathBuf>) -> Tree {
         let mut tree = Tree::default();
         for root in roots {

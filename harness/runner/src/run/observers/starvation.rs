@@ -1,4 +1,4 @@
-//! Detects that the harness gets no CPU, by measuring how late a timer fires.
+//! Detects when the harness is starved of CPU, by measuring how late a timer fires.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use splitbrain_testbed::events::EventLog;
 
 const TICK: Duration = Duration::from_millis(20);
 
-/// A shorter delay is normal scheduling on a busy machine.
+/// Delays shorter than this are just normal scheduling on a busy machine.
 const LATE: Duration = Duration::from_millis(50);
 
 /// Emits an [`Event::Starved`] whenever the timer is late.

@@ -18,7 +18,7 @@ use crate::run::{RunContext, execute, setup};
 use crate::suite;
 use crate::suite::plan::PlannedRun;
 
-/// A run that is ready for a worker of the pool.
+/// A run that's ready for a pool worker.
 pub struct Job {
     /// What to run.
     pub plan: PlannedRun,
@@ -27,7 +27,7 @@ pub struct Job {
     pub(crate) target_record: TargetRecord,
     /// Where the run's files go.
     pub directory: RunDirectory,
-    /// The comment lines at the top of `plan.yaml`.
+    /// The header comment lines for `plan.yaml`.
     pub header: Vec<String>,
     pub(crate) listener: Listener,
     /// Whether to keep the nodes' data even if the run passes.
@@ -37,8 +37,8 @@ pub struct Job {
 }
 
 impl Job {
-    /// Executes and judges the run. Trouble with the cluster goes into the record; an error means
-    /// that the directory could not be written.
+    /// Executes and judges the run. Cluster problems go into the record, so an error means that we
+    /// couldn't write to the directory.
     pub async fn execute(
         self,
         processes: Arc<Processes>,
@@ -48,7 +48,8 @@ impl Job {
             self;
 
         let path = directory.path().display();
-        // A repetition replaces the earlier run, and a killed campaign leaves the runs that it had not logged.
+        // The directory may exist if we're repeating a run, or if a killed campaign left behind a
+        // run that it hadn't logged.
         if directory.path().exists() {
             directory.remove()?;
         }
@@ -82,7 +83,7 @@ impl Job {
                     .unwrap_or_else(|error| tracing::error!("{error:#}"));
             }
 
-            // Images need the files beside the data of a life, and read its history many times.
+            // Crash images need the files next to a life's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data)?;
             if !keep_data {
@@ -108,7 +109,8 @@ async fn execute_in_sandbox(
     images::sandbox::execute(imaging, setup, &context.directory, context.interrupt).await
 }
 
-/// Removes the nodes' data of a run that passed, unless it is to be kept. Data that stays is shrunk.
+/// Removes the nodes' data if the run passed, unless `keep_data` is set. Otherwise, shrinks the
+/// data.
 fn clean_up_data(
     directory: &RunDirectory,
     record: &mut RunRecord,
@@ -129,7 +131,7 @@ fn clean_up_data(
     Ok(())
 }
 
-/// Compresses the history of each workload.
+/// Compresses each workload's history.
 fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::Result<()> {
     for workload in record.workloads() {
         let history = directory.for_workload(workload).history();
@@ -139,7 +141,7 @@ fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::R
         }
 
         let compressed = compressed::compress(&history);
-        // A full disk must not turn a proven violation into an error of the environment.
+        // A full disk must not turn a proven violation into an environment error.
         if record.result != RunResult::Fail {
             compressed.context("cannot compress the history")?;
         }

@@ -1,11 +1,12 @@
-//! The worker pool, through which every command executes its runs.
+//! The worker pool, which every command uses to execute its runs.
 //!
-//! A [`job`] is one run, from its directory to its judgement. The pool also has what concerns all runs of
-//! the process: the [`signals`] that end them early, and the [`panics`] that keep them from passing.
+//! A [`job`] covers one run, from creating its directory to judging it. The pool also handles
+//! process-wide concerns: the [`signals`] that end runs early, and the [`panics`] that keep them
+//! from passing.
 //!
-//! A worker executes one [`Job`] at a time. Each has its own reaper, because a reaper reports exits
-//! by node id and all clusters use the same ids. The pool owns the async runtime, so its callers
-//! are ordinary loops:
+//! A worker executes one [`Job`] at a time. Each worker has its own reaper, because a reaper
+//! reports exits by node ID, and all clusters use the same IDs. The pool owns the async runtime, so
+//! callers can use ordinary loops:
 //!
 //! ```text
 //! let mut queue = pool.queue();
@@ -38,7 +39,7 @@ use crate::suite::plan::PlannedRun;
 /// How often a waiting queue checks whether the machine has room for another job.
 pub const TICK: Duration = Duration::from_millis(250);
 
-/// The error with which work ends after a second signal.
+/// The error returned when a second signal aborts the work.
 #[derive(Debug, thiserror::Error)]
 #[error("aborted by a second signal")]
 pub struct Aborted;
@@ -47,15 +48,15 @@ pub struct Aborted;
 pub struct Pool {
     runtime: Runtime,
     workers: Vec<Arc<Processes>>,
-    /// The requests of the user to end early.
+    /// The user's requests to stop early.
     pub signals: Signals,
 }
 
 impl Pool {
-    /// Starts a pool. Must be called before any thread exists. `notify` shows a line to the user
-    /// when a signal arrives.
+    /// Starts a pool. Must be called before any threads are spawned. `notify` shows the user a
+    /// message when a signal arrives.
     pub fn start(workers: u32, notify: fn(&str)) -> anyhow::Result<Pool> {
-        // However this process ends, the reapers outlive it until they have killed all nodes.
+        // No matter how this process ends, the reapers stay alive until they've killed all nodes.
         let reapers = (0..workers)
             .map(|_| Reaper::start())
             .collect::<Result<Vec<Reaper>, _>>()
@@ -92,12 +93,12 @@ impl Pool {
         self.workers.len() as u32
     }
 
-    /// Returns a worker for a command that starts its processes itself and uses no [`Queue`].
+    /// Returns a worker, for commands that start their own processes without a [`Queue`].
     pub fn worker(&self) -> &Arc<Processes> {
         &self.workers[0]
     }
 
-    /// Runs a future to its end, or drops it at the second signal.
+    /// Runs a future to completion, or drops it on the second signal.
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
         self.signals.make_graceful();
         let mut abort = self.signals.abort.subscribe();
@@ -137,19 +138,19 @@ pub struct FinishedJob {
     pub index: usize,
     /// The plan that was executed.
     pub plan: PlannedRun,
-    /// The directory with the files of the run.
+    /// The directory with the run's files.
     pub directory: RunDirectory,
     /// The judged run, or the error that prevented writing its directory.
     pub record: anyhow::Result<RunRecord>,
-    /// The time from the start of the job to the end of judging.
+    /// How long the job took, including judging.
     pub took: Micros,
 }
 
 impl Queue<'_> {
-    /// Starts as many jobs from `source` as `parallelism` allows, until one job ends.
+    /// Starts as many jobs from `source` as `parallelism` allows, and returns when one finishes.
     ///
-    /// Returns `None` when no job is left. After a signal no job is started, and the running ones
-    /// end early; they are still judged and returned.
+    /// Returns `None` when there are no jobs left. After a signal, we start no new jobs. The
+    /// running jobs end early, but are still judged and returned.
     pub fn next(
         &mut self,
         parallelism: &mut Parallelism,
@@ -177,7 +178,7 @@ impl Queue<'_> {
     pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
         let mut interrupt = self.pool.signals.interrupt.subscribe();
         let join = async {
-            // A signal is passed on to the jobs, and the wait goes on.
+            // On a signal, tell the jobs to stop, and keep waiting.
             tokio::select! {
                 joined = self.running.join_next() => return joined,
                 _ = interrupt.wait_for(|interrupt| *interrupt) => self.stop.send_replace(true),
@@ -213,7 +214,7 @@ impl Queue<'_> {
         Ok(())
     }
 
-    /// Starts a job. Panics unless a worker is idle.
+    /// Starts a job. Panics if no worker is idle.
     pub fn start(&mut self, job: Job) {
         let worker = self.idle.pop().expect("a worker is idle");
         let stop = self.stop.subscribe();

@@ -1,5 +1,5 @@
-//! Remembers the panics of all threads. A run can survive one, because tasks are joined and checkers are
-//! guarded, but it must not pass.
+//! Records panics from all threads. A run can survive a panic, because we join tasks and guard
+//! checkers, but it must not pass.
 
 use parking_lot::Mutex;
 
@@ -15,7 +15,7 @@ pub fn count() -> usize {
     MESSAGES.lock().len()
 }
 
-/// Returns the first panic since [`count`] returned `earlier`. It may stem from a parallel run.
+/// Returns the first panic since [`count`] returned `earlier`. It may come from a parallel run.
 pub(crate) fn first_after(earlier: usize) -> Option<String> {
     MESSAGES.lock().get(earlier).cloned()
 }

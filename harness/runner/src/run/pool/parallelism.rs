@@ -1,8 +1,9 @@
 //! Decides how many clusters run at a time.
 //!
-//! A cluster mostly waits for its timers, so several fit on one processor. How many is measured, as TCP
-//! does with its window: the limit grows by one while processors and memory are free, and falls when they
-//! are not, or when nodes have waited for a processor.
+//! A cluster mostly waits for timers, so several fit on one CPU. We find the right number the way
+//! TCP finds its window size. For example, with four clusters running and the CPUs 50 % busy, we
+//! raise the limit to five. We lower it when CPU or memory runs short, or when nodes had to wait
+//! for a CPU.
 
 use std::time::{Duration, Instant};
 
@@ -10,24 +11,24 @@ use procfs::{Current as _, Meminfo};
 use splitbrain_record::RunRecord;
 use splitbrain_testbed::linux::{CpuTime, limits};
 
-/// The most clusters for each processor, and in all.
+/// The maximum number of clusters per CPU, and in total.
 const PER_PROCESSOR: u32 = 8;
 const CLUSTERS_MAX: u32 = 64;
 
-/// More open files than any plan of a search needs.
+/// An upper bound on the open files that any search plan needs.
 const FILES_PER_CLUSTER: u64 = 2_048;
 
 /// The time between two measurements.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The shares of processor time below which the limit grows, and above which it falls.
+/// The limit grows below the low CPU utilization, and shrinks above the high one.
 const BUSY_LOW: f64 = 0.8;
 const BUSY_HIGH: f64 = 0.95;
 
-/// The limit also falls if a run was starved for more than this share of its load.
+/// The limit also shrinks if a run was starved for more than this fraction of its load phase.
 const STARVED_MAX: f64 = 0.25;
 
-/// The number of clusters at a time.
+/// Limits how many clusters run at a time.
 pub struct Parallelism {
     limit: usize,
     /// `None` if the limit is fixed.
@@ -35,21 +36,22 @@ pub struct Parallelism {
 }
 
 struct Meter {
-    /// The number of workers of the pool.
+    /// The number of pool workers.
     limit_max: usize,
     measured: Instant,
     cpu: CpuTime,
-    /// The limit that holds even on a busy machine, so that other programs do not take all of our share. It is
-    /// 1 until a run has shown that the nodes do not starve, because one cluster may need all processors.
+    /// High CPU usage never pushes the limit below this, so that other programs on a busy machine
+    /// can't crowd us out. It stays at 1 until a run shows that the nodes aren't starved, because a
+    /// single cluster may need every CPU.
     limit_min: usize,
-    /// The moving average of the busy share of the processors; `None` before the first measurement.
+    /// A moving average of CPU utilization, or `None` before the first measurement.
     busy: Option<f64>,
-    /// The bytes that were available before the first cluster.
+    /// The available memory in bytes before the first cluster started.
     memory: u64,
 }
 
 impl Parallelism {
-    /// Returns the number of workers with which this machine is certainly busy.
+    /// Returns a worker count that's certainly enough to keep this machine busy.
     pub fn workers_max() -> u32 {
         let files = limits::raise_open_files().ok().flatten().unwrap_or(u64::MAX);
         let by_files = u32::try_from(files / FILES_PER_CLUSTER).unwrap_or(u32::MAX);
@@ -74,7 +76,7 @@ impl Parallelism {
         Parallelism { limit: 1, meter }
     }
 
-    /// Returns whether a cluster may start beside those that are running.
+    /// Returns whether another cluster may start, given how many are running.
     pub fn allows_another(&mut self, running: usize) -> bool {
         if let Some(meter) = &mut self.meter
             && meter.measured.elapsed() >= INTERVAL
@@ -87,7 +89,7 @@ impl Parallelism {
         running < self.limit
     }
 
-    /// Backs off if the nodes of a finished run were starved.
+    /// Backs off if a finished run's nodes were starved.
     pub fn learn(&mut self, run: &RunRecord) {
         self.adapt(run.starved.as_secs_f64() > STARVED_MAX * run.load.as_secs_f64());
     }
@@ -125,7 +127,8 @@ impl Meter {
         self.busy.unwrap_or(1.0)
     }
 
-    /// Returns how many clusters fit into half of the memory. They grow while they run.
+    /// Returns how many clusters fit in half the memory. We leave headroom because they grow as
+    /// they run.
     fn clusters_in_memory(&self, running: usize) -> usize {
         let used = self.memory.saturating_sub(available_memory().unwrap_or(0));
         let per_cluster = used / running.max(1) as u64;
@@ -142,7 +145,8 @@ fn available_memory() -> Option<u64> {
     Meminfo::current().ok()?.mem_available
 }
 
-/// Returns the limit of a container, whose `/proc/meminfo` describes the whole machine.
+/// Returns the container's memory limit. In a container, `/proc/meminfo` describes the whole
+/// machine.
 fn memory_limit() -> Option<u64> {
     std::fs::read_to_string("/sys/fs/cgroup/memory.max").ok()?.trim().parse().ok()
 }

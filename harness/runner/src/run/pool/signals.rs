@@ -1,8 +1,8 @@
-//! Handles SIGINT, SIGTERM and SIGHUP for a command that starts clusters.
+//! Handles SIGINT, SIGTERM and SIGHUP for commands that start clusters.
 //!
-//! While the command is still being prepared, a signal ends the process at once. Later the first
-//! signal *interrupts*: runs heal their faults and are judged, and a report is printed. The second
-//! one *aborts*: runs are dropped and their processes are killed.
+//! While the command is still preparing, a signal exits the process immediately. After that, the
+//! first Ctrl-C *interrupts*: runs heal their faults and are judged, and we print a report. A
+//! second Ctrl-C *aborts*: we drop the runs and kill their processes.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl Signals {
     fn handle(&self, code: ExitCode, notify: fn(&str)) {
         let mut state = self.state.lock();
         if !state.is_graceful {
-            // The only children so far are idle reapers and the version checks of targets.
+            // The only children so far are idle reapers and target version checks.
             for child in ProcessTable::read().children(std::process::id()) {
                 kill(Pid::from_raw(child.pid as i32), Signal::SIGKILL).ok();
             }
@@ -74,7 +74,7 @@ impl Signals {
         }
     }
 
-    /// Ends the preparation: from now on a signal no longer ends the process at once.
+    /// Marks preparation as finished, so that a signal no longer exits the process immediately.
     pub fn make_graceful(&self) {
         self.state.lock().is_graceful = true;
     }
@@ -84,7 +84,8 @@ impl Signals {
         *self.interrupt.borrow()
     }
 
-    /// Returns the exit code of the signal if one arrived, else `code`. A signal never masks a failure.
+    /// Returns the signal's exit code if one arrived, and `code` otherwise. A signal never masks a
+    /// failure.
     pub fn exit_code(&self, code: ExitCode) -> ExitCode {
         match self.state.lock().code {
             Some(of_signal) if code != ExitCode::Fail => of_signal,

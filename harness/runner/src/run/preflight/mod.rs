@@ -1,9 +1,10 @@
-//! The preflight, which checks before the load that the harness and the healthy cluster understand each
-//! other. It parses the status, runs the [trials](self::trials) of the workload's operations, and waits
-//! for the [replication] of their writes.
+//! The preflight checks that the harness and the healthy cluster understand each other, before the
+//! load starts. It parses the status, runs the [trials](self::trials) for the workload's
+//! operations, and waits for [replication] to copy their writes.
 //!
-//! A mistake in the description makes any store look broken. While all nodes are healthy, it can
-//! still be distinguished from a bug of the store.
+//! A mistake in the target makes any store look broken. For example, with a wrong JSON pointer for
+//! the value, every read would look like a lost write. By trying a write and a read while all nodes
+//! are healthy, we can report that as a target error rather than a store bug.
 
 pub(crate) mod replication;
 pub(crate) mod trials;
@@ -26,25 +27,26 @@ use crate::run::preflight::replication::await_replication;
 use crate::run::{Run, Workload};
 use crate::suite::plan::PlannedRun;
 
-/// The time between two looks at the health of the driver.
+/// How often we check the driver's health.
 const DRIVER_POLL: Duration = Duration::from_millis(100);
 
-/// Checks that the description fits the healthy cluster: reads the status, and tries every kind of
-/// operation of the run.
+/// Checks that the target matches the healthy cluster, by reading the status and trying every kind
+/// of operation that the run uses.
 ///
 /// # Errors
 ///
-/// If one of these never works. The message quotes the store's answer.
+/// If any of these never works. The message quotes the store's response.
 pub(super) async fn preflight(run: &Run<'_>) -> anyhow::Result<()> {
     let topology = run.cluster.topology();
     let limit = run.target.description().timeouts().settle;
-    // The start has not timed out, so there is a diagnosis only if the status cannot be read.
+    // Startup didn't time out, so we only get a diagnosis if the status is unreadable.
     let is_late = false;
     if let Some(diagnosis) = run.target.diagnose_status(&topology, is_late, limit).await {
         bail!(Diagnostic::new(diagnosis, "docs/reference/targets.md explains a target's keys"));
     }
 
-    // For an external cluster, the user's command `process` must find the process of each node.
+    // For an external cluster, the user's `process` command must be able to find each node's
+    // process.
     try_process_command(&run.target, &run.cluster).await?;
     for workload in run.workloads() {
         await_owners(workload.plan, &workload.target, &workload.cluster).await?;
@@ -63,27 +65,27 @@ pub(super) async fn preflight(run: &Run<'_>) -> anyhow::Result<()> {
     }
 }
 
-/// Checks before the load that the store answers the operations of this workload as expected. Each
-/// trial is a short script of probes: operations with their expected answers. Fails if a trial never
-/// succeeds.
+/// Checks that the store responds to this workload's operations as expected. Each trial is a short
+/// script of probes, which are operations with expected responses. Fails if a trial never succeeds.
 async fn try_operations(workload: &Workload<'_>) -> anyhow::Result<()> {
     let target = &workload.target;
     let replicas = data_nodes(&workload.target);
     let reads_locally = target.reads_locally() && !replicas.is_empty();
     let mut usage = Usage::for_workload(&workload.plan.workload, workload.plan.seed, reads_locally);
-    // A description is either shipped with the harness, or the user's own.
+    // A target either ships with the harness, or is the user's own.
     usage.is_shipped = workload.plan.target.own.is_none();
 
     let connect = |node| workload.clients.direct(node);
-    // Each attempt at a trial has its own keys, named after its number. The loop below uses number 0.
+    // Each trial attempt has its own keys, named after the attempt number. The loop below uses
+    // number 0.
     let first_attempt = 1;
     let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, first_attempt);
 
     for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
         let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
 
-        // If the store ignores keys, as with a single counter, the workload would later see the writes
-        // of the trial. Then only its reads are sent.
+        // If the store ignores keys, for example because it has a single counter, the workload
+        // would later see the trial's writes. In that case, we only send the trial's reads.
         let result = if would_be_visible(&workload.target, &probes) {
             runner.send_all(reads_of(probes), trial_limit(workload.plan, &workload.target)).await
         } else {
@@ -94,7 +96,7 @@ async fn try_operations(workload: &Workload<'_>) -> anyhow::Result<()> {
 
     *workload.scratch_write.lock() = runner.first_write;
 
-    // With a description of the user's own, also check that the writes reach a second node.
+    // For the user's own target, also check that the writes reach a second node.
     if !usage.is_shipped {
         await_replication(workload, &runner.local_reads).await;
     }
@@ -106,17 +108,18 @@ pub(super) fn data_nodes(target: &Target) -> Vec<NodeId> {
     NodeId::first(target.nodes()).filter(|node| target.holds_data(*node)).collect()
 }
 
-/// Returns the time for all attempts at one trial.
+/// Returns the total time allowed for all attempts at one trial.
 fn trial_limit(plan: &PlannedRun, target: &Target) -> Duration {
     let settle = target.description().timeouts().settle;
     let is_weak = plan.consistency.is_some_and(|level| !level.is_strongest());
 
-    // The waits for visibility double, so one of them gets at least a third of the time.
+    // The visibility wait doubles on each attempt, so one attempt gets at least a third of this
+    // time.
     if is_weak { 3 * settle } else { settle }
 }
 
-/// Returns whether the workload would see the updates of a trial, because the store has only
-/// one set, counter, lock or log. Registers always need a key, which their trial verifies.
+/// Returns whether the workload would see a trial's updates, because the store only has one set,
+/// counter, lock or log. Registers always need a key, which their trial verifies.
 fn would_be_visible(target: &Target, probes: &[Probe]) -> bool {
     let description = target.description();
     probes.iter().any(|(op, _)| !is_of_register(op) && omissions::ignores_key(description, op))
@@ -157,7 +160,8 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
         return Diagnostic::new(message, help);
     }
 
-    // The attempts share the time, and each has its own write, so no write gets all of it.
+    // The attempts share the time limit and each makes its own write, so no single write gets the
+    // full time.
     let advice =
         "if writes take long to become visible, set `timeouts.settle` to three times that delay";
     Diagnostic::new(message, format!("{help}; {advice}"))
@@ -174,8 +178,8 @@ async fn driver_fault(cluster: &Cluster) -> String {
     }
 }
 
-/// Requires that the command `process` finds the nodes, which all serve now. During a fault, a
-/// failure of this command only means that a node is down.
+/// Checks that the `process` command finds every node, since they're all up now. Later, during a
+/// fault, we take a failure to mean that the node is down.
 async fn try_process_command(target: &Target, cluster: &Cluster) -> anyhow::Result<()> {
     let Some(line) = &target.description().external.process else { return Ok(()) };
     for node in target.client_nodes() {
@@ -197,7 +201,8 @@ fn is_of_register(op: &Op) -> bool {
     matches!(op, Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. })
 }
 
-/// Returns the reads of a trial whose updates are left out. Their object may not exist yet.
+/// Returns just a trial's reads. We accept any valid response, since without the updates the object
+/// may not exist yet.
 fn reads_of(probes: Vec<Probe>) -> Vec<Probe> {
     probes.into_iter().filter(|(op, _)| op.is_read()).map(|(op, _)| (op, Expect::Valid)).collect()
 }

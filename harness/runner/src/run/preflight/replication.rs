@@ -19,11 +19,11 @@ use crate::run::preflight::data_nodes;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time after which a wait for the followers gets its first extra write.
+/// How long we wait for the followers before sending the first extra write.
 const FIRST_NUDGE: Duration = Duration::from_millis(750);
 
-/// Records a finding if the nodes talk, but the writes of the preflight stay on one of them for the whole
-/// `timeouts.settle`. `local_reads` have shown these writes.
+/// Records a finding if the nodes talk to each other, but the preflight's writes stay on one node
+/// for all of `timeouts.settle`. `local_reads` are the reads that returned those writes.
 pub(super) async fn await_replication(workload: &Workload<'_>, local_reads: &[(NodeId, Op)]) {
     // A shard may have a single replica.
     if data_nodes(&workload.target).len() < 2 || workload.target.description().is_sharded() {
@@ -61,7 +61,7 @@ pub(in crate::run) fn nodes_talk(target: &Target, cluster: &Cluster) -> bool {
     links.filter_map(|link| cluster.links().traffic(link)).any(|traffic| traffic.passed > 0)
 }
 
-/// Sends each read to the node that has shown the write, and to the other replicas.
+/// Sends each read to the node that returned the write earlier, and to the other replicas.
 async fn read_copies(
     target: &Target,
     clients: &ClientPool,
@@ -79,8 +79,8 @@ async fn read_copies(
     copies
 }
 
-/// Awaits `wait`, and repeats a write of the preflight if that takes long. Some followers learn of a
-/// commit only from the next entry, so they never catch up in an idle cluster.
+/// Awaits `wait`, repeating a preflight write if it takes a while. Some followers only learn about
+/// a commit from the next entry, so they never catch up in an idle cluster.
 pub(in crate::run) async fn while_nudging<T>(
     workload: &Workload<'_>,
     wait: impl Future<Output = T>,
@@ -93,7 +93,8 @@ pub(in crate::run) async fn while_nudging<T>(
     };
 
     let nudge = async {
-        // The pauses grow, because other stores report a lag until they have been idle for a while.
+        // The pauses keep growing, because other stores report lag until they've been idle for a
+        // while.
         let mut pause = FIRST_NUDGE;
         loop {
             sleep(pause).await;
@@ -117,7 +118,7 @@ async fn write_anywhere(target: &Target, cluster: &Cluster, clients: &ClientPool
     }
 }
 
-/// The responses of all replicas to one local read.
+/// Every replica's response to one local read.
 struct Copies {
     held: Outcome,
     others: Vec<Outcome>,

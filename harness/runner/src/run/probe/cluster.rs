@@ -1,4 +1,5 @@
-//! Starts a cluster in a temporary directory for a short look at it, as `init` and `install` do.
+//! Starts a cluster in a temporary directory, so that `init` and `install` can take a quick look at
+//! it.
 
 use std::sync::Arc;
 
@@ -13,11 +14,11 @@ use crate::run::by_hand::interactive::{Endpoint, serve};
 use crate::run::pool::Pool;
 use crate::suite::plan::PlannedRun;
 
-/// Starts the cluster of `plan`, calls `inspect` once it is ready, and stops it.
+/// Starts `plan`'s cluster, calls `inspect` once it's ready, and then stops it.
 ///
 /// # Errors
 ///
-/// If the cluster does not become ready, a signal arrives before that, or `inspect` fails.
+/// If the cluster doesn't become ready, a signal arrives first, or `inspect` fails.
 pub fn with_running<T>(
     pool: &Pool,
     plan: &PlannedRun,
@@ -38,8 +39,8 @@ pub fn with_running<T>(
         prompt: None,
     };
 
-    // The two futures run side by side. `cluster` sends its endpoints when it is ready, and serves until
-    // `inspection` stops it, which that does even after an error.
+    // The two futures run concurrently. `cluster` sends its endpoints when it's ready, and keeps
+    // serving until `inspection` stops it. `inspection` always does so, even after an error.
     let (ready, endpoints) = oneshot::channel();
     let cluster = serve(plan, context, Box::new(|nodes| drop(ready.send(nodes.to_vec()))));
     let mut signal = pool.signals.interrupt.subscribe();

@@ -1,4 +1,7 @@
-//! Checks that a driver follows the protocol, either alone or against a running node.
+//! Checks that a driver follows the protocol, either on its own or against a running node.
+//!
+//! For example, without a node, we point the driver at a closed port and send it 20 concurrent
+//! requests. It must respond to all of them, and none may succeed.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -16,26 +19,26 @@ use splitbrain_testbed::process::Commands;
 use crate::run::pool::Pool;
 use crate::run::preflight::trials::{Runner, TRIALS, Usage};
 
-/// The timeout of an operation. The first ones include the start of the driver.
+/// The operation timeout. For the first operations, this includes the driver's startup time.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of concurrent requests in the test without a node.
 const CONCURRENT: usize = 20;
 
-/// The number of reads whose latency is measured.
+/// How many reads we time to measure latency.
 const TIMED_READS: usize = 200;
 
-/// A violation of the driver protocol.
+/// A driver protocol violation.
 pub struct Defect {
-    /// A description of the violation.
+    /// What the driver did wrong.
     pub problem: String,
     /// The driver's stderr.
     pub log: String,
 }
 
-/// Checks the driver that `command` starts: has it send operations to `node`, or without one to a closed
-/// port. Returns the lines of the report, or the driver's [`Defect`]. The outer error means that the checks
-/// could not run.
+/// Checks the driver that `command` starts, by having it send operations to `node`, or to a closed
+/// port if there's no node. Returns the report lines, or the driver's [`Defect`]. The outer error
+/// means that the checks couldn't run.
 pub fn probe(
     pool: &Pool,
     command: &[String],
@@ -67,8 +70,9 @@ pub fn probe(
     })?
 }
 
-/// Has a driver write a key and read it back, at one node after the other, until that works or `limit` has
-/// passed. The inner error describes the last attempt; the outer one means that the driver could not be tried.
+/// Has a driver write a key and read it back, trying each node in turn until it works or `limit`
+/// passes. The inner error describes the last attempt. The outer error means that we couldn't try
+/// the driver at all.
 pub(super) async fn write_and_read(
     pool: &Pool,
     command: &[String],
@@ -162,7 +166,7 @@ async fn without_node(driver: &Driver) -> Result<Vec<String>, String> {
     ])
 }
 
-/// Sends a read or a write, depending on `number`. The driver must answer with a valid error.
+/// Sends a read or a write, depending on `number`. The driver must respond with a valid error.
 async fn call_closed_port(
     driver: &Driver,
     closed: SocketAddr,
@@ -180,17 +184,18 @@ async fn call_closed_port(
     }
 }
 
-/// Checks a driver against a running `node` with every trial of the preflight, a short script of operations
-/// with known answers, and measures the latency. Returns the lines of the report, or the driver's defect.
+/// Runs every preflight trial through the driver against a running `node`, and measures the
+/// latency. A trial is a short script of operations with known responses. Returns the report lines,
+/// or the driver's defect.
 ///
-/// A wrong answer is always a defect. An error is a defect only if no trial passes, because a driver need
-/// not support every operation.
+/// A wrong response is always a defect. An error is only a defect if no trial passes, because a
+/// driver doesn't have to support every operation.
 async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>, String> {
     let usage = Usage::unknown();
     let connect = |_| driver.client(node, TIMEOUT);
     let nodes = vec![NodeId(1)];
-    // Keys are named after the number of the attempt. The node may still have the keys of an earlier test,
-    // so each process uses its own range of numbers.
+    // Keys are named after the attempt number. The node may still have keys from an earlier test,
+    // so each process uses its own number range.
     let first_attempt = std::process::id() * TRIALS.len() as u32;
     let mut runner = Runner::new(&connect, nodes.clone(), nodes, &usage, first_attempt);
 
@@ -214,7 +219,7 @@ async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>
     Ok([passed, unsupported, vec![latency]].concat())
 }
 
-/// Returns the median time of a read.
+/// Returns the median read latency.
 async fn read_latency(driver: &Driver, node: SocketAddr) -> Duration {
     let mut latencies = Vec::new();
     for _ in 0..TIMED_READS {

@@ -1,5 +1,8 @@
-//! Completes the description of a store for `splitbrain init`: starts the store once, writes
-//! and reads a value, and searches the responses for the fields that the harness needs.
+//! Fills in a target description for `splitbrain init`. We start the store once, write and read a
+//! value, and search the responses for the fields that the harness needs.
+//!
+//! For example, if we write 774411 and the read returns `{"node": {"value": 774411}}`, the value's
+//! pointer is `/node/value`.
 
 use std::time::{Duration, Instant};
 
@@ -19,16 +22,16 @@ use crate::run::pool::Pool;
 use crate::suite;
 use crate::suite::plan::{self, PlannedRun};
 
-/// The value to write. It is unlikely to occur in a response for another reason.
+/// The value to write. It's unlikely to appear in a response by coincidence.
 const MARKER: i64 = 774_411;
 
-/// The timeout of a request.
+/// The request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time that the nodes get to elect a leader and accept writes.
+/// How long the nodes get to elect a leader and accept writes.
 const READY_WITHIN: Duration = Duration::from_secs(15);
 
-/// Each status key of a description, with substrings of the names that stores use for that field.
+/// Each status key in a target, with substrings that stores commonly use in that field's name.
 const STATUS_FIELDS: [(&str, &[&str]); 5] = [
     ("leader", &["leader", "primary"]),
     ("role", &["role", "state"]),
@@ -37,27 +40,27 @@ const STATUS_FIELDS: [(&str, &[&str]); 5] = [
     ("committed", &["commit"]),
 ];
 
-/// Each key of the description that was searched for, with its JSON pointer if it was found.
+/// Each target key that we searched for, with its JSON pointer if we found one.
 pub type Pointers = Vec<(&'static str, Option<String>)>;
 
-/// What a probe has found out.
+/// What a probe found out.
 #[derive(Default)]
 pub struct Findings {
-    /// The fields of HTTP responses that were searched for.
+    /// The HTTP response fields that we searched for.
     pub pointers: Pointers,
     /// Why the target's driver could not write and read a key; `None` if it could, or if there is no driver.
     pub driver_error: Option<String>,
 }
 
-/// Completes the description `target` for `splitbrain init`. Starts the store, finds out where its
-/// responses have the value that was read and the fields of the status, and adds these JSON pointers to
-/// `target`. If the target has a driver, tries that instead of HTTP reads.
+/// Fills in the `target` description for `splitbrain init`. Starts the store, locates the read
+/// value and the status fields in its responses, and adds those JSON pointers to `target`. If the
+/// target has a driver, we try that instead of HTTP reads.
 pub fn probe(pool: &Pool, target: &mut Json) -> anyhow::Result<Findings> {
     let plan = plan_without_faults(target)?;
     cluster::with_running(pool, &plan, async |_, nodes| inspect(pool, target, nodes).await)
 }
 
-/// Returns the first run of the [`first_suite`] for `target`.
+/// Returns the first run in `target`'s [`first_suite`], without its faults.
 fn plan_without_faults(target: &Json) -> anyhow::Result<PlannedRun> {
     let kinds = splitbrain_targets::kinds()?;
     let suite = suite::parse("suite.yaml", &first_suite(target), &kinds)?;
@@ -65,7 +68,7 @@ fn plan_without_faults(target: &Json) -> anyhow::Result<PlannedRun> {
     Ok(PlannedRun { faults: Vec::new(), ..plan })
 }
 
-/// Searches the responses of the running `nodes` for pointers, and adds them to `target`.
+/// Searches the running `nodes`' responses for pointers, and adds them to `target`.
 async fn inspect(pool: &Pool, target: &mut Json, nodes: &[Endpoint]) -> anyhow::Result<Findings> {
     let mut findings = Findings::default();
     if target.get("like").is_some() {
@@ -93,7 +96,7 @@ async fn inspect(pool: &Pool, target: &mut Json, nodes: &[Endpoint]) -> anyhow::
     Ok(findings)
 }
 
-/// Finds out where a read has its value, and how it says that a key is absent.
+/// Finds out where a read response holds its value, and how it indicates a missing key.
 async fn inspect_reads(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -115,8 +118,9 @@ async fn inspect_reads(
     Ok(pointers)
 }
 
-/// Writes the [`MARKER`] and reads it back, and repeats that while the store gets ready. Returns the JSON
-/// pointer to the marker in the response to the read; the empty pointer if the marker is the whole body.
+/// Writes the [`MARKER`] and reads it back, retrying while the store gets ready. Returns the JSON
+/// pointer to the marker in the read response, or the empty pointer if the marker is the whole
+/// body.
 async fn find_value_pointer(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -146,10 +150,11 @@ async fn find_value_pointer(
     }
 }
 
-/// Guesses from their names where the status of `node` has the [`STATUS_FIELDS`], such as the leader and
-/// the epoch. Adds the JSON pointers that it finds to the description `target`, and returns them.
+/// Guesses where `node`'s status holds the [`STATUS_FIELDS`], such as the leader and the epoch,
+/// based on the field names. Adds the JSON pointers that we find to `target`, and returns them.
 ///
-/// If there are several `nodes` and all claim to lead, `target` gets `leaders: many` and no pointers.
+/// If there are several `nodes` and they all claim to lead, `target` gets `leaders: many` and no
+/// pointers.
 async fn inspect_status(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -182,8 +187,8 @@ async fn inspect_status(
     Ok(fields)
 }
 
-/// Returns whether the field `leader` or `role` in the status of a node has its own name, or the role
-/// of a leader.
+/// Returns whether a node's status says that it's the leader, either by naming itself in `leader`
+/// or through its `role`.
 fn claims_to_lead(node: &Endpoint, status: &Response, fields: &Pointers) -> bool {
     fields
         .iter()
@@ -193,8 +198,8 @@ fn claims_to_lead(node: &Endpoint, status: &Response, fields: &Pointers) -> bool
         .any(|text| text == node.name || role::parse(&text, &[]) == Role::Leader)
 }
 
-/// Sends a request of the description to a node. `{key}` becomes `key`, and any other placeholder the
-/// [`MARKER`].
+/// Sends one of the target's requests to a node. We replace `{key}` with `key`, and any other
+/// placeholder with the [`MARKER`].
 async fn call(
     client: &reqwest::Client,
     node: &Endpoint,
@@ -211,8 +216,8 @@ async fn call(
     response.map_err(|outcome| anyhow::anyhow!("{} got no response: {outcome:?}", node.name))
 }
 
-/// Returns the JSON pointer of the first entry whose key and value match. Direct children win over
-/// nested ones.
+/// Returns the JSON pointer to the first entry whose key and value match. Direct children take
+/// precedence over nested entries.
 fn find(json: &Json, matches: &dyn Fn(&str, &Json) -> bool) -> Option<String> {
     let children: Vec<(String, &Json)> = match json {
         Json::Object(map) => map.iter().map(|(key, value)| (key.clone(), value)).collect(),
@@ -231,10 +236,11 @@ fn pointer_to(key: &str) -> String {
     format!("/{}", key.replace('~', "~0").replace('/', "~1"))
 }
 
-/// Returns a suite for `target` with a run without faults, one with kills and two with a partition.
-/// The runs use no compare-and-set, because `splitbrain init` asks only how to read and write a key.
+/// Returns a starter suite for `target`, with one fault-free test, one kill test and two partition
+/// tests. They don't use compare-and-set, because `splitbrain init` only asks how to read and write
+/// a key.
 pub fn first_suite(target: &Json) -> String {
-    // A few random victims can all be followers, whose loss tests little.
+    // A few random victims might all be followers, and losing a follower doesn't test much.
     let has_leader = !target["leader"].is_null() && target["leaders"] != "many";
     let victim = if has_leader { "leader" } else { "random" };
     let partition = if target["nodes"] == 1 {

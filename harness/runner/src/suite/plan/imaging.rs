@@ -1,4 +1,4 @@
-//! The part that a run plays in testing crash images.
+//! A run's role in crash image testing.
 
 use std::path::PathBuf;
 
@@ -8,17 +8,18 @@ use splitbrain_record::CrashImage;
 /// Whether a run is the source of crash images, or starts from one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Imaging {
-    /// The run is a *life*: it records its file operations, and ends by listing the images that they offer.
+    /// The run is a *life*: it records its file operations, and finally lists the images that can
+    /// be cut from them.
     Record,
     /// The run starts from an image instead of an empty cluster, and has no load of its own.
     Recover(Box<CrashImage>, Source),
 }
 
-/// Where the data of an image comes from.
+/// Where an image's data comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Source {
-    /// It is cut from the life in this directory.
+    /// The data is cut from the life in this directory.
     Life(PathBuf),
-    /// An earlier run has kept it in this directory.
+    /// An earlier run saved the data in this directory.
     Saved(PathBuf),
 }

@@ -1,4 +1,7 @@
-//! Draws the faults of a mix from the seed, and keeps them out of its quiet windows.
+//! Draws a mix's faults from the seed, and keeps them out of its quiet windows.
+//!
+//! For example, with a 3 s quiet window every 10 s, a 2 s fault that's drawn for 9 s would run into
+//! the window at 10 s. We postpone it until that window ends at 13 s.
 
 use rand::RngExt;
 use splitbrain_config::units::Time;
@@ -9,9 +12,9 @@ use crate::suite::fault::FaultSpec;
 use crate::suite::limits;
 use crate::suite::mix::{Mix, Quiet, weight};
 
-/// Returns the faults of a mix in the order of their times. The pause before each is uniform
-/// between zero and twice the mean. The first fault that does not end before the tail of the run
-/// ends the mix.
+/// Returns a mix's faults in time order. The pause before each fault is uniformly distributed
+/// between zero and twice the mean. We stop at the first fault that wouldn't end before the run's
+/// tail.
 pub(super) fn draw(mix: &Mix, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let last = duration.minus(limits::TAIL);
     let mut faults = Vec::new();
@@ -51,13 +54,13 @@ fn weighted_choice<'m>(mix: &'m Mix, rng: &mut Stream) -> Option<&'m FaultSpec> 
     None
 }
 
-/// Returns the earliest start, from `from` on, at which a fault of length `span` overlaps no quiet
-/// window, and the time by which its heal must begin because of the next window.
+/// Returns the earliest time at or after `from` when a fault lasting `span` avoids all quiet
+/// windows. Also returns when its heal must start in order to finish before the next window.
 fn place(from: Time, span: Time, quiet: Option<Quiet>) -> (Time, Option<Time>) {
     let Some(Quiet { every, lasts }) = quiet else { return (from, None) };
     let begins = |number: u32| Time::from_millis(every.as_millis().saturating_mul(number));
 
-    // Wait for the end of the last window that has begun. There is no window 0 at the start of the load.
+    // If we're inside a window, wait for it to end. There's no window 0 at time zero.
     let number = from.as_millis() / every.as_millis().max(1);
     let ends = begins(number).plus(lasts);
     let at = if number > 0 && from < ends { ends } else { from };

@@ -1,10 +1,14 @@
-//! Plans the runs of a suite: fills in defaults and makes all random choices. Only roles such as
+//! Plans a suite's runs, filling in defaults and making all random choices. Only roles such as
 //! `leader`, and conditions, are resolved later, during the run.
 //!
-//! An ordinary run becomes one planned run. A canary becomes up to three: itself, its control (the
-//! same faults, seed and workload on the protected target), and a fault-free run, which canaries
-//! with the same target and workload share. [`PlannedRun::to_suite`] gives a suite that plans to
-//! the same run again.
+//! An ordinary test becomes one planned run, and a canary becomes up to three. For example, the
+//! canary `canary-stale` becomes:
+//!
+//! - `canary-stale` itself, which must fail;
+//! - `canary-stale-control`, with the same faults, seed and workload on the protected target;
+//! - `canary-stale-fault-free`, which is shared by canaries with the same target and workload.
+//!
+//! [`PlannedRun::to_suite`] returns a suite that plans to the same run again.
 
 mod imaging;
 mod mix;
@@ -48,66 +52,68 @@ pub use text::render;
 /// A run with all defaults filled in and all random choices made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedRun {
-    /// The name, unique among the planned runs of a suite. Also the name of the run directory.
+    /// The run's name, which is unique among a suite's planned runs. Also used as the run directory
+    /// name.
     pub name: String,
-    /// Whether it is a test, a canary, or a run that supports a canary.
+    /// Whether this is a test, a canary, or a run that supports a canary.
     pub purpose: Purpose,
-    /// The store under test, with every setting given.
+    /// The store under test, with every setting filled in.
     pub target: TargetSpec,
-    /// The operations of the clients.
+    /// The operations that the clients send.
     pub workload: WorkloadSpec,
-    /// The further workloads that run at the same time.
+    /// Additional workloads that run at the same time.
     pub alongside: Vec<WorkloadSpec>,
     /// The consistency level that the target guarantees; `None` is the strongest.
     pub consistency: Option<Level>,
     /// The simulated distances between nodes.
     pub regions: Option<Regions>,
-    /// The machines on which the nodes run; none for this one.
+    /// The machines to run the nodes on. Empty means this machine.
     pub hosts: Vec<HostName>,
     /// The number of clients.
     pub clients: u16,
-    /// The operations per second of all clients together.
+    /// The total operations per second, across all clients.
     pub rate: Rate,
-    /// The length of the load.
+    /// How long the load lasts.
     pub duration: Time,
-    /// The time after which a client gives up an operation.
+    /// How long a client waits before giving up on an operation.
     pub timeout: Time,
-    /// The seed of all randomness in the run. A control has that of its canary.
+    /// The seed for all randomness in the run. A control uses its canary's seed.
     pub seed: Seed,
-    /// The faults, numbered in the order of their earliest start.
+    /// The faults, numbered by earliest start time.
     pub faults: Vec<PlannedFault>,
-    /// Whether a fault waits until all earlier ones have begun or were skipped.
+    /// Whether each fault waits until all earlier faults have started or been skipped.
     pub in_order: bool,
     /// Whether one fault with a proven effect is enough.
     pub optional_faults: bool,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
-    /// The run's part in testing crash images, if it has one. No suite sets this.
+    /// The run's role in crash image testing, if any. Suites can't set this.
     pub imaging: Option<Imaging>,
-    /// Whether the functions that the nodes enter under load become events, after which the load ends. No suite
-    /// sets this.
+    /// Whether to record the functions that the nodes enter under load as events, and then end the
+    /// load. Suites can't set this.
     pub records_functions: bool,
-    /// The thresholds on measures.
+    /// The thresholds on measured values.
     pub gates: Gates,
     /// The user's checks.
     pub checks: Checks,
-    /// The longest time that a connected majority may leave writes unanswered.
+    /// The longest that a connected majority may take to respond to writes.
     pub liveness: Option<Time>,
-    /// The time of the backup, whose restored copy is compared with the history.
+    /// When to take a backup, whose restored copy is compared with the history.
     pub backup: Option<Time>,
     /// The situations that the faults must hit.
     pub require: Vec<Requirement>,
-    /// The assertions that must hold in some run of the suite. A saved plan leaves them out.
+    /// The assertions that must hold in at least one of the suite's runs. A saved plan leaves them
+    /// out.
     pub required_assertions: BTreeSet<String>,
     /// The condition that ends the run.
     pub stop: Stop,
-    /// The known bugs of the target.
+    /// The target's known bugs.
     pub known: Vec<KnownBug>,
     /// The expected verdict.
     pub expect: Expect,
-    /// The further symptoms that a canary may show.
+    /// Other symptoms that a canary is allowed to show.
     pub may_break: Vec<Symptom>,
-    /// The target of the control, if the run is a canary.
+    /// The control's target, if the run is a canary.
     pub control: Option<TargetSpec>,
 }
 
@@ -133,12 +139,13 @@ impl PlannedRun {
         if let Some(Imaging::Recover(image, _)) = &self.imaging { Some(image) } else { None }
     }
 
-    /// Returns whether a known bug has this symptom, whatever its other conditions are.
+    /// Returns whether any known bug has this symptom, ignoring the bug's other conditions.
     pub fn is_known(&self, symptom: &Symptom) -> bool {
         self.known.iter().any(|bug| bug.symptoms.contains(symptom))
     }
 
-    /// Describes the faults that the suite lists, such as `kill for 2s`, without what the seed has chosen.
+    /// Describes the faults that the suite lists, such as `kill for 2s`, leaving out anything
+    /// chosen by the seed.
     pub fn listed_faults(&self) -> Vec<String> {
         let describe = |planned: &PlannedFault| match &planned.end {
             End::After(time) => format!("{} for {time}", planned.fault.kind()),
@@ -150,7 +157,7 @@ impl PlannedRun {
         faults
     }
 
-    /// Returns the parts of the plan that the testbed needs.
+    /// Returns the plan details that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
         let tracer = self.records_functions.then_some(Instrument::Tracer);
         let recording = self.is_recorded().then_some(Instrument::Recording);
@@ -180,16 +187,16 @@ impl PlannedRun {
     }
 }
 
-/// The error that no run of a suite matches a pattern.
+/// The error when no test in a suite matches a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(transparent)]
 pub struct NoMatchingRun(Diagnostic);
 
-/// Plans the runs of a suite, in the order of execution. `only` is a glob pattern on their names. A
-/// selected *canary*, a run that is expected to fail, brings its supporting runs along: its control, which
-/// has safe settings, and if needed a run without faults.
+/// Plans a suite's runs, in execution order. `only` is a glob pattern on their names. Selecting a
+/// *canary* (a test that's expected to fail) also includes its supporting runs: its control, which
+/// has safe settings, and a fault-free run if needed.
 ///
-/// The suite must come from [`parse`](super::parse) with the same kinds of target.
+/// The suite must come from [`parse`](super::parse) with the same target kinds.
 pub fn expand(
     suite: &Suite,
     kinds: &KnownTargets,
@@ -204,13 +211,14 @@ pub fn expand(
         // Validation ensures that every run has a target.
         let Some(target) = run.target.as_ref().or(suite.target.as_ref()) else { continue };
         let main = plan(suite, run, target.with_defaults(kinds), kinds, seed);
-        // Canaries can share a run without faults, so this looks for one among those already planned.
+        // Canaries can share a fault-free run, so look for one that's already planned.
         let supporting = supporting_runs(&main, &mut planned);
         planned.push(main);
         planned.extend(supporting);
     }
 
-    // A run that is left out could be the one that reaches them.
+    // If we skip any tests, we can't require the assertions, since a skipped test might be what
+    // reaches them.
     if !suite.tests.iter().all(|run| pattern.matches(&run.name)) {
         planned.iter_mut().for_each(|run| run.required_assertions.clear());
     }
@@ -223,8 +231,9 @@ pub fn expand(
     Ok(planned)
 }
 
-/// Returns the control of a canary, and its fault-free run unless an `earlier` one serves it too. That one
-/// then records the name of the canary, for the judge. An ordinary run has neither.
+/// Returns a canary's control and fault-free run. If an `earlier` fault-free run can be shared, we
+/// add the canary's name to it for the judge, instead of returning a new one. Ordinary runs have no
+/// supporting runs.
 fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<PlannedRun> {
     let Some(protected) = &canary.control else { return Vec::new() };
     let control = plan_control(canary, protected);
@@ -253,7 +262,7 @@ fn supporting_runs(canary: &PlannedRun, earlier: &mut [PlannedRun]) -> Vec<Plann
     vec![control, fault_free]
 }
 
-/// Returns whether two runs test the same if their faults are left out.
+/// Returns whether two runs test the same thing, ignoring their faults.
 fn is_same_without_faults(run: &PlannedRun, other: &PlannedRun) -> bool {
     run.target == other.target
         && run.workload == other.workload
@@ -262,7 +271,7 @@ fn is_same_without_faults(run: &PlannedRun, other: &PlannedRun) -> bool {
         && run.regions == other.regions
 }
 
-/// Returns the same run as a canary on the `protected` target, where it must pass.
+/// Returns a canary's control: the same run on the `protected` target, where it must pass.
 fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
     PlannedRun {
         name: control_name(&canary.name),
@@ -281,7 +290,8 @@ fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
     }
 }
 
-/// A canary that fails without faults could fail its fault-free run too, and therefore has none.
+/// Returns whether a canary needs a fault-free run. If it can fail without faults, it could fail
+/// that run too, so it doesn't get one.
 fn needs_fault_free_run(canary: &PlannedRun) -> bool {
     match canary.expect {
         Expect::FailWithoutFaults(_) => false,
@@ -290,12 +300,12 @@ fn needs_fault_free_run(canary: &PlannedRun) -> bool {
     }
 }
 
-/// Returns the name of a canary's control.
+/// Returns the name for a canary's control.
 pub fn control_name(canary: &str) -> String {
     format!("{canary}-control")
 }
 
-/// Returns the name of a canary's fault-free run.
+/// Returns the name for a canary's fault-free run.
 pub fn fault_free_name(canary: &str) -> String {
     format!("{canary}-fault-free")
 }
@@ -318,7 +328,7 @@ fn no_match(suite: &Suite, pattern: &str) -> NoMatchingRun {
     NoMatchingRun(Diagnostic::new(message, help))
 }
 
-/// Plans one run on `target`. Unless the run has a seed, it derives one from `seed`.
+/// Plans one run on `target`. If the run has no seed of its own, we derive one from `seed`.
 fn plan(
     suite: &Suite,
     run: &Run,
@@ -367,7 +377,7 @@ fn plan(
     }
 }
 
-/// Returns the scheduled faults of a run and those of its mix, numbered in the order of their starts.
+/// Returns a run's scheduled and mix faults, numbered by start time.
 fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let mut faults = Vec::new();
     for FaultSpec { fault, schedule } in &run.faults {
@@ -379,7 +389,7 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
         faults.extend(mix::draw(mix, nodes, duration, rng));
     }
 
-    // The sort is stable, so faults with the same start keep the order of the suite.
+    // The sort is stable, so faults with the same start keep their order from the suite.
     faults.sort_by_key(|fault| fault.start.earliest());
     for (number, fault) in (1..).zip(&mut faults) {
         fault.id = FaultId(number);
@@ -387,7 +397,7 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
     faults
 }
 
-/// Returns the start of each fault that a schedule yields.
+/// Returns the start for each fault that a schedule produces.
 fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
     let first = schedule.at.unwrap_or(limits::LEAD_IN);
     let at_most = schedule.at_most.unwrap_or(duration);
@@ -427,7 +437,7 @@ pub(super) fn longest(schedule: &Schedule) -> Time {
     limit.unwrap_or(Time::ZERO)
 }
 
-/// Returns the latest start at which a repeated fault is still healed before the tail of the run.
+/// Returns the latest time that a repeated fault can start and still heal before the run's tail.
 fn latest_repetition(schedule: &Schedule, duration: Time) -> Time {
     duration.minus(limits::TAIL).minus(longest(schedule))
 }
@@ -444,11 +454,12 @@ pub(super) fn repetitions(schedule: &Schedule, duration: Time) -> usize {
 }
 
 impl PlannedRun {
-    /// Returns a suite that plans to this same run; it is the content of `plan.yaml`. A canary keeps its
-    /// control. A control or a fault-free run becomes an ordinary run.
+    /// Returns a suite that plans to this same run, for writing to `plan.yaml`. A canary keeps its
+    /// control. A control or fault-free run becomes an ordinary test.
     ///
-    /// The keys that are `None` lose nothing: the plan has merged the suite's defaults into the run,
-    /// `conflicts` into `consistency`, and the faults drawn from `mix` into `faults`.
+    /// We lose nothing by setting keys to `None`, since planning already merged the suite's
+    /// defaults into the run, `conflicts` into `consistency`, and the faults drawn from `mix` into
+    /// `faults`.
     pub fn to_suite(&self, suite: &str) -> Suite {
         Suite {
             version: FORMAT_VERSION,
@@ -493,7 +504,7 @@ impl PlannedRun {
         }
     }
 
-    /// Returns the part of the plan that the injector executes.
+    /// Returns the fault plan for the injector to execute.
     pub fn fault_plan(&self) -> FaultPlan {
         FaultPlan {
             faults: self.faults.clone(),
@@ -521,8 +532,8 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
     }
 }
 
-/// Converts the fault back to its form in a suite. A suite has one time limit, `at_most`, for the
-/// conditions of both start and end; if the plan has two, that of the end wins.
+/// Converts the fault back to its suite form. A suite has a single time limit, `at_most`, for both
+/// the start and end conditions. If the plan has two, we use the end's limit.
 fn fault_spec(planned: &PlannedFault) -> FaultSpec {
     let PlannedFault { before, keep, follow, otherwise, drawn, .. } = *planned;
     let mut schedule = Schedule {
@@ -539,7 +550,7 @@ fn fault_spec(planned: &PlannedFault) -> FaultSpec {
         Start::At(at) => schedule.at = Some(*at),
         Start::When { condition, from, at_most } => {
             schedule.at = Some(*from);
-            // The plan keeps a suite's `trigger` as a condition that has nothing else.
+            // The plan stores a suite's `trigger` as a condition with no other fields.
             match &condition.trigger {
                 Some(trigger) => schedule.trigger = Some(trigger.clone()),
                 None => schedule.when = Some(condition.clone()),

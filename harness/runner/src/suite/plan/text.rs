@@ -10,7 +10,7 @@ use crate::suite::checks::CheckSpec;
 use crate::suite::gates::format_rule;
 use crate::suite::stop::{Stop, StopTrigger};
 
-/// Describes the planned runs of a suite and their faults.
+/// Describes a suite's planned runs and their faults.
 pub fn render(suite: &str, runs: &[PlannedRun]) -> String {
     let load = runs.iter().fold(Time::ZERO, |sum, run| sum.plus(run.duration));
     let plural = if runs.len() == 1 { "" } else { "s" };
@@ -36,7 +36,7 @@ impl fmt::Display for PlannedRun {
 }
 
 impl PlannedRun {
-    /// Returns the name and the value of each row above the faults.
+    /// Returns the name and value for each row above the faults.
     fn rows(&self) -> Vec<(&'static str, String)> {
         let mut rows =
             vec![("target", self.target.to_string()), ("workload", self.describe_workloads())];
@@ -127,7 +127,7 @@ fn write_faults(f: &mut fmt::Formatter<'_>, faults: &[PlannedFault]) -> fmt::Res
     Ok(())
 }
 
-/// Writes `value` after `prefix`, in as many lines as it needs.
+/// Writes `value` after `prefix`, wrapping it onto more lines as needed.
 fn write_wrapped(f: &mut fmt::Formatter<'_>, prefix: &str, value: &str) -> fmt::Result {
     for line in page::wrapped(prefix, value) {
         writeln!(f, "{line}")?;

@@ -1,4 +1,7 @@
-//! Divides a run with several workloads into one plan for each.
+//! Splits a run with several workloads into one plan per workload.
+//!
+//! For example, with 10 clients at 500 operations per second and one `alongside` workload, each
+//! workload gets 5 clients and 250 operations per second.
 
 use splitbrain_config::units::Rate;
 
@@ -7,8 +10,8 @@ use crate::suite::checks::Checks;
 use crate::suite::gates::Gates;
 
 impl PlannedRun {
-    /// Returns the part of this plan for each workload, with its share of the clients and of the rate. The
-    /// first is that of `workload`, and only it has the gates, checks, backup and requirements.
+    /// Returns a plan for each workload, with its share of the clients and the rate. The first plan
+    /// is for `workload`, and only it gets the gates, checks, backup and requirements.
     pub fn by_workload(&self) -> Vec<PlannedRun> {
         let count = 1 + self.alongside.len() as u16;
         let mut first = PlannedRun {
@@ -34,7 +37,8 @@ impl PlannedRun {
             });
         }
 
-        // The user's commands have no history, so whatever needs one passes to the next workload.
+        // The user's commands have no history, so anything that needs one moves to the next
+        // workload.
         if first.workload.is_commands()
             && let Some(next) = plans.first_mut()
         {

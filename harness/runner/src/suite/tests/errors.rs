@@ -1,9 +1,9 @@
-//! Tests of the error messages for invalid suites.
+//! Tests the error messages for invalid suites.
 //!
-//! A file of cases begins with a valid suite. Each case has a `## title`, an edit of that suite, a
-//! blank line, and the expected output. In the edit, the `+` lines replace the `-` lines. Without `-`
-//! lines they are appended, and `- *` stands for the whole suite. `SPLITBRAIN_UPDATE_CASES=1`
-//! rewrites the expected output.
+//! Each case file starts with a valid suite. A case then has a `## title`, an edit to that suite, a
+//! blank line, and the expected output. In the edit, the `+` lines replace the `-` lines, or are
+//! appended if there are no `-` lines. `- *` stands for the whole suite.
+//! `SPLITBRAIN_UPDATE_CASES=1` rewrites the expected output.
 
 use std::path::Path;
 use std::{env, fs};

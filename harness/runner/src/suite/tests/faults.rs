@@ -1,4 +1,4 @@
-//! How suites describe faults, and which ones they refuse.
+//! Tests how suites describe faults, and which faults we reject.
 
 use splitbrain_faults::{KINDS, Prerequisite};
 

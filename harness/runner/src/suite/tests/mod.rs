@@ -1,4 +1,4 @@
-//! Tests of suites, and the targets that they use.
+//! Suite tests, and the targets that they use.
 
 mod errors;
 mod faults;
@@ -82,7 +82,7 @@ fn the_reference_names_every_key_default_and_limit() {
     ] {
         words.push(format!("| {what} | {value} |"));
     }
-    // The workloads have their own limits, and name them in their errors.
+    // Workloads have their own limits, which they state in their error messages.
     for (workload, key, least) in
         [("register", "keys", 1), ("set", "lists", 0), ("set", "elements", 1)]
     {
@@ -106,7 +106,7 @@ fn the_reference_names_every_key_default_and_limit() {
     assert!(missing.is_empty(), "docs/reference/suites.md lacks {missing:#?}");
 }
 
-/// Returns the keys of a YAML text, each in backticks.
+/// Returns the keys in some YAML text, each in backticks.
 fn keys_of(text: &str) -> Vec<String> {
     let is_key = |word: &&str| word.ends_with(':') && word.len() > 1;
     text.lines()

@@ -1,4 +1,4 @@
-//! Tests of planning, and of writing a plan as a suite.
+//! Tests for planning, and for writing a plan back out as a suite.
 
 use splitbrain_config::units::Time;
 use splitbrain_faults::AnyFault;
@@ -68,7 +68,7 @@ fn repeated_faults_keep_their_distance_the_lead_in_and_the_tail() {
             .filter(|fault| fault.fault.kind() == splitbrain_record::FaultKind::Kill)
             .map(|fault| fault.start.earliest())
             .collect();
-        // 30 s of load: the first at 1 s, the last begins at 27 s at the latest.
+        // With 30 s of load, the first kill is at 1 s, and the last must start by 27 s.
         assert_eq!(kills.len(), 4, "{kills:?}");
         assert!(kills[0] >= limits::LEAD_IN);
         for (number, at) in (0..).zip(&kills) {
@@ -148,7 +148,8 @@ fn canaries_with_different_guarantees_or_regions_share_no_fault_free_run() {
     assert!(!shares_fault_free_run(|run| run.regions = serde_json::from_str(regions).unwrap()));
 }
 
-/// Returns whether a canary of the built-in suite still shares an earlier fault-free run after `change`.
+/// Returns whether a canary in the built-in suite still shares an earlier fault-free run after
+/// `change`.
 fn shares_fault_free_run(change: impl FnOnce(&mut Run)) -> bool {
     let mut suite = parsed(builtin().1);
     change(suite.tests.iter_mut().find(|run| run.name == "canary-paused-leader").unwrap());

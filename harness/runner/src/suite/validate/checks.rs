@@ -1,4 +1,4 @@
-//! Validates the user's checks, and a canary's reference to one.
+//! Validates the user's checks, and any canary that refers to one.
 
 use splitbrain_config::{Path, Problems};
 use splitbrain_record::CheckName;
@@ -10,7 +10,7 @@ use super::check_name;
 use crate::suite::checks::{Check, CheckSpec};
 use crate::suite::{Run, Suite, limits};
 
-/// Checks the run at `path`. `known` has the names of its target.
+/// Checks the run at `path`. `known` has its target's placeholder names.
 pub(super) fn check(
     problems: &mut Problems,
     path: &Path,
@@ -34,7 +34,7 @@ pub(super) fn check(
     }
 }
 
-/// Checks the name, the command line and the timeout of the user's check at `path`.
+/// Validates the name, command line and timeout for the user's check at `path`.
 fn check_definition(
     problems: &mut Problems,
     path: &Path,

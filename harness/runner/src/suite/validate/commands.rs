@@ -1,4 +1,4 @@
-//! Validates the user's own workload, and the keys of a run that depend on having one.
+//! Validates the user's own workload, and the test keys that depend on it.
 
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems, one_of};
@@ -13,7 +13,7 @@ use crate::suite::{Run, limits};
 
 pub(super) const ADD_ALONGSIDE: &str = "add a built-in workload, as in `alongside: [register]`";
 
-/// Checks the run at `path`. `names` has the placeholders of its target.
+/// Checks the run at `path`. `names` has its target's placeholders.
 pub(super) fn check(problems: &mut Problems, path: &Path, run: &Run, names: &NameChecker<'_>) {
     if let Some(index) = run.alongside.iter().position(WorkloadSpec::is_commands) {
         problems
@@ -30,7 +30,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, run: &Run, names: &Nam
         check_needs_no_history(problems, path, run);
     }
 
-    // The commands in containers are known only once those have started.
+    // We only know which commands are in the containers once they've started.
     let description = names.description;
     if spec.is_in_containers(description.containers.compose.is_some()) {
         return check_containers(problems, &spec_path, spec, description);

@@ -9,7 +9,7 @@ use crate::suite::fault::FaultSpec;
 use crate::suite::mix::{Mix, weight};
 use crate::suite::{Run, limits, plan};
 
-/// Checks the `mix` of a run, if it has one: its limits, each of its faults, and its quiet windows.
+/// Checks a run's `mix`, if any: its limits, its faults, and its quiet windows.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -50,7 +50,7 @@ pub(super) fn check(
     check_quiet(problems, &path, mix, run);
 }
 
-/// Checks that a fault has none of the keys that the mix decides.
+/// Checks that a fault has no timing keys, since the mix decides when it starts.
 fn check_unscheduled(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     let times = [
         ("at", spec.schedule.at.is_some()),

@@ -1,4 +1,8 @@
-//! Validates a suite: finds all errors that its types alone do not rule out.
+//! Validates a suite, finding all the errors that its types can't rule out.
+//!
+//! For example, `kill: { node: n5, at: 30s, for: 1s }` parses fine. But in a test with three nodes
+//! and a 20 s duration, the node doesn't exist and the fault would never start. We report both
+//! problems at once, before starting any cluster.
 
 mod checks;
 mod commands;
@@ -30,7 +34,7 @@ use splitbrain_workloads::WorkloadSpec;
 use super::stop::{Stop, is_provable_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 
-/// Returns all problems of a suite whose targets are resolved.
+/// Returns all problems in a suite. Its targets must already be resolved.
 pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let mut problems = Problems::default();
     let root = Path::root();
@@ -91,7 +95,7 @@ fn report_unused_conflicts(problems: &mut Problems, path: &Path) {
         .help("add `consistency: eventual`, or remove `conflicts`");
 }
 
-/// Checks that the name of a run, and those of its control and fault-free run, are not in `names` yet, and
+/// Checks that a run's name, and its control and fault-free run names, aren't in `names` yet. Then
 /// adds them.
 fn check_unique_name(
     problems: &mut Problems,
@@ -141,7 +145,8 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     let spec = run.target.as_ref().or(suite.target.as_ref());
     let adapted = spec.map(|spec| run.adapted_to(spec, kinds));
     let run = adapted.as_ref().unwrap_or(run);
-    // If the level does not suit the workload, the error points to the run's own level if it has one.
+    // If the level doesn't suit the workload, point the error at the run's own level, if it has
+    // one.
     let blamed_key = if run.consistency.is_some() { "consistency" } else { "workload" };
     workload::check_level(problems, path.key(blamed_key), &run.workload, level);
 
@@ -158,8 +163,8 @@ fn check_run(problems: &mut Problems, path: &Path, suite: &Suite, run: &Run, kin
     check_run_on_target(problems, path, suite, run, spec, kinds);
 }
 
-/// Checks the workloads, faults, gates and expectation of a run against its target `spec`. If the target is
-/// unknown, which is reported elsewhere, the checks of what it supports are left out.
+/// Checks a run's workloads, faults, gates and expectation against its target `spec`. If the target
+/// is unknown, we skip checking what it supports; that error is reported elsewhere.
 fn check_run_on_target(
     problems: &mut Problems,
     path: &Path,
@@ -171,8 +176,8 @@ fn check_run_on_target(
     let level = run.level(suite);
     let duration = run.load(suite).duration;
 
-    // What a target supports can depend on its settings. Settings that cannot be applied are reported
-    // with the target.
+    // What a target supports can depend on its settings. Invalid settings are reported with the
+    // target.
     let as_written = spec.kind_in(kinds);
     let settings = spec.with_defaults(kinds).all_settings();
     let configured = as_written.map(|kind| kind.with(&settings).unwrap_or_else(|_| kind.clone()));
@@ -245,7 +250,8 @@ fn check_stop(problems: &mut Problems, path: &Path, stop: Stop) {
     }
 }
 
-/// Checks that the backup of a run can be made and compared. An unknown target has no description.
+/// Checks that a run's backup can be taken and compared. `description` is `None` for an unknown
+/// target.
 fn check_backup(
     problems: &mut Problems,
     path: &Path,
@@ -273,7 +279,7 @@ fn check_backup(
     problems.add(path.key("backup"), message).label(label).help(help);
 }
 
-/// Checks that each gate has something to measure. An unknown target has no description.
+/// Checks that each gate has something to measure. `description` is `None` for an unknown target.
 fn check_gates(
     problems: &mut Problems,
     path: &Path,
@@ -297,7 +303,7 @@ fn check_gates(
     }
 }
 
-/// The reason why a gate has nothing to measure.
+/// Why a gate has nothing to measure.
 struct GateObstacle {
     /// What is missing.
     label: String,
@@ -305,8 +311,8 @@ struct GateObstacle {
     help: &'static str,
 }
 
-/// Returns why a gate on `metric` could not be measured with the faults, the workload or the consistency
-/// level of this run; `None` if it can.
+/// Returns why this run's faults, workload or consistency level make `metric` impossible to
+/// measure, or `None` if they don't.
 fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<GateObstacle> {
     if metric.needs_faults() && run.is_fault_free() {
         return Some(GateObstacle {
@@ -332,7 +338,8 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
                 help: "choose another workload, or remove the gate",
             });
         }
-        // Below linearizability, a lost write to a register can go unnoticed if another overwrites it.
+        // At levels weaker than linearizable, a lost register write can go unnoticed if a later
+        // write overwrites it.
         if matches!(workload, WorkloadSpec::Register(_))
             && let Some(level) = level
             && !level.is_strongest()
@@ -355,7 +362,7 @@ fn obstacle_in_run(metric: Metric, run: &Run, level: Option<Level>) -> Option<Ga
     None
 }
 
-/// Returns what the description of the target `name` lacks for a metric, if anything.
+/// Returns what the target `name` lacks for measuring a metric, if anything.
 fn obstacle_in_description(
     metric: Metric,
     name: &str,
@@ -459,7 +466,8 @@ fn check_expected_anomaly(problems: &mut Problems, path: &Path, run: &Run, level
     }
 }
 
-/// Checks that the name of a suite, a run or a check can be that of a directory. `what` says which it is.
+/// Checks that a suite, test or check name is usable as a directory name. `what` says which kind it
+/// is.
 fn check_name(problems: &mut Problems, path: Path, what: &str, name: &str) {
     let is_valid = name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(is_allowed_in_name)
@@ -493,7 +501,7 @@ fn suggest_name(name: &str) -> String {
     trimmed.chars().take(limits::NAME_MAX).collect()
 }
 
-/// Checks the ranges of those keys of a load that are given.
+/// Checks that the load keys are in range, where they're given.
 fn check_load(
     problems: &mut Problems,
     path: &Path,

@@ -1,4 +1,5 @@
-//! Validates the services that are targets, and the names by which faults select processes.
+//! Validates services that are themselves targets, and the names that faults use to select
+//! processes.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    /// Settings that cannot be applied are reported with the target.
+    /// Applies the settings, ignoring invalid ones since they're reported with the target.
     fn new(spec: TargetSpec, kinds: &KnownTargets) -> Configured {
         let written = spec.kind_in(kinds).cloned().unwrap_or_default();
         let description =
@@ -33,7 +34,8 @@ impl Configured {
     }
 }
 
-/// The clusters of one test: its target, the services that are targets, and the user's commands.
+/// The clusters in one test: its target, any services that are themselves targets, and the user's
+/// commands.
 pub(super) struct Clusters {
     main: Configured,
     services: BTreeMap<String, Configured>,
@@ -52,13 +54,13 @@ impl Clusters {
         Clusters { main, services: services.collect() }
     }
 
-    /// Returns the cluster in which a fault chooses its victims.
+    /// Returns the cluster that a fault chooses its victims from.
     pub(super) fn hit_by(&self, spec: &FaultSpec) -> &Configured {
         let name = spec.fault.named(spec.schedule.trigger.as_ref());
         name.and_then(|name| self.services.get(&name)).unwrap_or(&self.main)
     }
 
-    /// Checks the names in the faults of a run, and in their triggers.
+    /// Checks the names in a run's faults and their triggers.
     pub(super) fn check(&self, problems: &mut Problems, path: &Path, run: &Run) {
         for (path, spec) in target::all_faults(path, run) {
             let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
@@ -122,7 +124,7 @@ impl Configured {
     }
 }
 
-/// Checks the services of the target at `path` that are targets themselves.
+/// For the target at `path`, checks the services that are themselves targets.
 pub(super) fn check_services(
     problems: &mut Problems,
     path: &Path,

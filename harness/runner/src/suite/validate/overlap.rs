@@ -1,4 +1,8 @@
-//! Refuses a fault that would be skipped because another one holds its node for too long.
+//! Rejects a fault that would be skipped because another fault holds its node for too long.
+//!
+//! For example, if n1 is killed at 1 s for 15 s, we can't pause it at 2 s. The pause would give up
+//! waiting, so we tell the user up front. We only reject definite conflicts, since roles like
+//! `leader` aren't known until the run.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +15,11 @@ use splitbrain_targets::Sidecar;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 
-/// The services and sidecars of a target, by their numbers.
+/// A target's services and sidecars, by number.
 type Sidecars = BTreeMap<NodeId, Sidecar>;
 
 pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, sidecars: &Sidecars) {
-    // A saved plan has a seed. It must stay valid even if it has drawn one node twice.
+    // A saved plan has a seed. It must stay valid even if it happened to draw the same node twice.
     if run.seed.is_some() {
         return;
     }
@@ -34,8 +38,8 @@ pub(super) fn check(problems: &mut Problems, run_path: &Path, run: &Run, sidecar
     }
 }
 
-/// Returns the first fault that blocks the one at `index`. Faults with the same start begin in the order of
-/// the list.
+/// Returns the first fault that blocks the fault at `index`. Faults with the same start time start
+/// in list order.
 fn find_blocker<'a>(
     faults: &'a [FaultSpec],
     index: usize,
@@ -51,8 +55,8 @@ fn find_blocker<'a>(
     None
 }
 
-/// Returns whether `first` certainly holds a node of `second` for longer than `second` can wait. That is
-/// certain only if both have fixed times.
+/// Returns whether `first` definitely holds a node that `second` needs for longer than `second` can
+/// wait. We can only be sure if both have fixed times.
 fn blocks(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool {
     let Some(first_start) = fixed_start(first) else { return false };
     let Some(first_length) = first.schedule.lasts else { return false };
@@ -67,8 +71,8 @@ fn blocks(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool {
     wait.duration() > MAX_WAIT && excludes(first, second, sidecars)
 }
 
-/// Returns whether `second` certainly cannot begin while `first` is active: they share a victim, and need
-/// resources of it that do not combine.
+/// Returns whether `second` definitely can't start while `first` is active, because they share a
+/// victim and need conflicting resources on it.
 fn excludes(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool {
     let held = first.fault.needs().resource();
     let wanted = second.fault.needs();
@@ -76,11 +80,11 @@ fn excludes(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool 
         return false;
     }
 
-    // As an exception, a kill may hit the very process that another fault has paused.
+    // As an exception, we can kill a process that another fault has paused.
     let kills_paused = wanted.kills && held == Resource::Scheduling;
     let parent = |process| sidecars.get(&process).and_then(|sidecar| sidecar.parent);
     match (first.fault.selector(), second.fault.selector()) {
-        // Faults on different processes meet only if one is a sidecar of the other.
+        // Faults on different processes only conflict if one process is the other's sidecar.
         (Some(Selector::Node(a)), Some(Selector::Node(b))) if a != b => {
             parent(a) == Some(b) || parent(b) == Some(a)
         }
@@ -88,12 +92,12 @@ fn excludes(first: &FaultSpec, second: &FaultSpec, sidecars: &Sidecars) -> bool 
         (Some(Selector::Node(_)), Some(Selector::Node(_)))
         | (Some(Selector::All), Some(_))
         | (Some(_), Some(Selector::All)) => !kills_paused,
-        // Victims such as `leader` are known only when the fault begins.
+        // We only know victims such as `leader` when the fault starts.
         _ => false,
     }
 }
 
-/// Returns the start of a fault that must begin exactly once, at a fixed time.
+/// Returns a fault's start time, if it must start exactly once at a fixed time.
 fn fixed_start(spec: &FaultSpec) -> Option<Time> {
     let schedule = &spec.schedule;
     let is_fixed = schedule.when.is_none()

@@ -1,4 +1,4 @@
-//! Validates the regions of a run, and the faults that select a region.
+//! Validates a run's regions, and the faults that select a region.
 
 use splitbrain_config::{Path, Problems};
 use splitbrain_faults::Selector;
@@ -9,7 +9,7 @@ use super::target::all_faults;
 use crate::suite::regions::Regions;
 use crate::suite::{Run, Suite};
 
-/// Checks the `regions` of a run, or else those of the suite, and the faults that select a region.
+/// Checks the run's `regions`, falling back to the suite's, and any faults that select a region.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -41,7 +41,7 @@ pub(super) fn check(
     check_selected_regions(problems, run_path, run, regions);
 }
 
-/// Checks that each region that a fault selects exists.
+/// Checks that every region selected by a fault exists.
 fn check_selected_regions(
     problems: &mut Problems,
     run_path: &Path,

@@ -1,5 +1,8 @@
 //! Validates `require`. A requirement that the faults can never meet would leave every run
 //! undecided.
+//!
+//! For example, a test can't require two kills to hit the leader if it only plans one kill, or if
+//! its kills only target followers.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +14,7 @@ use splitbrain_record::{ClusterState, Expect, Leaders, Requirement, VictimRole, 
 use super::schedule;
 use crate::suite::{Run, limits, plan};
 
-/// Checks that the faults of a run can meet each entry of its `require`.
+/// Checks that a run's faults can meet each entry in its `require`.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -36,7 +39,7 @@ pub(super) fn check(
             continue;
         }
 
-        // Each check returns whether it passed, so that only the first of these problems is reported.
+        // Each check returns whether it passed, so that we only report the first problem.
         if check_kind(problems, &path, run, required)
             && check_form(problems, &path, run, required)
             && check_roles(problems, &path, required, leaders)
@@ -46,7 +49,7 @@ pub(super) fn check(
     }
 }
 
-/// Checks that the run has a fault of the required kind, and returns whether it has.
+/// Checks that the run has a fault with the required kind. Returns whether the check passed.
 fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let kinds: BTreeSet<&str> =
         run.possible_faults().map(|spec| spec.fault.kind().name()).collect();
@@ -62,7 +65,8 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
     false
 }
 
-/// Checks that a fault of the required kind has the required form, if one is named. Returns whether that holds.
+/// If the requirement names a form, checks that a matching fault has that form. Returns whether the
+/// check passed.
 fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let Some(form) = &required.form else { return true };
     let of_kind = run.possible_faults().filter(|spec| spec.fault.kind().name() == required.fault);
@@ -83,7 +87,8 @@ fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
     false
 }
 
-/// Checks that the target has roles and elections if the requirement names them. Returns whether that holds.
+/// If the requirement mentions roles or elections, checks that the target has them. Returns whether
+/// the check passed.
 fn check_roles(
     problems: &mut Problems,
     path: &Path,
@@ -103,8 +108,9 @@ fn check_roles(
     false
 }
 
-/// Checks that the run has enough faults to meet a requirement, which demands that `at_least` so many
-/// faults hit a certain kind of node, possibly `while` the cluster is in a certain state.
+/// Checks that the run has enough faults to meet a requirement. A requirement says that `at_least`
+/// this many faults must hit a certain kind of node, possibly `while` the cluster is in a certain
+/// state.
 fn check_counts(
     problems: &mut Problems,
     path: &Path,
@@ -114,7 +120,7 @@ fn check_counts(
 ) {
     let message = format!("`{required}` can never be reached");
 
-    // An upper bound: all repetitions and draws of the faults that could hit such a node.
+    // This is an upper bound, counting every repetition and draw that could hit a matching node.
     let fitting = count_fitting_faults(run, required, duration);
     if fitting < required.at_least {
         let problem = problems.add(path.key("at-least"), message.as_str());
@@ -129,7 +135,8 @@ fn check_counts(
         }
     }
 
-    // In these two states, another fault is active, or the cluster still recovers from one.
+    // These two states mean that another fault is active, or that the cluster is still recovering
+    // from one.
     let needs_another =
         matches!(required.cluster, Some(ClusterState::OtherFault | ClusterState::Recovering));
     if needs_another && schedule::count_faults(run, duration) < 2 {
@@ -140,13 +147,13 @@ fn check_counts(
     }
 }
 
-/// Returns the most faults of a run that can count towards a requirement.
+/// Returns an upper bound on how many of a run's faults can count towards a requirement.
 fn count_fitting_faults(run: &Run, required: &Requirement, duration: Time) -> u64 {
     let fitting = run.faults.iter().filter(|spec| may_hit(&spec.fault, required));
     let scheduled: u64 =
         fitting.map(|spec| plan::repetitions(&spec.schedule, duration) as u64).sum();
 
-    // Every draw of a mix may be any of its faults.
+    // Each draw from a mix could be any of its faults.
     match &run.mix {
         Some(mix) if mix.faults.iter().any(|spec| may_hit(&spec.fault, required)) => {
             scheduled + u64::from(mix.at_most)

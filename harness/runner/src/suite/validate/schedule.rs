@@ -1,4 +1,7 @@
-//! Validates the faults of a run: their parameters, and that each begins and ends within the run.
+//! Validates a run's faults: their parameters, and that each starts and ends within the run.
+//!
+//! For example, we reject `kill: { node: leader, every: 2s, for: 3s }`, because each kill would
+//! still be active when the next is due.
 
 use splitbrain_config::units::Time;
 use splitbrain_config::{Path, Problems};
@@ -14,7 +17,7 @@ use super::names::{Clusters, Configured};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits, plan};
 
-/// Checks the scheduled faults of the run at `run_path`.
+/// Checks the scheduled faults for the run at `run_path`.
 pub(super) fn check(
     problems: &mut Problems,
     run_path: &Path,
@@ -27,7 +30,7 @@ pub(super) fn check(
     for (index, spec) in run.faults.iter().enumerate() {
         let Configured { spec: target, description } = clusters.hit_by(spec);
         let path = run_path.key("faults").index(index).key(spec.fault.kind().name());
-        // Some faults may also name a sidecar or a service, whose numbers follow those of the nodes.
+        // Some faults may also name a sidecar or a service, which are numbered after the nodes.
         check_parameters(problems, &path, spec, last_selectable(spec, target, description));
         check_before(problems, &path, spec);
         check_labels(problems, &path, spec, run);
@@ -50,7 +53,7 @@ pub(super) fn check(
     check_count(problems, run_path, run, duration);
 }
 
-/// Returns the highest number of a node that a fault may name.
+/// Returns the highest node number that a fault may name.
 fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Description) -> u16 {
     let members = target.nodes + target.spares();
     let victims = spec.fault.needs().victims;
@@ -68,7 +71,7 @@ fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Descript
     target.nodes
 }
 
-/// Returns the number of faults of a run, with all repetitions and the most that its mix can draw.
+/// Returns how many faults a run has, counting all repetitions and the most that its mix can draw.
 pub(super) fn count_faults(run: &Run, duration: Time) -> usize {
     let repetitions = run.faults.iter().map(|spec| plan::repetitions(&spec.schedule, duration));
     let scheduled = repetitions.fold(0, usize::saturating_add);
@@ -94,7 +97,7 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &Faul
     problems.add_under(path, spec.fault.problems(nodes));
 }
 
-/// Checks that a fault which refers to its trigger has one.
+/// Checks that a fault has a trigger, if it depends on one.
 fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
@@ -114,7 +117,7 @@ fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) 
     }
 }
 
-/// Checks `trigger`, and the keys beside it.
+/// Checks `trigger`, and the keys that go with it.
 fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
@@ -141,7 +144,7 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
     }
 }
 
-/// Checks that each label to which the fault refers names one injection.
+/// Checks that each label that the fault refers to identifies exactly one injection.
 fn check_labels(problems: &mut Problems, path: &Path, spec: &FaultSpec, run: &Run) {
     let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
     for label in awaited.filter_map(|awaited| awaited.label) {
@@ -195,8 +198,8 @@ fn check_node(problems: &mut Problems, path: Path, node: NodeId, nodes: u16) {
     }
 }
 
-/// The number of trial resolutions in [`check_keep`]. One decides a fixed selector; 16 miss a 50 %
-/// case once in 65,536.
+/// How many times [`check_keep`] tries resolving the victims. One try settles a fixed selector, and
+/// 16 miss a 50 % case only once in 65,536.
 const TRIALS: u64 = 16;
 
 /// Checks that a fault with `keep: majority` can leave a majority when no other fault is active.
@@ -211,7 +214,7 @@ fn check_keep(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16
     }
 }
 
-/// Returns whether some choice of victims leaves a majority of a healthy cluster.
+/// Returns whether any choice of victims leaves a majority intact in a healthy cluster.
 fn may_leave_majority(spec: &FaultSpec, nodes: u16) -> bool {
     let whole = ClusterView::healthy(nodes);
     (0..TRIALS).any(|trial| {
@@ -240,7 +243,7 @@ fn check_before(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
     }
 }
 
-/// Checks that a fault has a beginning, and that it is within the run.
+/// Checks that a fault has a start, and that it falls within the run.
 fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration: Time) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
@@ -256,8 +259,8 @@ fn check_start(problems: &mut Problems, path: &Path, spec: &FaultSpec, duration:
             .help("for example `at: 2s`");
     }
 
-    // The time from `at` until the fault is active. It is zero except for a rollback, which copies the data
-    // at `at`, and puts that copy back later.
+    // The delay from `at` until the fault is active. It's zero except for a rollback, which copies
+    // the data at `at` and restores that copy later.
     let delay = spec.fault.needs().preparation;
     if let Some(at) = schedule.at
         && at.plus(delay) >= duration
@@ -299,8 +302,9 @@ fn check_repetition(problems: &mut Problems, path: &Path, spec: &FaultSpec, dura
     }
 }
 
-/// Checks that a fault that is repeated at the interval `every` ends before it begins again, and fits into
-/// the run at least once. The latter is not checked beside `when`, which is already an error with `every`.
+/// Checks that a fault repeated at the interval `every` ends before it starts again, and fits in
+/// the run at least once. We skip the second check if it has `when`, since combining that with
+/// `every` is already an error.
 fn check_interval(
     problems: &mut Problems,
     path: &Path,
@@ -405,14 +409,14 @@ fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
     }
 }
 
-/// Checks the conditions on which a fault begins (`when`) and ends (`until`).
+/// Checks the conditions that start (`when`) and end (`until`) a fault.
 pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
     if let Some(when) = &spec.schedule.when {
         let path = path.key("when");
         check_condition(problems, &path, when, nodes);
 
-        // These refer to the fault's victims, or to the time since it began. A `trigger` that begins a
-        // fault is written beside `when`, as a key of the fault itself.
+        // These refer to the fault's victims or to the time since it started. A `trigger` that
+        // starts a fault goes next to `when`, as a key on the fault itself.
         let only_for_until = [
             ("acknowledged-by-victim", when.acknowledged_by_victim.is_some()),
             ("other-leader", when.other_leader),
@@ -441,7 +445,7 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
     }
 }
 
-/// Checks the content of one `when` or `until`, for a cluster of `nodes` nodes.
+/// Checks one `when` or `until` condition, for a cluster of `nodes` nodes.
 fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, nodes: u16) {
     if condition.is_empty() {
         problems
@@ -450,10 +454,10 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
             .help("say what must become true, or remove the condition");
     }
 
-    // Only `until` may have a trigger. The caller reports one in `when`.
+    // Only `until` may have a trigger. The caller reports a trigger in `when`.
     if let Some(trigger) = &condition.trigger {
         problems.add_under(&path.key("trigger"), trigger.problems(nodes));
-        // An event such as `file-sync` stands for a system call, and can only begin a fault.
+        // An event such as `file-sync` stands for a system call, and can only start a fault.
         if trigger.event.call().is_some() {
             problems
                 .add(path.key("trigger"), "a system call cannot end a fault")

@@ -1,5 +1,4 @@
-//! Validates a target and its settings, its support for the faults of a run, and the control of a
-//! canary.
+//! Validates a target and its settings, whether it supports a run's faults, and a canary's control.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +38,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
         problems.add_under(path, in_description);
     }
 
-    // The value of a setting can contain placeholders.
+    // A setting's value can contain placeholders.
     let placeholders = NameChecker { description, spec, switches };
     for (name, value) in spec.all_settings() {
         for problem in placeholders.unknown_in(&value, Scope::Setting) {
@@ -52,8 +51,8 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     check_switches(problems, &keys_path, spec, description);
     names::check_services(problems, &keys_path, spec, kinds);
 
-    // A description can name a `check` command that validates the settings. A suite may be untrusted, so
-    // run only a command that ships with the program.
+    // A target can name a `check` command that validates its settings. The suite may be untrusted,
+    // so we only run commands that ship with Splitbrain.
     let has_trusted_check = description.general.check.is_some()
         && kinds.iter().any(|shipped| shipped.general.check == description.general.check);
     let is_valid_so_far = problems.0.len() == problems_before;
@@ -62,7 +61,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
 }
 
-/// Reports that `name` is neither a known target nor the file of a description.
+/// Reports that `name` is neither a known target nor a target file.
 fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds: &KnownTargets) {
     if name.is_empty() {
         problems
@@ -90,7 +89,7 @@ fn report_unknown_target(problems: &mut Problems, path: Path, name: &str, kinds:
     problem.help = similar(name, known, fallback);
 }
 
-/// Checks that the target has each of the given settings, and that their values are valid.
+/// Checks that the target has each given setting, and that the values are valid.
 fn check_settings(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     for (name, value) in &spec.settings {
         let Some(setting) = kind.general.set.get(name) else {
@@ -104,7 +103,7 @@ fn check_settings(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
     }
 }
 
-/// Checks that a value is among those that its setting lists, or a number if the setting takes numbers.
+/// Checks that a value is one that its setting allows, or is a number if the setting takes numbers.
 fn check_value(problems: &mut Problems, path: &Path, name: &str, value: &str, setting: &Setting) {
     let values: Vec<&str> = setting.values.iter().map(String::as_str).collect();
     if !values.is_empty() && !value.is_empty() && !values.contains(&value) {
@@ -131,8 +130,8 @@ fn meaning(name: &str, setting: &Setting) -> String {
     }
 }
 
-/// Checks that the cluster has the nodes that the `value` of a setting counts or names. Three nodes, for
-/// example, are too few for a quorum of `4`, and for the value `n1,n4`.
+/// Checks that the cluster has all the nodes that a setting's `value` counts or names. For example,
+/// three nodes are too few for a quorum of `4`, or for the value `n1,n4`.
 fn check_nodes(
     problems: &mut Problems,
     path: &Path,
@@ -206,7 +205,7 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &D
 
 fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     let Some(switches) = &kind.general.switches else {
-        // The `set` of a run also changes settings.
+        // A test's `set` can also change settings.
         for name in spec.set.keys() {
             add_unknown_setting(problems, path.key("set").name(name), name, kind);
         }
@@ -227,7 +226,7 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
     }
 }
 
-/// Returns every fault of a run, including those of its mix, with its path.
+/// Returns every fault in a run along with its path, including the mix's faults.
 pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
     let mut all = Vec::new();
     for (index, spec) in run.faults.iter().enumerate() {
@@ -239,7 +238,7 @@ pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultS
     all
 }
 
-/// Checks that the target supports the faults of a run.
+/// Checks that the target supports a run's faults.
 pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, clusters: &Clusters) {
     for (path, spec) in all_faults(path, run) {
         let kind = &clusters.hit_by(spec).description;
@@ -252,7 +251,7 @@ pub(super) fn check_faults(problems: &mut Problems, path: &Path, run: &Run, clus
     }
 }
 
-/// Checks the template names in the command lines of faults.
+/// Checks the placeholders in the faults' command lines.
 pub(super) fn check_commands(
     problems: &mut Problems,
     path: &Path,
@@ -271,7 +270,7 @@ pub(super) fn check_commands(
     }
 }
 
-/// Checks that the description names the files that faults damage by their role.
+/// If a fault damages files by role, checks that the target says which files have that role.
 pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, clusters: &Clusters) {
     for (path, spec) in all_faults(path, run) {
         let description = &clusters.hit_by(spec).description;
@@ -295,7 +294,7 @@ pub(super) fn check_files(problems: &mut Problems, path: &Path, run: &Run, clust
 
 /// Checks that the target has a spare node if a fault needs one.
 pub(super) fn check_spares(problems: &mut Problems, path: &Path, run: &Run, spec: &TargetSpec) {
-    // If the target cannot start a spare, `check_faults` has refused the fault.
+    // If the target can't start a spare, `check_faults` already rejected the fault.
     let can_have = spec.own.as_ref().is_none_or(|own| own.launch.spare.is_some());
     if spec.spares() > 0 || spec.settings.contains_key(SPARES) || !can_have {
         return;

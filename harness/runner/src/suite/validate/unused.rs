@@ -1,7 +1,8 @@
-//! Finds settings that have no effect. A report would name them as tested.
+//! Finds settings that have no effect, since a report would misleadingly list them as tested.
 //!
-//! A description may inherit settings that it does not use, so only those count that the user has
-//! written or changed.
+//! For example, the user may set `quorum: 2` when nothing in the target uses `{quorum}`. A target
+//! can inherit settings that it doesn't use, so we only consider settings that the user wrote or
+//! changed.
 
 use splitbrain_config::{Path, Problem, Problems};
 use splitbrain_targets::description::Description;
@@ -10,7 +11,7 @@ use splitbrain_targets::{KnownTargets, template};
 
 use crate::suite::Suite;
 
-/// Checks the settings to which the suite or one of its runs gives another value than the default.
+/// Checks the settings that the suite or its tests change from their defaults.
 pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &KnownTargets) {
     let mut targets = vec![(Path::from_keys(&["target"]), &suite.target)];
     for (index, run) in suite.tests.iter().enumerate() {
@@ -31,7 +32,7 @@ pub(super) fn check_changed(problems: &mut Problems, suite: &Suite, kinds: &Know
     }
 }
 
-/// Returns the problems of the settings that the suite's target declares with a value. `written` is
+/// Returns problems with the settings that the suite's target declares with a value. `written` is
 /// that target before `like` was resolved.
 pub(in crate::suite) fn declared_setting_problems(
     written: Option<&TargetSpec>,
@@ -50,7 +51,7 @@ pub(in crate::suite) fn declared_setting_problems(
 }
 
 fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
-    // The check of a description with `compose` reports every unused setting, with its own advice.
+    // A target with `compose` has its own check for unused settings, with its own advice.
     if name == SPARES || kind.containers.compose.is_some() || kind.uses_setting(name) {
         return true;
     }

@@ -1,4 +1,4 @@
-//! Validates the workloads of a run: each on its own, and that several do not disturb each other.
+//! Validates a run's workloads, both individually and for interference with each other.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::Run;
 
-/// Checks that the parameters are in their ranges.
+/// Checks that the parameters are in range.
 pub(super) fn check_parameters(problems: &mut Problems, path: &Path, workload: &WorkloadSpec) {
     let Err(error) = workload.validate() else { return };
-    // The error begins with the name of the parameter.
+    // The error starts with the parameter name.
     let (key, expected) = error.split_once(": ").unwrap_or(("a parameter", &error));
     problems
         .add(path.key(workload.name()).key(key), format!("the value of {key} is out of range"))
@@ -42,7 +42,7 @@ pub(super) fn check_level(
     });
 }
 
-/// Checks that the target has the operations of the workload, and sends all their arguments.
+/// Checks that the target supports the workload's operations, and sends all their arguments.
 pub(super) fn check_needs(
     problems: &mut Problems,
     path: &Path,
@@ -123,7 +123,7 @@ pub(super) fn check_alongside(
     }
 }
 
-/// Returns why one of two workloads could see the data of the other.
+/// If one workload could see the other's data, returns the reason.
 fn interference(
     first: &WorkloadSpec,
     second: &WorkloadSpec,
@@ -143,7 +143,8 @@ fn interference(
     Some(format!("the keys of both start with `{letter}`"))
 }
 
-/// A workload names each kind of its keys with one letter, and a number or a prefix after it.
+/// Returns the first letter of every key. A workload uses one letter for each kind of key, followed
+/// by a number or a prefix.
 fn first_letters(operations: &[Op]) -> BTreeSet<char> {
     let keys = operations.iter().flat_map(|op| op.keys().into_iter().chain([op.key()]));
     keys.filter_map(|key| key.as_str().chars().next()).collect()

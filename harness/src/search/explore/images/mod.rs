@@ -1,6 +1,13 @@
-//! The search over crash images: it decides which lives to record, and which of their images to test next.
+//! The crash image search, which decides which runs to record and which of their images to test
+//! next.
 //!
-//! The runner records a life, cuts its images and recovers from them; see [`splitbrain_runner::run::images`].
+//! For example, we record a run in which nodes restart and compact their files. Its thousands of
+//! file operations fall into far fewer classes, such as "power failure just before renaming the
+//! snapshot". We queue one image per class and restart the store on each. When the queue runs low,
+//! we record another run.
+//!
+//! The runner does the recording, cuts the images and recovers from them; see
+//! [`splitbrain_runner::run::images`].
 
 mod queue;
 
@@ -26,53 +33,54 @@ use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Recording, Trial};
 use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
 
-/// The lives of each guarantee that begin at once, and the most in one session.
+/// How many recordings we start right away for each guarantee, and the most that we make per
+/// guarantee in one session.
 const FIRST_LIVES: usize = 2;
 const LIVES_MAX: usize = 9;
 
-/// A further life begins when fewer images than this are waiting.
+/// We start another recording when fewer images than this are waiting.
 const WAITING_MIN: usize = 100;
 
-/// The directory of a search that holds its lives while it runs.
+/// The subdirectory where a search keeps its recordings while it runs.
 const LIVES: &str = "recordings";
 
 const ONLY_POWER_FAILURES: &str = "the store writes through a shared mapping, so we can test only power \
                                    failures, which it does not claim to survive";
 
-/// A life whose images we can test.
+/// A recorded run whose images we can test.
 struct RecordedLife {
     plan: PlannedRun,
-    /// The index of its guarantee.
+    /// The index of the guarantee that the run tested.
     variant: usize,
     directory: PathBuf,
 }
 
-/// The lives of one guarantee in this session.
+/// One guarantee's recordings in this session.
 #[derive(Clone, Copy, Default)]
 struct Lives {
     started: usize,
-    /// Whether another one is impossible, or unlikely to show a new file operation.
+    /// Whether another recording is impossible, or unlikely to show a new file operation.
     is_exhausted: bool,
 }
 
 pub(super) struct ImageSearch {
     /// Whether to test power failures under strict POSIX rules.
     is_posix: bool,
-    /// By the index of the guarantee.
+    /// Recording progress, indexed by guarantee.
     progress: Vec<Lives>,
     lives: Vec<RecordedLife>,
     queue: Queue,
-    /// Milder crashes at the cuts of new findings.
+    /// Cuts to test first: milder crashes at the same points as new findings.
     urgent: Vec<(Cut, usize)>,
-    /// The cut and the life of each plan that we have proposed.
+    /// The cut and recording index for each plan that we proposed.
     proposed: HashMap<String, (Cut, usize)>,
-    /// The number of the next image.
+    /// The next image's number.
     next: u64,
 }
 
 impl ImageSearch {
-    /// Prepares to begin or continue the search of `log`. The lives of earlier sessions are gone, so a resumed
-    /// search records new ones, and skips the classes that are decided.
+    /// Prepares to start or continue the search in `log`. Recordings from earlier sessions are
+    /// gone, so a resumed search makes new ones and skips the classes that are already decided.
     pub(super) fn new(space: &Space, log: &Log, is_posix: bool) -> ImageSearch {
         let mut queue = Queue::default();
         for (_, cut) in log.images().filter(|(trial, _)| trial.is_conclusive()) {
@@ -94,7 +102,7 @@ impl ImageSearch {
         }
     }
 
-    /// Returns a life to record, if the search needs one.
+    /// Returns a plan to record, if the search needs one.
     pub(super) fn next_life(
         &mut self,
         planner: &mut Planner,
@@ -149,7 +157,7 @@ impl ImageSearch {
         Some(Proposal { plan, parts: vec![variant.name.clone()] })
     }
 
-    /// Completes the trial of a run on an image.
+    /// Fills in the trial for a run on a crash image.
     pub(super) fn assess_image(&self, trial: &mut Trial) {
         let (cut, _) = &self.proposed[&trial.plan];
         trial.sentence = format!("a {}", cut.image);
@@ -158,7 +166,9 @@ impl ImageSearch {
         trial.latency = None;
     }
 
-    /// Tries the milder crashes at the cut of a new finding, so that its report can say what is needed.
+    /// Queues milder crashes at the same point as a new finding, so that its report can say what it
+    /// takes to trigger the bug. For example, if a power failure loses data, we also try a plain
+    /// kill.
     pub(super) fn try_milder_crashes(&mut self, trial: &Trial) {
         let (cut, life) = &self.proposed[&trial.plan];
         let milder = [Crash::PowerFailure].into_iter().chain(cut.can_kill.then_some(Crash::Kill));
@@ -172,7 +182,8 @@ impl ImageSearch {
         }
     }
 
-    /// Completes the trial of a life, and queues its images. `files` says whether its directory must stay.
+    /// Fills in a recorded run's trial, and queues its images. `files` says whether we must keep
+    /// its directory.
     pub(super) fn assess_life(
         &mut self,
         run: &mut FinishedRun,
@@ -182,7 +193,8 @@ impl ImageSearch {
     ) {
         let recording = self.add_life(run, space, log, files);
 
-        // Its faults are only a means, so it is complete even if one of them did not begin.
+        // The faults only serve to produce file operations, so the run is complete even if one of
+        // them didn't start.
         run.trial.is_complete = recording.is_ok();
         run.trial.why_incomplete =
             recording.as_ref().err().map(|why| format!("the recording is unusable: {why}"));
@@ -206,7 +218,8 @@ impl ImageSearch {
             .expect("it has a guarantee");
         let mut crashes = space.crashes(&run.plan, &variants[index]);
 
-        // A store's own disk layer follows POSIX in live faults too.
+        // If a store has its own disk layer, that layer follows POSIX rules in live faults too, so
+        // we keep these crashes.
         if !self.is_posix && variants[index].description.launch.disk.is_none() {
             crashes.retain(|crash| *crash != Crash::PosixPowerFailure);
         }
@@ -243,13 +256,13 @@ impl ImageSearch {
     }
 }
 
-/// Deletes the recordings of a search, which may be large.
+/// Deletes a search's recordings, which may be large.
 pub(super) fn remove_lives(campaign: &Campaign<'_>) {
     fs::remove_dir_all(campaign.batch.directory.path().join(LIVES)).ok();
 }
 
-/// Moves a life out of the campaign's way, and returns its new path. Leaves a copy without the recordings, if its
-/// `files` are kept.
+/// Moves a recorded run to where the campaign won't delete it, and returns the new path. If `files`
+/// says to keep the run, we leave a copy behind, minus the recording data.
 fn set_aside(life: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
     let path = std::path::absolute(life.path())?;
     let new_path = path.with_file_name(LIVES).join(path.file_name().expect("a run has a name"));
@@ -265,7 +278,8 @@ fn set_aside(life: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
     Ok(new_path)
 }
 
-/// Returns whether this machine tests a class, if the search is split.
+/// Returns whether this machine should test a class. In a split search, each machine gets its own
+/// share.
 fn is_in_share(class: u64, log: &Log) -> bool {
     let (number, machines) = log.header.part;
     class % machines == number - 1
@@ -276,7 +290,7 @@ pub(super) fn decided_classes(log: &Log) -> HashSet<u64> {
     log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(_, cut)| cut.class()).collect()
 }
 
-/// Counts the images of a search. Returns `None` if it has recorded nothing.
+/// Counts a search's crash images. Returns `None` if it recorded nothing.
 pub(super) fn coverage(log: &Log) -> Option<ImageCoverage> {
     let recordings = Vec::from_iter(log.trials.iter().filter_map(|trial| trial.recording.as_ref()));
     let classes = recordings.iter().flat_map(|recording| &recording.classes);
@@ -292,7 +306,8 @@ pub(super) fn coverage(log: &Log) -> Option<ImageCoverage> {
     })
 }
 
-/// Returns the time of all runs so far that served crash images, and that of all others.
+/// Returns the total run time spent so far on crash images (including recording), and on all other
+/// plans.
 pub(super) fn time_spent(log: &Log) -> (Duration, Duration) {
     let sum = |serves_images: bool| {
         let trials = log

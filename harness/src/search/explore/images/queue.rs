@@ -1,28 +1,32 @@
-//! Orders crash images by novelty.
+//! Orders crash images by novelty, so that a short search still tests many different file
+//! operations.
+//!
+//! For example, once we have tested a crash before a log sync, a crash before a snapshot rename
+//! goes ahead of another log sync in a different situation.
 
 use std::collections::{HashMap, HashSet};
 
 use splitbrain_runner::run::images::Cut;
 
-/// The cuts that wait for their test, each with the index of its life.
+/// The cuts that are waiting to be tested, each with its recording's index.
 #[derive(Default)]
 pub(super) struct Queue {
     waiting: Vec<(Cut, usize)>,
-    /// The classes that wait or were tried.
+    /// The classes that are waiting or were already tried.
     classes: HashSet<u64>,
-    /// The number of tried cuts with each trait.
+    /// How many cuts we tried with each trait.
     tried: HashMap<u64, u32>,
 }
 
 impl Queue {
-    /// Adds a cut, unless its class is known.
+    /// Adds a cut, unless we already have its class.
     pub(super) fn push(&mut self, cut: Cut, life: usize) {
         if self.classes.insert(cut.class()) {
             self.waiting.push((cut, life));
         }
     }
 
-    /// Replaces a waiting cut of the same class, if there is one.
+    /// Replaces a waiting cut in the same class, if there is one.
     pub(super) fn replace(&mut self, cut: &Cut, life: usize) {
         if let Some(waiting) =
             self.waiting.iter_mut().find(|(other, _)| other.class() == cut.class())
@@ -31,7 +35,7 @@ impl Queue {
         }
     }
 
-    /// Removes the cut that differs most from all that were tried.
+    /// Removes and returns the cut that differs most from the cuts that we already tried.
     pub(super) fn pop(&mut self) -> Option<(Cut, usize)> {
         let tries = |cut: &Cut| {
             [0, 1].map(|level| self.tried.get(&cut.traits[level]).copied().unwrap_or(0))
@@ -55,7 +59,7 @@ impl Queue {
         }
     }
 
-    /// Returns whether a cut with the same operation and the same preceding file is known.
+    /// Returns whether we already know a cut with the same operation and the same preceding file.
     pub(super) fn knows_operation(&self, cut: &Cut) -> bool {
         self.tried.contains_key(&cut.traits[1])
             || self.waiting.iter().any(|(other, _)| other.traits[1] == cut.traits[1])

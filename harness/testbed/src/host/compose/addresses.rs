@@ -1,7 +1,9 @@
-//! Notices the addresses that a container gives itself, such as a virtual IP that follows the leader.
+//! Detects addresses that a container assigns to itself, such as a virtual IP that follows the
+//! leader.
 //!
-//! Only packets for the addresses that the engine has assigned are diverted to the switch. An address may be
-//! gone again at the end of a run, so this listens to the notifications of rtnetlink(7).
+//! We only divert packets to the switch for the addresses that the engine assigned, so traffic to
+//! any other address bypasses our faults. The address may be gone again by the end of the run, so
+//! we listen for rtnetlink(7) notifications.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,7 +18,7 @@ use rustix::io::Errno;
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with};
 
-/// More than the size of a notification.
+/// Large enough for any notification.
 const MESSAGE_MAX: usize = 8 << 10;
 
 /// The addresses that were added in this network namespace.
@@ -26,7 +28,7 @@ pub(super) struct AddedAddresses {
 }
 
 impl AddedAddresses {
-    /// Begins to listen.
+    /// Starts listening.
     pub(super) fn subscribe() -> io::Result<AddedAddresses> {
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
@@ -36,11 +38,11 @@ impl AddedAddresses {
         Ok(AddedAddresses { socket, seen: BTreeSet::new() })
     }
 
-    /// Returns all addresses so far at which a peer would look for a node.
+    /// Returns all addresses added so far that a peer could use to reach the node.
     ///
     /// # Errors
     ///
-    /// If the kernel has dropped notifications.
+    /// If the kernel dropped notifications.
     pub(super) fn so_far(&mut self) -> io::Result<&BTreeSet<IpAddr>> {
         let mut buffer = [0; MESSAGE_MAX];
         loop {
@@ -67,7 +69,8 @@ fn new_address(message: NetlinkMessage<RouteNetlinkMessage>) -> Option<IpAddr> {
     })
 }
 
-/// The kernel itself adds a link-local address, a moment after an interface has come up.
+/// Excludes link-local addresses, which the kernel adds on its own shortly after an interface comes
+/// up.
 fn is_routable(ip: &IpAddr) -> bool {
     !ip.is_loopback() && !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }

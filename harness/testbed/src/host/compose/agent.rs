@@ -1,7 +1,11 @@
-//! The agent: the first process of the namespaces that a node's container joins.
+//! The agent, which is the first process in the namespaces that a node's container joins.
 //!
-//! It signals and lists the node's processes, or else runs the switch. It exits when its input
-//! closes, and the kernel then kills every other process of its PID namespace (pid_namespaces(7)).
+//! An agent either signals and lists a node's processes, or runs the switch. For example, to pause
+//! n1, the harness sends `SignalAll` with SIGSTOP to n1's agent, which signals each of n1's
+//! processes.
+//!
+//! The agent exits when its input closes, and the kernel then kills every other process in its PID
+//! namespace (pid_namespaces(7)).
 
 use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt as _;
@@ -30,16 +34,16 @@ use crate::network::switch::Switch;
 /// The hidden subcommand.
 pub const COMMAND: &str = "__container";
 
-/// The time between two looks for orphans, while there is none.
+/// How long we sleep when there are no orphans to reap.
 const REAP_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Answers requests until `input` closes.
+/// Serves requests until `input` closes.
 pub fn main(input: impl Read, output: impl Write + Send + 'static, errors: impl Write) -> ExitCode {
     container::exit_code(serve(input, output), errors)
 }
 
 fn serve(input: impl Read, output: impl Write + Send + 'static) -> anyhow::Result<()> {
-    // Anywhere else it would signal processes and change routes that are not ours.
+    // Anywhere else, we would signal processes and change routes that aren't ours.
     ensure!(std::process::id() == 1, "the agent must be the first process of a container");
     std::thread::spawn(reap_orphans);
 
@@ -68,7 +72,7 @@ fn send_signal(pid: u32, number: i32) -> anyhow::Result<()> {
     }
 }
 
-/// Sets the file size limit of `all` processes of a node. Only a failure for `main` is an error.
+/// Sets the file size limit for `all` of a node's processes. Only a failure for `main` is an error.
 fn forbid_writes_of_node(main: u32, all: &[ProcessInfo], forbid: bool) -> anyhow::Result<()> {
     // The store may be the child of a wrapper. Other processes can exit at any time.
     for process in all.iter().filter(|process| process.pid != main) {
@@ -77,8 +81,8 @@ fn forbid_writes_of_node(main: u32, all: &[ProcessInfo], forbid: bool) -> anyhow
     forbid_writes(main, forbid).context("cannot set the file size limit")
 }
 
-/// Sets the file size limit of a process. prlimit(2) needs `CAP_SYS_RESOURCE`, which not every engine
-/// has, unless the caller has the real user and group of the process.
+/// Sets a process's file size limit. We temporarily take on the process's real user and group,
+/// because prlimit(2) otherwise needs `CAP_SYS_RESOURCE`, which not every engine has.
 fn forbid_writes(pid: u32, forbid: bool) -> anyhow::Result<()> {
     let set_real_ids = |user: u32, group: u32| {
         setresgid(Gid::from_raw(group), Gid::from_raw(0), Gid::from_raw(0))?;
@@ -94,7 +98,7 @@ fn forbid_writes(pid: u32, forbid: bool) -> anyhow::Result<()> {
 
 struct Agent {
     switch: Option<Switch>,
-    /// The first process of the node's container at its latest start.
+    /// The first process in the node's container since its latest start.
     main: Option<ProcessStat>,
     added: AddedAddresses,
     assertions: Volume,
@@ -105,7 +109,7 @@ impl Agent {
         Ok(match call {
             ComposeCall::Interfaces => json!(wiring::interfaces()?),
             ComposeCall::Divert(peers) => {
-                // The engine may connect further networks after the start of the agent.
+                // The engine may have connected more networks since the agent started.
                 self.added = AddedAddresses::subscribe()?;
                 json!(wiring::divert(&peers)?)
             }
@@ -126,9 +130,9 @@ impl Agent {
         })
     }
 
-    /// Carries out a call of the harness on the processes in a node's container, and returns them as they
-    /// were before it. `Observe` only asks for them. `Adopt` follows each start of the container, and first
-    /// takes its new main process as the node's.
+    /// Applies a call from the harness to the processes in a node's container, and returns their
+    /// state from before the call. `Observe` changes nothing. `Adopt` is sent after each container
+    /// start, and makes us look up the node's new main process first.
     fn control_processes(&mut self, call: ProcessCall) -> anyhow::Result<NodeProcesses> {
         let table = ProcessTable::read();
         if let ProcessCall::Adopt = call {
@@ -143,7 +147,7 @@ impl Agent {
                     send_signal(process.pid, number)?;
                 }
             }
-            // `sample` selects a part of the processes, by their IDs.
+            // `sample` selects a subset of processes by PID.
             ProcessCall::PauseSome(sample) => {
                 for process in processes.all.iter().filter(|process| sample.contains(process.pid)) {
                     send_signal(process.pid, Signal::SIGSTOP as i32)?;
@@ -205,18 +209,18 @@ fn has_variable(pid: u32, variable: &str) -> bool {
     environment.split(|byte| *byte == 0).any(|entry| entry == variable.as_bytes())
 }
 
-/// Returns the first process of the container that was just started.
+/// Returns the first process in a container that was just started.
 fn find_main(table: &ProcessTable) -> Option<ProcessStat> {
-    // The engine's processes have no parent in this namespace. Health checks and `docker exec` begin
-    // after the main process.
+    // Processes started by the engine have no parent in this namespace. We take the oldest, because
+    // health checks and `docker exec` start after the main process.
     let started = table.children(0).filter(|process| process.pid != 1 && !process.is_dead());
     started.min_by_key(|process| (process.started, process.pid)).copied()
 }
 
-/// Returns the main process, the daemons that the agent has inherited, the processes of `docker exec`, and
-/// their descendants.
+/// Returns the main process, the daemons that the agent inherited, the `docker exec` processes, and
+/// all their descendants.
 fn node_processes(table: &ProcessTable) -> Vec<ProcessStat> {
-    // A parent outside the PID namespace has the ID 0. The agent itself has the ID 1.
+    // A parent outside the PID namespace shows up as PID 0. The agent itself is PID 1.
     let roots = table.children(0).chain(table.children(1)).filter(|process| process.pid != 1);
     let mut all: Vec<ProcessStat> = roots.flat_map(|root| table.family(root.pid)).collect();
     all.sort_by_key(|process| process.pid);

@@ -1,6 +1,8 @@
-//! Carries a container's assertion files to the run directory, through a volume that it shares with its agent.
+//! Copies a container's assertion files to the run directory, through a volume that the container
+//! shares with its agent.
 //!
-//! A container's environment is fixed, so it names a symbolic link, which the agent moves before each start.
+//! Each start needs a new file, but a container's environment variables are fixed. So they point to
+//! the symlink `/.splitbrain/current`, and the agent repoints that link before each start.
 
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -38,13 +40,13 @@ pub(super) fn add_volume(model: &mut Json, service: &str, agent: &str, creator: 
     }
 }
 
-/// Returns the variables for the SDKs in a container.
+/// Returns the environment variables for the SDKs in a container.
 fn environment() -> impl Iterator<Item = (String, String)> {
     let stop_faults = files::stop_faults_variable(Path::new(MOUNT));
     files::environment(&Path::new(MOUNT).join(LINK)).into_iter().chain([stop_faults])
 }
 
-/// Returns the path in a container of the file for one execution of a command.
+/// Returns the assertion file for one execution of a command, as a path inside the container.
 pub(super) fn file_for(execution: u32) -> String {
     format!("{MOUNT}/{LINK}/command-{execution}.jsonl")
 }
@@ -70,7 +72,7 @@ impl Volume {
     }
 }
 
-/// The task that copies the files of all containers.
+/// The task that copies every container's assertion files.
 pub(super) struct Copier {
     stop: oneshot::Sender<()>,
     task: JoinHandle<anyhow::Result<()>>,

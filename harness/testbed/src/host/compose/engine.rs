@@ -1,6 +1,12 @@
-//! What a run keeps in the Docker engine: the agent's image, and labelled containers, networks and volumes.
+//! Manages what a run creates in the Docker engine: the agent's image, and labelled containers,
+//! networks and volumes.
 //!
-//! The `docker` command does all the talking, so contexts and `DOCKER_HOST` work as usual. These calls block.
+//! The label identifies the harness process, so that we can always clean up. For example, if the
+//! harness is killed with SIGKILL, a small shell process sees its input close and removes
+//! everything with that label. If that fails too, a later run removes the leftovers.
+//!
+//! We only talk to the engine through the `docker` command, so contexts and `DOCKER_HOST` work as
+//! usual. These calls block.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -16,12 +22,13 @@ use crate::linux::process_table::ProcessStat;
 /// The label on everything that a run creates. Its value is a [`creator`].
 pub(super) const LABEL: &str = "splitbrain.owner";
 
-/// The age from which an idle project of a harness on another machine, or in another container, counts
-/// as abandoned. A live project is idle only for seconds, before its first agent starts.
+/// The age at which we consider an idle project abandoned, if its harness ran on another machine or
+/// in another container. A live project is only idle for a few seconds, before its first agent
+/// starts.
 const ABANDONED_AFTER_S: i64 = 600;
 
-/// Removes all that has the label `$1`. The engine may be removing an agent's container at the same
-/// time, and its network is in use until then.
+/// Removes everything with the label `$1`. We retry because the engine may be removing an agent's
+/// container at the same time, and its network stays in use until that is done.
 const REMOVE: &str = r#"
 for attempt in 1 2 3 4 5 6 7 8 9 10; do
     ok=true
@@ -36,15 +43,16 @@ for attempt in 1 2 3 4 5 6 7 8 9 10; do
 done
 exit 1"#;
 
-/// Prints the value of the label `$1` for each object that has it, and the state of containers.
+/// For each object with the label `$1`, prints the label's value. For containers, also prints their
+/// state.
 const LIST: &str = r#"
 docker ps -a --filter "label=$1" --format "{{.Label \"$1\"}} {{.State}}" || exit
 for kind in network volume; do
     docker $kind ls --filter "label=$1" --format "{{.Label \"$1\"}}" || exit
 done"#;
 
-/// Makes the image `$1` from the program `$2` and its libraries, and removes those of other versions.
-/// The engine refuses to remove an image that is in use.
+/// Builds the image `$1` from the program `$2` and its libraries, and removes the images for other
+/// versions. This is safe because the engine refuses to remove an image that is in use.
 const IMPORT: &str = r#"
 docker image inspect "$1" >/dev/null 2>&1 && exit
 for old in $(docker image ls --format '{{.Repository}}:{{.Tag}}' "${1%:*}"); do docker rmi "$old"; done
@@ -67,7 +75,8 @@ fn shell(script: &str, argument: &str) -> Command {
     command
 }
 
-/// Returns the name of an image that holds `program` at its own path. Nothing is pulled.
+/// Builds an image that contains `program` at its usual path, and returns the image's name. Nothing
+/// is pulled.
 pub(super) fn agent_image(program: &Path) -> anyhow::Result<String> {
     let file = program.metadata().with_context(|| format!("cannot read {}", program.display()))?;
     let mut hasher = DefaultHasher::new();
@@ -84,7 +93,7 @@ pub(super) fn creator() -> anyhow::Result<String> {
     Ok(format!("{}/{}/{}/{now}", pid_namespace()?, own.pid, own.started))
 }
 
-/// Returns a name for this PID namespace that no other machine has.
+/// Returns a name for this PID namespace that is unique across machines.
 fn pid_namespace() -> anyhow::Result<String> {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let namespace = std::fs::read_link("/proc/self/ns/pid")?;
@@ -92,24 +101,25 @@ fn pid_namespace() -> anyhow::Result<String> {
     Ok(format!("{}-{inode}", boot.trim()))
 }
 
-/// Returns whether the harness that wrote this label has ended. A value of another form is not ours.
+/// Returns whether the harness that wrote this label has exited. If we can't parse the label, it
+/// isn't ours.
 fn is_abandoned(creator: &str, namespace: &str, now_s: i64) -> bool {
     let Some(creator) = parse_creator(creator) else { return false };
     if creator.namespace == namespace {
         let process = ProcessStat::read(creator.pid);
         process.is_none_or(|now| now.started != creator.started || now.is_dead())
     } else {
-        // The processes of another namespace cannot be seen from here.
+        // We can't see processes in another namespace, so go by the project's age.
         now_s - creator.created_us / 1_000_000 > ABANDONED_AFTER_S
     }
 }
 
-/// The parts of a value of [`LABEL`].
+/// A parsed [`LABEL`] value.
 struct Creator<'a> {
-    /// The [`pid_namespace`] of the harness.
+    /// The harness's [`pid_namespace`].
     namespace: &'a str,
     pid: u32,
-    /// The start time of that process, in clock ticks since boot.
+    /// When the harness process started, in clock ticks since boot.
     started: u64,
     /// When the project was created, in microseconds since 1970.
     created_us: i64,
@@ -126,7 +136,7 @@ fn parse_creator(label: &str) -> Option<Creator<'_>> {
     })
 }
 
-/// Removes the projects of harnesses that have ended, unless one of their containers runs.
+/// Removes projects whose harness has exited, unless they still have a running container.
 pub(super) fn remove_leftovers() -> anyhow::Result<()> {
     let listing = output(&mut shell(LIST, LABEL), "reach the Docker engine")?;
     let mut is_running = BTreeMap::new();
@@ -148,7 +158,8 @@ pub(super) fn remove_leftovers() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A process that removes a project when its input closes, and so also after the harness was killed.
+/// A process that removes a project when its input closes, which also happens if the harness is
+/// killed.
 pub(super) struct Cleanup(Child);
 
 impl Cleanup {

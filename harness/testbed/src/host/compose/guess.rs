@@ -1,7 +1,12 @@
 //! Guesses the nodes and client ports in a Compose file, for `splitbrain init`.
 //!
-//! A wrong guess is worse than a question: a member that isn't a node is never cut off, so the test would pass
-//! without meaning anything. So each function either is sure, or returns an error that names the flag to add.
+//! A wrong guess is worse than a question. If we miss a member, no fault ever cuts it off, and the
+//! test would pass without meaning anything. So unless we are sure, we return an error that says
+//! which flag to add.
+//!
+//! For example, if `etcd1`, `etcd2` and `etcd3` share an image and run the same program, we take
+//! them as the nodes. But if only `etcd1` publishes a port, their roles may differ, so we ask for
+//! `--services`.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +42,8 @@ pub fn nodes(project: &Project) -> Result<Vec<String>, Diagnostic> {
         }
     };
 
-    // A seed may be started differently from the nodes that join it, but so is a job that forms the cluster.
+    // A different command could mean a seed node, but it could also be a job that forms the
+    // cluster.
     if let Some(other) = group.iter().find(|other| !project.are_alike(&group[0], other)) {
         let why =
             format!("`{}` and `{other}` share an image, but run different commands", group[0]);

@@ -1,4 +1,9 @@
-//! [`Host`] for the containers of a Compose project: the engine starts them, and their agents do the rest.
+//! [`Host`] for the containers in a Compose project. The engine starts them, and their agents do
+//! the rest.
+//!
+//! For example, to kill n1 we have its agent send SIGKILL until no process is left. To restart n1
+//! we run `docker start`, ask the agent for the new main process, and follow `docker logs` from
+//! where the last start ended.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -39,13 +44,13 @@ use crate::process::stopping::StopRequest;
 /// How long `docker compose up` may take. It may pull or build images.
 const UP_TIMEOUT: Duration = Duration::from_secs(1800);
 
-/// How long the engine may take to start a container, or to report its end.
+/// How long the engine may take to start a container, or to report that it exited.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the kernel may take to confirm a signal that a process cannot handle.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The variable by which the processes of a command's execution are found in a container.
+/// The environment variable that we use to find a command's processes in a container.
 const EXECUTION: &str = "SPLITBRAIN_EXECUTION";
 
 /// Longer than any run.
@@ -53,31 +58,33 @@ const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 
 const KILLED: ExitStatus = ExitStatus::Signal(UnixSignal::SIGKILL as i32);
 
-/// Appends the output of the container `$1` since the time `$2` to the logs in `$3`. When the container
-/// has ended, prints its exit code and the time.
+/// Appends container `$1`'s output since time `$2` to the logs in `$3`. When the container exits,
+/// prints its exit code and exit time.
 const FOLLOW: &str = r#"
 docker logs --follow --since "$2" "$1" >>"$3/stdout.log" 2>>"$3/stderr.log"
 docker wait "$1" >/dev/null && docker inspect --format '{{.State.ExitCode}} {{.State.FinishedAt}}' "$1""#;
 
-/// Held by the run that has a project up. Two copies could share bind mounts, or ask for the same subnet.
+/// Held by the run whose project is up. Two copies of a project could share bind mounts, or ask for
+/// the same subnet.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-/// The containers of one run. A node's container has the name `{cluster}-{node}`.
+/// A run's containers. Each node's container is named `{cluster}-{node}`.
 pub(crate) struct ComposeHost {
     target: Arc<Target>,
     topology: Arc<Topology>,
-    /// Holds the logs. The data of the nodes is in their containers.
+    /// Only holds the logs. The nodes' data is in their containers.
     files: LocalFiles,
     commands: Commands,
     events: Arc<EventLog>,
-    /// Tell the cluster about the main processes of nodes.
+    /// Callbacks that tell the cluster when a node's main process starts and exits.
     on_start: Box<dyn Fn(NodeId, u32) + Send + Sync>,
     on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
     agents: Arc<Agents>,
     assertions: Mutex<Option<Copier>>,
-    /// The services that are neither nodes nor dependencies. They end with the agent of the switch.
+    /// The services that are neither nodes nor dependencies. They die when the switch's agent
+    /// exits.
     others: Vec<String>,
-    /// Holds the derived Compose file, in which variables are replaced by possibly secret values.
+    /// Holds the derived Compose file. Its variables are expanded, so it may contain secrets.
     private: TempDir,
     is_up: OnceCell<()>,
     latest: Mutex<BTreeMap<NodeId, Arc<MainProcess>>>,
@@ -89,13 +96,13 @@ pub(crate) struct ComposeHost {
 /// One start of a node's container.
 struct MainProcess {
     node: NodeId,
-    /// Its ID in the container; 0 if it had already exited when the agent looked.
+    /// The PID inside the container, or 0 if the process had already exited when the agent looked.
     pid: u32,
     was_killed: AtomicBool,
     /// The first stop request, and when it was sent.
     stop: OnceLock<(StopRequest, Instant)>,
     exit: watch::Sender<Option<ExitStatus>>,
-    /// The engine's time of the container's end, once the logs are complete.
+    /// When the container exited, according to the engine. Set once the logs are complete.
     finished: watch::Sender<Option<String>>,
     on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
 }
@@ -126,8 +133,9 @@ async fn value_of<T: Clone>(channel: &watch::Sender<Option<T>>, within: Duration
 }
 
 impl ComposeHost {
-    /// Derives the run's own Compose project from the user's, and starts its *agents*: containers that run
-    /// this program beside the services. The services start only with the first [`Host::start`].
+    /// Derives the run's own Compose project from the user's, and starts its *agents*: containers
+    /// that run this program alongside the services. The services don't start until the first
+    /// [`Host::start`].
     pub(crate) async fn create(
         target: Arc<Target>,
         topology: Arc<Topology>,
@@ -137,13 +145,14 @@ impl ComposeHost {
         on_start: impl Fn(NodeId, u32) + Send + Sync + 'static,
         on_exit: impl Fn(Exit) + Send + Sync + 'static,
     ) -> anyhow::Result<ComposeHost> {
-        // Only one run at a time may have a project up. The lock is held until the cleanup.
+        // Only one run at a time may have a project up. We hold the lock until cleanup.
         let turn = TURN.lock().await;
         let plan = ProjectPlan::new(&target, &topology)?;
         // Other users must not read the derived Compose file, which may contain secrets.
         let mode = std::fs::Permissions::from_mode(0o700);
         let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
-        // A process that removes the project and this directory at `finish`, or when the harness is killed.
+        // This process removes the project and the directory when we call `finish`, or when the
+        // harness is killed.
         let cleanup = Cleanup::start(&plan.creator, private.path())?;
 
         let StartedProject { agents, others } = match plan.start(private.path(), &topology).await {
@@ -214,7 +223,7 @@ impl ComposeHost {
         self.docker(&all, limit).await
     }
 
-    /// Copies the output of a container to its node's logs, and reports its exit.
+    /// Copies a container's output to its node's logs, and reports its exit.
     fn follow(&self, process: Arc<MainProcess>, since: &str) {
         let container = self.container(process.node);
         let folder = self.topology.nodes[&process.node].folder.to_string_lossy();
@@ -239,7 +248,8 @@ impl ComposeHost {
         });
     }
 
-    /// Starts a node's container again, once its `previous` start has ended. Returns the time of that end.
+    /// Restarts a node's container once its `previous` start has exited. Returns the time of that
+    /// exit.
     async fn restart_container(&self, previous: &MainProcess) -> anyhow::Result<String> {
         let node = previous.node;
         let finished = value_of(&previous.finished, ENGINE_TIMEOUT).await;
@@ -253,10 +263,10 @@ impl ComposeHost {
 
     async fn kill(&self, process: &MainProcess) -> anyhow::Result<()> {
         process.was_killed.store(true, Ordering::SeqCst);
-        // No live process counts as done, so this continues until none is left.
+        // The predicate never holds for a live process, so this continues until all are gone.
         let was_alive = self.signal_until(process.node, UnixSignal::SIGKILL, |_| false).await?;
         if was_alive {
-            // The engine would report it much later than it happened.
+            // Report the exit now, because the engine would only report it much later.
             process.exited(KILLED);
         }
 
@@ -277,11 +287,11 @@ impl ComposeHost {
         Ok(())
     }
 
-    /// Returns the exit status of a process, waiting at most `within` for it to exit.
+    /// Returns a process's exit status, waiting at most `within` for it to exit.
     async fn await_exit(&self, process: &MainProcess, within: Duration) -> Option<ExitStatus> {
         match value_of(&process.exit, within).await {
-            // The agent sees an exit before the engine reports its status. A slow engine must not make
-            // it seem that the node still runs.
+            // The agent sees an exit before the engine reports the status. A slow engine must not
+            // make it look as if the node is still running.
             None if self.main_process(process.node).await.is_none() => {
                 value_of(&process.exit, ENGINE_TIMEOUT).await
             }
@@ -289,7 +299,8 @@ impl ComposeHost {
         }
     }
 
-    /// Emits the event for a pause or a resume. If the process was not alive for it, that is a finding.
+    /// Emits the event for a pause or a resume. If the process was already dead, we report that as
+    /// a finding instead.
     async fn record_change(
         &self,
         process: &MainProcess,
@@ -307,7 +318,8 @@ impl ComposeHost {
         Ok(())
     }
 
-    /// Saves the logs of these services, or of all if none is named. A failure is only a warning.
+    /// Saves the logs from these services, or from all services if the list is empty. A failure is
+    /// only a warning.
     async fn save_logs(&self, services: &[String]) {
         let mut arguments = vec!["logs", "--no-color"];
         arguments.extend(services.iter().map(String::as_str));
@@ -319,8 +331,9 @@ impl ComposeHost {
         }
     }
 
-    /// Signals all processes of a node until `is_done` holds twice in a row, because a process that was
-    /// being forked may miss a signal. Returns whether the main process got the first one.
+    /// Keeps signaling all of a node's processes until `is_done` holds twice in a row, because a
+    /// process can miss a signal while it is being forked. Returns whether the main process got the
+    /// first signal.
     async fn signal_until(
         &self,
         node: NodeId,
@@ -344,7 +357,7 @@ impl ComposeHost {
         Ok(was_alive)
     }
 
-    /// Returns the description's stop signal, or else the one that `docker stop` would send.
+    /// Returns the target's stop signal, or else the signal that `docker stop` would send.
     async fn stop_signal(&self, node: NodeId) -> anyhow::Result<i32> {
         let name = match &self.target.description().launch.stop {
             Some(name) => name.clone(),
@@ -376,11 +389,11 @@ impl Host for ComposeHost {
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "a container's program cannot be replaced");
 
-        // Start the container. Its log also has the output of earlier starts, so note the time at which
-        // that of this start begins, for `docker logs --since`. "0" selects all output.
+        // Start the container. Its log includes the output from earlier starts, so note when this
+        // start's output begins, for `docker logs --since`. "0" selects all output.
         let output_since = match self.latest(node) {
             None => {
-                // The first call starts all services at once, so that Compose observes `depends_on`.
+                // The first call starts all services at once, so that Compose honors `depends_on`.
                 let up = async || self.compose(&["up", "--detach"], UP_TIMEOUT).await.map(drop);
                 self.is_up.get_or_try_init(up).await?;
                 "0".to_string()
@@ -394,7 +407,8 @@ impl Host for ComposeHost {
             }
         };
 
-        // Our agent beside the container looks for the new main process. The ID is 0 if that has exited.
+        // Ask the container's agent for the new main process. We use PID 0 if it has already
+        // exited.
         let pid = self.call(node, ProcessCall::Adopt).await?.main.map_or(0, |main| main.pid);
         let process = Arc::new(MainProcess {
             node,
@@ -480,13 +494,13 @@ impl Host for ComposeHost {
         let Some((cleanup, _turn)) = self.cleanup.lock().take() else { return Ok(()) };
 
         let processes: Vec<_> = self.latest.lock().values().cloned().collect();
-        // An error of an agent is kept in `lost`.
+        // We can ignore agent errors here, because they are kept in `lost`.
         join_all(processes.iter().map(|process| Host::signal(self, process.node, Signal::Kill)))
             .await;
         join_all(processes.iter().map(|process| value_of(&process.finished, SIGNAL_TIMEOUT))).await;
 
         if processes.is_empty() {
-            // After a failed `up`, no log was followed.
+            // If `up` failed, we never followed any logs, so save them all.
             self.save_logs(&[]).await;
         } else if !self.others.is_empty() {
             self.save_logs(&self.others).await;
@@ -515,7 +529,8 @@ impl Containers for ComposeHost {
             .env
             .insert("ANTITHESIS_SDK_LOCAL_OUTPUT".to_string(), assertions::file_for(number));
 
-        // The values pass through the environment of `docker`, because they may be secret.
+        // Pass the values through `docker`'s environment rather than its arguments, because they
+        // may be secret.
         let mut argv = vec!["docker".to_string(), "exec".to_string()];
         argv.extend(invocation.env.keys().map(|name| format!("--env={name}")));
         argv.push(self.container(process));
@@ -539,13 +554,13 @@ impl Containers for ComposeHost {
     }
 }
 
-/// Parses the last line that [`FOLLOW`] has printed: the exit code of the container, and the time.
+/// Parses the last line that [`FOLLOW`] printed: the container's exit code and exit time.
 fn parse_container_end(output: &str) -> Option<(i32, &str)> {
     let (code, time) = output.lines().last()?.split_once(' ')?;
     Some((code.parse().ok()?, time))
 }
 
-/// Returns whether a line only reports the progress of Compose.
+/// Returns whether a line is just a Compose progress message.
 fn is_progress(line: &str) -> bool {
     let last_word = line.split_whitespace().next_back().unwrap_or_default();
     ["Creating", "Created", "Starting", "Started"].contains(&last_word)

@@ -13,14 +13,14 @@ use super::message::ComposeCall;
 use super::wiring::Interface;
 use crate::network::{LinkChange, LinkEvidence, Links};
 
-/// The agents of the nodes and dependencies, and that of the switch.
+/// The agents for the nodes, the dependencies and the switch.
 pub(super) struct Agents {
     pub(super) of_nodes: BTreeMap<NodeId, Connection>,
     pub(super) switch: Connection,
 }
 
 impl Agents {
-    /// Connects all nodes to the switch. No node may have been started.
+    /// Connects all nodes to the switch. This must be called before any node starts.
     pub(super) async fn connect(&self) -> anyhow::Result<()> {
         let mut stations = Vec::new();
         for (&node, agent) in &self.of_nodes {

@@ -1,4 +1,4 @@
-//! The calls on the channel between the harness and an agent in a container.
+//! The calls that the harness sends to an agent in a container.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
@@ -11,11 +11,11 @@ use crate::network::remote::LinksCall;
 /// A call to an agent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum ComposeCall {
-    /// Returns the interfaces of the container.
+    /// Returns the container's network interfaces.
     Interfaces,
     /// Send all packets for these interfaces to the switch.
     Divert(Vec<Interface>),
-    /// Returns the addresses that the container has got since `Divert`.
+    /// Returns the addresses that the container has gained since `Divert`.
     AddedAddresses,
     /// Run the switch between these interfaces.
     StartSwitch(Vec<(NodeId, Interface)>),
@@ -23,11 +23,12 @@ pub(super) enum ComposeCall {
     RotateAssertions,
     /// Returns the next new bytes of an assertion file, if there are any.
     ReadAssertions,
-    /// Returns the executable files in this directory of the node's container, and in its subdirectories.
+    /// Returns the executable files in this directory and its subdirectories, inside the node's
+    /// container.
     Programs(std::path::PathBuf),
     /// A call to the switch.
     Links(LinksCall),
-    /// Returns the longest time until a connection of the node retransmits.
+    /// Returns the longest retransmission delay among the node's connections.
     Backoff,
     /// Returns the [`NodeProcesses`] as they were when the call arrived.
     Processes(ProcessCall),
@@ -39,18 +40,18 @@ impl From<LinksCall> for ComposeCall {
     }
 }
 
-/// A call that concerns the processes of a node.
+/// A call that acts on a node's processes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum ProcessCall {
-    /// Take the container that was just started as the node.
+    /// Treat the container that was just started as the node.
     Adopt,
     /// Change nothing.
     Observe,
-    /// Send the signal with this number to all processes of the node.
+    /// Send this signal number to all of the node's processes.
     SignalAll(i32),
-    /// Send it to the main process only.
+    /// Send this signal number to the main process only.
     SignalMain(i32),
-    /// Send it to the processes that have this `NAME=VALUE` in their environment.
+    /// Send this signal number to the processes with this `NAME=VALUE` in their environment.
     SignalMarked(i32, String),
     /// Send SIGSTOP to some processes.
     PauseSome(ProcessSample),
@@ -58,7 +59,7 @@ pub(super) enum ProcessCall {
     ForbidWrites(bool),
 }
 
-/// The live processes of a node, with the IDs that they have in its container.
+/// A node's live processes, with their PIDs inside the container.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct NodeProcesses {
     pub(super) main: Option<ProcessInfo>,

@@ -1,7 +1,12 @@
-//! Reads a Compose file, and derives the project that a run starts from it. The file is never changed.
+//! Reads the user's Compose file, and derives the project that a run starts. We never change the
+//! file itself.
 //!
-//! `docker compose config` resolves variables, includes and short forms, so this module sees only the
-//! canonical model of the Compose specification.
+//! For example, if the service `db` is node n1, we add an agent service `splitbrain-n1`. The agent
+//! takes over `db`'s networks and publishes its client port, and `db` joins the agent's network and
+//! PID namespaces.
+//!
+//! `docker compose config` resolves variables, includes and short forms, so this module only sees
+//! the Compose specification's canonical model.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,7 +18,8 @@ use splitbrain_record::Diagnostic;
 
 use super::{agent, engine};
 
-/// The keys of a service that configure its network namespace, which belongs to its agent.
+/// The service keys that configure the network namespace. We move them to the agent, which owns the
+/// namespace.
 const NETWORK_KEYS: [&str; 8] = [
     "networks",
     "hostname",
@@ -25,8 +31,8 @@ const NETWORK_KEYS: [&str; 8] = [
     "mac_address",
 ];
 
-/// The name, in place of that of a node, for the agent that runs the switch. The services that faults do
-/// not hit are in its PID namespace.
+/// Stands in for a node name in the agent that runs the switch. Services that faults never hit run
+/// in this agent's PID namespace.
 const SWITCH: &str = "switch";
 
 /// A Compose file in canonical form.
@@ -34,7 +40,7 @@ pub struct Project(pub(super) Json);
 
 /// A service that is a node or a dependency.
 pub(super) struct Member {
-    /// Its name in the run, such as `n1`.
+    /// The member's name in the run, such as `n1`.
     pub(super) node: String,
     pub(super) service: String,
     /// The address on this machine at which clients reach a node.
@@ -43,19 +49,19 @@ pub(super) struct Member {
     pub(super) client_port: Option<u16>,
 }
 
-/// What distinguishes the project of one run.
+/// The settings that are specific to one run's project.
 pub(super) struct RunProject<'a> {
     pub(super) name: &'a str,
     /// The value of [`engine::LABEL`].
     pub(super) creator: &'a str,
-    /// The image of the agents, and the path of the program in it.
+    /// The agents' image, and the program's path inside it.
     pub(super) image: &'a str,
     pub(super) program: &'a str,
     pub(super) members: &'a [Member],
 }
 
 impl RunProject<'_> {
-    /// Returns the name of the container of a node's agent.
+    /// Returns the container name for a node's agent.
     fn agent_of(&self, node: &str) -> String {
         format!("{}-{node}-agent", self.name)
     }
@@ -65,13 +71,13 @@ impl RunProject<'_> {
     }
 }
 
-/// What the services that run the same program have in common.
+/// What we compare to decide whether two services run the same program.
 #[derive(PartialEq, Eq)]
 struct ProgramSignature<'a> {
     /// The image without its tag or digest.
     image: &'a str,
-    /// The program and its subcommand: at most two words, up to the first option. A seed and the nodes that
-    /// join it differ only in their options.
+    /// The program and its subcommand: at most two words, up to the first option. We ignore
+    /// options, because they differ between a seed and the nodes that join it.
     words: Vec<&'a str>,
     /// The ports, if the command may be a shell script.
     ports: Option<Vec<u16>>,
@@ -81,7 +87,7 @@ struct ProgramSignature<'a> {
 pub(super) struct Derived {
     /// The Compose file.
     pub(super) model: Json,
-    /// The agents of the members.
+    /// The members' agents.
     pub(super) agents: Vec<AgentService>,
     pub(super) switch: AgentService,
     /// The services that are not members.
@@ -96,7 +102,7 @@ pub(super) struct AgentService {
 }
 
 impl Project {
-    /// Reads a Compose file, with `env` as further variables for its interpolation. This blocks.
+    /// Reads a Compose file, with `env` as extra variables for interpolation. This blocks.
     ///
     /// # Errors
     ///
@@ -108,19 +114,19 @@ impl Project {
         Ok(Project(serde_json::from_str(&text).context("`docker compose config` printed no JSON")?))
     }
 
-    /// Returns the names of the services, sorted.
+    /// Returns the service names, sorted.
     pub fn services(&self) -> Vec<String> {
         keys(&self.0["services"])
     }
 
-    /// Returns the image of a service, or else the directory from which that is built.
+    /// Returns a service's image, or else its build directory.
     pub fn image(&self, service: &str) -> &str {
         let service = &self.0["services"][service];
         service["image"].as_str().or(service["build"]["context"].as_str()).unwrap_or_default()
     }
 
-    /// Returns whether two services look like members of one cluster: they have the same image in any
-    /// version, and run the same program and subcommand.
+    /// Returns whether two services look like members of one cluster: they use the same image,
+    /// ignoring the version, and run the same program and subcommand.
     pub fn are_alike(&self, first: &str, second: &str) -> bool {
         self.signature(first) == self.signature(second)
     }
@@ -136,13 +142,14 @@ impl Project {
             .trim_start_matches("library/")
     }
 
-    /// Returns the words of a service's entrypoint and command.
+    /// Returns the words in a service's entrypoint and command.
     pub(super) fn command(&self, service: &str) -> impl Iterator<Item = &str> {
         let service = &self.0["services"][service];
         items(&service["entrypoint"]).chain(items(&service["command"])).filter_map(Json::as_str)
     }
 
-    /// Returns whether a service's command, variables or mounted files might move its port.
+    /// Returns whether a service's command or variables might change its port, either directly or
+    /// by naming a configuration file.
     pub(super) fn may_set_port(&self, name: &str) -> bool {
         let service = &self.0["services"][name];
         let settings =
@@ -164,7 +171,8 @@ impl Project {
         }
     }
 
-    /// Returns the TCP ports in the container that a service publishes, or else those that it exposes.
+    /// Returns the container-side TCP ports that a service publishes. If it publishes none, returns
+    /// the ports it exposes.
     pub fn ports(&self, service: &str) -> Vec<u16> {
         let service = &self.0["services"][service];
         let published = items(&service["ports"]).filter(|port| port["protocol"] != "udp");
@@ -180,10 +188,11 @@ impl Project {
         ports
     }
 
-    /// Returns the Compose project of a run, which shares no name and no port with the user's own.
+    /// Returns a run's Compose project, which shares no names or ports with the user's project.
     ///
-    /// It adds *agents*: containers that run this program, and whose PID namespaces the services join. Each
-    /// *member*, a service that faults can hit, gets one. One more runs the packet switch.
+    /// We add *agents*: containers that run this program, and whose PID namespaces the services
+    /// join. Each *member* (a service that faults can hit) gets its own agent, and one more agent
+    /// runs the packet switch.
     pub(super) fn derive(&self, run: &RunProject<'_>) -> anyhow::Result<Derived> {
         for member in run.members {
             self.check_member(&member.service, run)?;
@@ -196,7 +205,7 @@ impl Project {
             self.adapt_service(&name, &mut model["services"][&name], run);
         }
 
-        // The agent of a member takes over its networks, and the switch joins all of these.
+        // Each member's agent takes over the member's networks, and the switch joins all of them.
         let mut agents = Vec::new();
         let mut switch = agent_service(run);
         for member in run.members {
@@ -215,13 +224,14 @@ impl Project {
         Ok(Derived { model, agents, switch, others })
     }
 
-    /// Changes the run's copy of the service `name`, so that it does not collide with the user's project
-    /// and runs in the PID namespace of an agent. An agent is a container of ours that owns the namespaces
-    /// of one *member*, a service that faults can hit.
+    /// Adapts the run's copy of the service `name`, so that it doesn't collide with the user's
+    /// project and runs in an agent's PID namespace. An agent is one of our containers, which owns
+    /// the namespaces for one *member* (a service that faults can hit).
     fn adapt_service(&self, name: &str, service: &mut Json, run: &RunProject<'_>) {
         let original = &self.0["services"][name];
 
-        // `container_name` and `links` are removed below, so the host names that they gave it become aliases.
+        // We remove `container_name` and `links` below, so keep the host names they provided as
+        // aliases.
         for network in keys(&service["networks"]) {
             let aliases = items(&original["networks"][&network]["aliases"]).cloned();
             let names = self.other_names(name).into_iter().map(Json::from);
@@ -232,12 +242,14 @@ impl Project {
         }
 
         if service["image"].is_null() {
-            // The name that Compose gives it in the user's project, so that it is built only once.
+            // Use the same image name as Compose does in the user's project, so that the image is
+            // only built once.
             let project = self.0["name"].as_str().unwrap_or_default();
             service["image"] = format!("{project}-{name}").into();
         }
 
-        // `network_mode: service:db` joins the network namespace of `db`. For a member, its agent has that.
+        // `network_mode: service:db` joins `db`'s network namespace. If `db` is a member, its agent
+        // owns that namespace.
         if let Some(mode) = original["network_mode"].as_str()
             && let Some(shared) = mode.strip_prefix("service:")
             && let Some(member) = run.member(shared)
@@ -245,14 +257,14 @@ impl Project {
             service["network_mode"] = format!("container:{}", run.agent_of(&member.node)).into();
         }
 
-        // A service that is no member has no agent of its own, and uses that of the switch.
+        // A service that isn't a member has no agent of its own, so it uses the switch's agent.
         let node = run.member(name).map_or(SWITCH, |member| member.node.as_str());
         service["pid"] = format!("container:{}", run.agent_of(node)).into();
         service["labels"][engine::LABEL] = run.creator.into();
     }
 
-    /// Returns the service for a member's agent, which takes over the network of the member's `service`
-    /// and publishes its client port.
+    /// Returns the service definition for a member's agent. The agent takes over the network from
+    /// the member's `service`, and publishes its client port.
     fn member_agent(
         &self,
         member: &Member,
@@ -273,8 +285,9 @@ impl Project {
         Ok(agent)
     }
 
-    /// Checks that the service `name` can be a *member*, a service that faults hit. It must be one
-    /// container with namespaces of its own, and all services that run the same program must be members.
+    /// Checks that the service `name` can be a *member* (a service that faults can hit). It must be
+    /// a single container with its own namespaces, and all services that run the same program must
+    /// be members too.
     fn check_member(&self, name: &str, run: &RunProject<'_>) -> anyhow::Result<()> {
         let service = &self.0["services"][name];
         if !service.is_object() {
@@ -309,7 +322,8 @@ impl Project {
         Ok(())
     }
 
-    /// Returns the port in the container for clients: the `given` one, or else the only one of the service.
+    /// Returns the client port inside the container: `given` if set, or else the service's only
+    /// port.
     fn client_port(&self, service: &str, given: Option<u16>) -> anyhow::Result<u16> {
         if let Some(port) = given {
             return Ok(port);
@@ -329,7 +343,7 @@ impl Project {
         ))
     }
 
-    /// Returns the names under which the other containers of the user's project find a service.
+    /// Returns the host names that other containers in the user's project can use for a service.
     fn other_names(&self, service: &str) -> Vec<String> {
         let usual = format!("{}-{service}-1", self.0["name"].as_str().unwrap_or_default());
         let container = self.0["services"][service]["container_name"].as_str();
@@ -345,8 +359,8 @@ impl Project {
     }
 }
 
-/// Makes the networks and volumes the run's own. With their given names, the run would join or delete
-/// those of the user. External volumes are kept, because they may hold files that the nodes need.
+/// Gives the run its own networks and volumes. If we kept their names, the run would join or delete
+/// the user's. We keep external volumes, because they may hold files that the nodes need.
 fn isolate_resources(model: &mut Json, creator: &str) -> anyhow::Result<()> {
     for kind in ["networks", "volumes"] {
         for name in keys(&model[kind]) {
@@ -388,19 +402,19 @@ fn agent_service(run: &RunProject<'_>) -> Json {
         "image": run.image,
         "pull_policy": "never",
         "entrypoint": [run.program.replace('$', "$$"), agent::COMMAND],
-        // `docker compose up` leaves it out.
+        // The profile keeps `docker compose up` from starting the agent.
         "profiles": ["splitbrain"],
         "init": false,
-        // SYS_PTRACE lets it read the files and the environment of another user's process.
+        // SYS_PTRACE lets the agent read the files and environment of another user's process.
         "cap_add": ["NET_ADMIN", "NET_RAW", "KILL", "SYS_PTRACE"],
-        // The default profile forbids signals to a container that has another one.
+        // The default AppArmor profile forbids signaling a container with a different profile.
         "security_opt": ["apparmor=unconfined"],
         "logging": { "driver": "none" },
         "labels": { engine::LABEL: run.creator },
     })
 }
 
-/// Moves the network of a member to its agent, and leaves restarts and logs to the harness.
+/// Moves a member's network to its agent, and leaves restarts and logs to the harness.
 fn hand_over_network(service: &mut Json, agent: &mut Json, container: &str) {
     for key in NETWORK_KEYS {
         if let Some(value) = remove_key(service, key) {

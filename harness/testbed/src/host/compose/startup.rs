@@ -1,4 +1,4 @@
-//! Writes the Compose file of a run, and starts its agents. No node is started here.
+//! Writes a run's Compose file and starts its agents. No nodes are started here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,14 +16,14 @@ use super::project::{AgentService, Derived, Member, Project, RunProject};
 use super::{Connection, engine};
 use crate::host::container;
 
-/// The name of the derived Compose file.
+/// The derived Compose file's name.
 const DERIVED_FILE: &str = "compose.json";
 
-/// What the project of a run is derived from.
+/// The inputs for deriving a run's project.
 pub(super) struct ProjectPlan {
     /// The user's Compose file.
     file: String,
-    /// Further variables for its interpolation.
+    /// Extra variables for interpolating the Compose file.
     env: BTreeMap<String, String>,
     name: String,
     /// The value of [`engine::LABEL`].
@@ -31,7 +31,7 @@ pub(super) struct ProjectPlan {
     members: Vec<Member>,
 }
 
-/// A project whose agents run.
+/// A project whose agents are running.
 pub(super) struct StartedProject {
     pub(super) agents: Agents,
     /// The services that are neither nodes nor dependencies.
@@ -39,7 +39,7 @@ pub(super) struct StartedProject {
 }
 
 impl ProjectPlan {
-    /// Pairs the processes of the topology with services, whose names the topology learns.
+    /// Pairs each process in the topology with a service, and tells the topology the service names.
     pub(super) fn new(target: &Target, topology: &Topology) -> anyhow::Result<ProjectPlan> {
         let description = target.description();
         let containers = &description.containers;
@@ -47,7 +47,7 @@ impl ProjectPlan {
 
         let mut members = Vec::new();
         for ((&node, endpoints), service) in topology.nodes.iter().zip(services) {
-            // A status may name the leader by its service.
+            // A node's status may refer to the leader by its service name.
             topology.learn(service.clone(), node);
             let client = if node.0 <= target.nodes() { Some(endpoints.client) } else { None };
             let client_port = containers.client_port(node);
@@ -79,7 +79,7 @@ impl ProjectPlan {
 
         let compose = compose_arguments(directory, topology);
         let started = start_agents(&compose, &derived.agents).await?;
-        // Last, so that it cannot take an address that the file gives to a node.
+        // Start the switch last, so that it can't take an address that the file assigns to a node.
         let switch = start_agents(&compose, &[derived.switch]).await?.remove(0);
 
         let of_nodes = topology.nodes.keys().copied().zip(started).collect();
@@ -91,7 +91,7 @@ impl ProjectPlan {
         Ok(StartedProject { agents, others: derived.others })
     }
 
-    /// Reads the user's file, prepares the engine, and returns the project of the run. This blocks.
+    /// Reads the user's file, prepares the engine, and returns the run's project. This blocks.
     fn derive(&self) -> anyhow::Result<Derived> {
         let project = Project::read(&self.file, &self.env)?;
         engine::remove_leftovers()?;
@@ -109,13 +109,14 @@ impl ProjectPlan {
     }
 }
 
-/// Returns the arguments of `docker` that select the run's project, whose file is in `directory`.
+/// Returns the `docker` arguments that select the run's project, whose file is in `directory`.
 pub(super) fn compose_arguments(directory: &Path, topology: &Topology) -> Vec<String> {
     let file = directory.join(DERIVED_FILE).display().to_string();
     ["compose", "--project-name", &topology.token, "--file", &file].map(String::from).into()
 }
 
-/// Starts the agents. Compose creates a missing network, so an agent with a new one starts alone.
+/// Starts the agents in batches. Compose creates missing networks on demand, so an agent that needs
+/// a new network must start alone.
 async fn start_agents(
     compose: &[String],
     agents: &[AgentService],
@@ -137,14 +138,15 @@ async fn start_agents(
     Ok(started)
 }
 
-/// Returns how many of the first `agents` start together: those that need no new network, or else one.
+/// Returns how many agents at the front of `agents` can start together because their networks
+/// exist. This is always at least one.
 fn batch_size(agents: &[AgentService], created_networks: &BTreeSet<String>) -> usize {
     let has_networks =
         |agent: &&AgentService| agent.networks.iter().all(|name| created_networks.contains(name));
     agents.iter().take_while(has_networks).count().max(1)
 }
 
-/// Returns the command that runs the container of an agent.
+/// Returns the command that runs an agent's container.
 fn run_command(compose: &[String], agent: &AgentService) -> Command {
     let AgentService { service, container, .. } = agent;
     let mut command = Command::new("docker");

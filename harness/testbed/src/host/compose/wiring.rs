@@ -1,7 +1,9 @@
-//! Leads the packets between containers through the switch.
+//! Routes the packets between containers through our switch.
 //!
-//! The switch runs in a container that is on all networks of the nodes. The neighbour table of each node
-//! maps every other node to the switch, so the engine's bridge delivers those frames there.
+//! The switch runs in a container that is on all of the nodes' networks. Each node's neighbour
+//! table maps every other node to the switch. For example, when n1 sends a packet to n2's IP
+//! address, the frame carries the switch's MAC address, so the engine's bridge delivers it to the
+//! switch. The switch then forwards it to n2, unless a fault drops it.
 
 use std::net::IpAddr;
 
@@ -15,14 +17,14 @@ use crate::linux::interfaces::{Mac, set_neighbour};
 use crate::linux::packet_socket;
 use crate::network::switch::{SWITCH_MAC, Station, Switch};
 
-/// An Ethernet interface of a container.
+/// A container's Ethernet interface.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Interface {
     name: String,
     index: u32,
     mac: Mac,
     ips: Vec<IpAddr>,
-    /// The addresses of its subnets, which identify its network.
+    /// The interface's subnet addresses, which tell us which network it is on.
     subnets: Vec<IpAddr>,
 }
 
@@ -43,7 +45,7 @@ impl Interface {
         })
     }
 
-    /// Adds the IP address and the subnet of an entry, if it has them.
+    /// Adds an entry's IP address and subnet, if it has them.
     fn add_address(&mut self, entry: &InterfaceAddress) {
         let Some((address, mask)) = entry.address.zip(entry.netmask) else { return };
 
@@ -65,9 +67,9 @@ impl Interface {
     }
 }
 
-/// Returns the interfaces of this container that are on a network.
+/// Returns this container's interfaces that are on a network.
 pub(super) fn interfaces() -> nix::Result<Vec<Interface>> {
-    // There is one entry for the Ethernet address of an interface, and one for each of its IP addresses.
+    // Each interface has one entry for its Ethernet address, and one for each IP address.
     let entries: Vec<InterfaceAddress> = getifaddrs()?.collect();
     let mut interfaces: Vec<Interface> =
         entries.iter().filter_map(Interface::from_link_entry).collect();
@@ -98,7 +100,7 @@ pub(super) fn divert(peers: &[Interface]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Starts a switch with one port for each network of this container.
+/// Starts a switch with one port for each network that this container is on.
 pub(super) fn start_switch(nodes: Vec<(NodeId, Interface)>) -> anyhow::Result<Switch> {
     let networks = interfaces()?;
     let ports = networks.iter().map(|own| packet_socket::open(&own.name));

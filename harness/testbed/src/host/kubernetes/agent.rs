@@ -1,7 +1,9 @@
-//! The agent in a pod. It shares the pod's network, and the PID namespace of the store's container.
+//! The agent in a pod. It shares the pod's network, and the store container's PID namespace.
 //!
-//! Its pauses are ptrace stops and its cuts are in a table that its socket owns, so the kernel undoes both when
-//! it exits. It exits when its input closes or falls silent.
+//! No fault can outlive the agent: we pause processes with ptrace, and keep cuts in an nftables
+//! table that our socket owns, so the kernel undoes both when the agent exits. For example, if the
+//! harness is killed during a partition, the agent's input closes or its heartbeats stop. The agent
+//! then exits, which heals the partition.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -27,7 +29,7 @@ use crate::network::own_backoff;
 /// The hidden subcommand.
 pub const COMMAND: &str = "__pod";
 
-/// How long the harness's heartbeats may be missing before all faults are undone.
+/// If we get no heartbeat from the harness for this long, we exit and so undo all faults.
 const SILENCE: Duration = Duration::from_secs(10);
 
 /// A call to the agent.
@@ -37,18 +39,18 @@ pub(super) enum PodCall {
     Begin,
     /// Returns the store's live processes.
     Processes,
-    /// Stops all of them, or a sample.
+    /// Pauses all of the store's processes, or a sample.
     Pause(Option<ProcessSample>),
     Resume,
     /// Kills process 1, and with it the container and the agent.
     Kill,
     /// Replaces all packet filter rules.
     Filter(Vec<Rule>),
-    /// Returns the packets that were dropped on a link since the last such call.
+    /// Returns how many packets were dropped on a link since the last `Dropped` call.
     Dropped(Link),
-    /// Returns the remote ends of the accepted TCP connections.
+    /// Returns the remote addresses of accepted TCP connections.
     Callers,
-    /// Returns the longest time until one of the pod's connections retransmits.
+    /// Returns the longest retransmission delay among the pod's connections.
     Backoff,
 }
 
@@ -58,12 +60,12 @@ pub fn main(input: impl AsFd, output: impl Write + Send + 'static, errors: impl 
 }
 
 fn serve(input: impl AsFd, output: impl Write + Send + 'static) -> anyhow::Result<()> {
-    // Anywhere else it would stop processes that are not the store's.
+    // Anywhere else, we would stop processes that aren't the store's.
     let is_beside_store = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
         && fs::read_link("/proc/self/ns/mnt")? != fs::read_link("/proc/1/ns/mnt")?;
     ensure!(is_beside_store, "the agent must run in an ephemeral container that targets the store");
 
-    // A buffer would hide its bytes from the timeout.
+    // Read unbuffered, because the timeout couldn't see bytes waiting in a buffer.
     let input = Timed(File::from(input.as_fd().try_clone_to_owned()?), SILENCE);
     let mut agent = Agent::default();
     container::serve(input, output, |call| agent.execute(call))
@@ -107,7 +109,8 @@ impl Agent {
     fn pause(&mut self, sample: Option<ProcessSample>) -> anyhow::Result<()> {
         let hold = self.hold.get_or_insert_with(Hold::start);
 
-        // A running thread may create another one, and a thread that waits for the disk stops late.
+        // We must loop: a running thread may spawn another, and a thread that is waiting for the
+        // disk stops late.
         for _ in 0..5000 {
             let mut victims = processes();
             victims.retain(|process| sample.is_none_or(|sample| sample.contains(process.pid)));
@@ -123,7 +126,8 @@ impl Agent {
     }
 }
 
-/// Returns the processes of the store's container. Ephemeral containers have other mount namespaces.
+/// Returns the processes in the store's container. We tell them from ephemeral containers by their
+/// mount namespace.
 fn processes() -> Vec<ProcessInfo> {
     let mounts = |pid: u32| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
     let pids = fs::read_dir("/proc")

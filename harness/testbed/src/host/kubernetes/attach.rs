@@ -26,12 +26,13 @@ const DEFAULT_IMAGE: &str = "busybox:stable";
 /// How long the kubelet may take to pull the image and to start the container.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The stock profiles keep the pod's `runAsUser`, and only root gets added capabilities.
+/// Our own profile. The stock profiles keep the pod's `runAsUser`, but only root gets added
+/// capabilities.
 const PROFILE: &str = r#"{ "securityContext": {
     "runAsUser": 0, "runAsNonRoot": false, "capabilities": { "add": ["NET_ADMIN", "SYS_PTRACE"] } } }"#;
 
-/// The container's own command. Kubernetes cannot remove an ephemeral container, so it waits 20 s for the
-/// suite's next run before it exits.
+/// The ephemeral container's main command. Kubernetes can't remove an ephemeral container, so we
+/// reuse it: it waits 20 s for the suite's next run before it exits.
 const IDLE: &str = r#"idle=0
 while [ $((idle += 1)) -le 20 ]; do
     sleep 1
@@ -40,7 +41,7 @@ done 2>/dev/null; true"#;
 
 const UNPACK: &str = "echo $$ >/tmp/user && mkdir /tmp/agent && exec tar -xof - -C /tmp/agent";
 
-/// The program brings its own C library, so the image's does not matter.
+/// Runs the agent. We bring our own C library, so it doesn't matter which one the image has.
 const RUN: &str = r#"echo $$ >/tmp/user && cd /tmp/agent || exit
 [ ! -e ld-* ] || exec ./ld-* --library-path . ./splitbrain "$0"
 exec ./splitbrain "$0""#;
@@ -49,7 +50,7 @@ exec ./splitbrain "$0""#;
 #[derive(Clone)]
 pub(super) struct Agent {
     pub(super) connection: Connection<PodCall>,
-    /// The address at which its pod reaches the API server.
+    /// The addresses at which the agent's pod reaches the API server.
     pub(super) api_server: Vec<IpAddr>,
 }
 
@@ -58,7 +59,7 @@ pub(super) async fn attach(container: &Container) -> anyhow::Result<Agent> {
     let member = session.member(*node).expect("a container belongs to a node");
     check_isolation(&member.pod)?;
 
-    // A container of an earlier run has the program already. It may be exiting, though.
+    // A container from an earlier run already has the program, though it may be about to exit.
     let prefix = name_prefix()?;
     let earlier = &member.pod.status.ephemeral_container_statuses;
     for status in earlier
@@ -142,7 +143,7 @@ fn upload(kubectl: &Kubectl, pod: &str, container: &str) -> anyhow::Result<()> {
     let files = tempfile::tempdir()?;
     symlink(&program, files.path().join("splitbrain"))?;
 
-    // The libraries that this process has loaded are those that it needs.
+    // The agent needs the same libraries that this process has loaded.
     for map in procfs::process::Process::myself()?.maps()? {
         if let procfs::process::MMapPath::Path(path) = map.pathname
             && let Some(name) = library_name(&path)
@@ -165,9 +166,11 @@ fn upload(kubectl: &Kubectl, pod: &str, container: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the name under which the loader looks for a library, or `None` for any other file.
+/// Returns the name that the loader uses to look for a library, or `None` if the file isn't a
+/// library.
 ///
-/// That is often a link to the mapped file: up to glibc 2.33, `libc.so.6` points to `libc-2.31.so`.
+/// That name is often a symlink to the mapped file. For example, up to glibc 2.33, `libc.so.6`
+/// points to `libc-2.31.so`.
 fn library_name(path: &Path) -> Option<String> {
     let bytes = std::fs::read(path).ok().filter(|_| path.to_string_lossy().contains(".so"))?;
     let file = FileHeader64::<Endianness>::parse(&*bytes).ok()?;
@@ -180,7 +183,8 @@ fn library_name(path: &Path) -> Option<String> {
     String::from_utf8(soname.string(endian, strings).ok()?.to_vec()).ok()
 }
 
-/// Uses `kubectl exec`, which closes the agent's input when it dies. `kubectl debug -i` does not.
+/// Connects with `kubectl exec`, because it closes the agent's input when it dies. `kubectl debug
+/// -i` doesn't.
 async fn connect(
     session: &Session,
     pod: &str,

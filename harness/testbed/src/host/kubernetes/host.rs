@@ -1,4 +1,5 @@
-//! [`Host`] for pods. Their agents kill and pause them, and the kubelet decides when they return.
+//! [`Host`] for pods. We kill and pause them through their agents, but the kubelet decides when
+//! they restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,8 @@ use crate::network::Links;
 use crate::process::command::Commands;
 use crate::process::handle::Exit;
 
-/// How long a pod may take to return. The kubelet's delay doubles with each restart, up to five minutes.
+/// How long a pod may take to come back. The kubelet's delay doubles with each restart, up to five
+/// minutes.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(360);
 
 /// How long an agent may take to exit.
@@ -35,13 +37,13 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct PodHost {
     session: Arc<Session>,
     target: Arc<Target>,
-    /// Holds the copies of the logs.
+    /// Holds our copies of the logs.
     files: LocalFiles,
     commands: Commands,
 }
 
 impl PodHost {
-    /// Finds the pods, and begins to connect to them. [`Host::start`] waits for that.
+    /// Finds the pods, and starts connecting to them. [`Host::start`] waits for the connections.
     pub(crate) async fn attach(
         target: Arc<Target>,
         topology: Arc<Topology>,
@@ -105,7 +107,8 @@ impl PodHost {
             return response.and(Err(anyhow!("{node} survived the kill")));
         }
 
-        // The kubelet would report the exit a second late. The new container is its proof.
+        // Report the exit now, since the kubelet would be a second late. The new container will
+        // confirm it.
         self.change_member(node, |member| {
             if member.stopped.is_some_and(|stopped| stopped.exit.is_none())
                 && let Some(change) = member.ended(None, true)
@@ -130,7 +133,7 @@ impl PodHost {
                 .await?;
         deleted.inspect_err(|_| self.change_member(node, |member| member.stopped = None))?;
 
-        // The pod's own grace period limits the shutdown.
+        // The pod's own grace period limits how long the shutdown takes.
         self.session.await_member(node, RETURN_TIMEOUT, |member| !member.runs(starts)).await;
         Ok(())
     }
@@ -146,8 +149,9 @@ impl Host for PodHost {
         false
     }
 
-    /// Waits until the kubelet has started the node. Only the first start also waits for the agent: after a
-    /// fault, that wait would delay the heal, and so shorten the measured recovery.
+    /// Waits until the kubelet has started the node. We only wait for the agent on the first start.
+    /// After a fault, waiting would delay the heal, and so make the measured recovery time too
+    /// short.
     async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
         ensure!(program.is_none(), "a pod's program cannot be replaced");
         let Some(member) = self.session.member(node) else { return Ok(()) };
@@ -182,7 +186,7 @@ impl Host for PodHost {
             Signal::Resume => (PodCall::Resume, Some(ProcessChange::Continued)),
         };
 
-        // A liveness probe may have ended the container. The fault then finds no evidence.
+        // A liveness probe may have killed the container. The fault then finds no evidence.
         let Some(agent) = self.session.await_agent(node).await? else { return Ok(()) };
         match (agent.call::<()>(call).await, change) {
             (Ok(()), Some(change)) => {

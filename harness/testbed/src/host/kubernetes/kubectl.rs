@@ -1,4 +1,4 @@
-//! Runs `kubectl` in the suite's context and namespace, and never in the current ones.
+//! Runs `kubectl` in the suite's context and namespace, never in the user's current ones.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -15,13 +15,15 @@ use splitbrain_targets::description::Kubernetes;
 use super::pod::{List, Pod};
 use crate::host::container::text_of;
 
-/// The context that stands for the service account of the pod in which Splitbrain runs.
+/// A context name that means "use the service account of the pod that Splitbrain runs in".
 const IN_CLUSTER: &str = "in-cluster";
 
-/// How long one request may take. `--request-timeout` would turn off the in-cluster configuration.
+/// How long one request may take. We can't use `--request-timeout`, because it turns off the
+/// in-cluster configuration.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs its arguments until its input closes, which also happens when the harness is killed.
+/// A script that runs its arguments as a command, and kills it when standard input closes. That
+/// also happens if the harness is killed.
 const LEASH: &str =
     r#"exec 3<&0; (read -r _ <&3; kill -KILL 0) >/dev/null 2>&1 & exec "$@" </dev/null"#;
 

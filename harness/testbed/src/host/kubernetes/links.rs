@@ -1,7 +1,8 @@
 //! [`Links`] between pods, and from pods to the API server and to dependencies.
 //!
-//! A link is cut at its receiver, which sees the sender's address even behind a cluster IP. The sender filters
-//! only if the receiver has no agent.
+//! We cut a link at the receiver, which sees the sender's address even behind a cluster IP. For
+//! example, to cut the link from n1 to n2, n2's agent drops incoming packets from n1's address. We
+//! only filter at the sender if the receiver has no agent, as with the API server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -21,14 +22,14 @@ use super::nftables::{Chain, Rule};
 use super::session::Session;
 use crate::network::{CutAction, LinkChange, LinkEvidence, Links};
 
-/// Accepted connections, as the pod and the remote end.
+/// Accepted connections, each as the accepting node and the remote address.
 type Callers = BTreeSet<(NodeId, SocketAddr)>;
 
-/// The cuts of a run, and what is known about their effect.
+/// A run's cuts, and what we know about their effect.
 #[derive(Default)]
 pub(super) struct Filters {
     state: Mutex<State>,
-    /// Held while rules are sent, so that older ones cannot overtake newer ones.
+    /// Held while we send rules, so that older rules can't overtake newer ones.
     turn: tokio::sync::Mutex<()>,
 }
 
@@ -36,7 +37,7 @@ pub(super) struct Filters {
 struct State {
     cuts: Vec<Cut>,
     dropped: BTreeMap<Link, u64>,
-    /// The connections from unknown addresses when the latest cut began.
+    /// The connections from unknown addresses that were open when the latest cut began.
     strangers: Option<JoinHandle<Callers>>,
     findings: BTreeSet<NetworkFinding>,
 }
@@ -45,14 +46,14 @@ struct Cut {
     /// The sender and the receiver.
     ends: [NodeId; 2],
     action: CutAction,
-    /// The pods of both ends when it began.
+    /// The pod at each end when the cut began.
     pods: [Option<String>; 2],
-    /// Whether packets may have passed it.
+    /// Whether packets may have slipped past the cut.
     has_leaked: bool,
 }
 
 impl Filters {
-    /// Notes that a node's rules were missing while it ran.
+    /// Notes that a node ran without its rules for a while, so its cuts may have leaked.
     pub(super) fn distrust(&self, node: NodeId) {
         for cut in &mut self.state.lock().cuts {
             cut.has_leaked |= cut.ends.contains(&node);
@@ -66,7 +67,8 @@ fn ends(link: &Link) -> Option<[NodeId; 2]> {
 }
 
 impl Session {
-    /// Returns the addresses of a node, of the API server or of a dependency, which are numbered in that order.
+    /// Returns the addresses for a party. The nodes are numbered first, then the API server, then
+    /// the dependencies.
     fn addresses(&self, party: NodeId, seen_by: &Agent) -> Vec<IpAddr> {
         match (self.member(party), usize::from(party.0).checked_sub(self.found.pods.len() + 2)) {
             (Some(member), _) => member.pod.addresses(),
@@ -79,7 +81,7 @@ impl Session {
         ends.map(|end| Some(self.member(end)?.pod.metadata.uid))
     }
 
-    /// Gives every agent the rules for the current cuts and addresses.
+    /// Sends every agent the rules for the current cuts and addresses.
     pub(super) async fn apply_cuts(&self) -> anyhow::Result<()> {
         let _turn = self.filters.turn.lock().await;
         let agents = self.agents.borrow().clone();
@@ -87,7 +89,7 @@ impl Session {
         let mut rules = self.rules(&agents);
         let calls = agents.iter().map(|(node, Agent { connection, .. })| {
             let call = PodCall::Filter(rules.remove(node).unwrap_or_default());
-            // The loss of an agent leads here again.
+            // We can ignore a lost agent, because losing it triggers another call to this function.
             async move {
                 connection
                     .call::<()>(call)
@@ -101,7 +103,7 @@ impl Session {
     fn rules(&self, agents: &BTreeMap<NodeId, Agent>) -> BTreeMap<NodeId, Vec<Rule>> {
         let mut rules: BTreeMap<NodeId, Vec<Rule>> = BTreeMap::new();
         for cut in &mut self.filters.state.lock().cuts {
-            // A new pod is online before the watch tells its address.
+            // A new pod comes online before the watch tells us its address.
             cut.has_leaked |= cut.pods != self.pods_of(cut.ends);
 
             let [from, to] = cut.ends;
@@ -133,8 +135,9 @@ impl Session {
         rules
     }
 
-    /// Finds the connections that pods have accepted from addresses which no cut can name. A node port, a load
-    /// balancer or a gateway hides a peer behind such an address. The search is slow, so it runs in a task.
+    /// Finds the connections that pods accepted from unknown addresses, which our cuts can't block.
+    /// A node port, load balancer or gateway can hide a peer's real address. The search is slow, so
+    /// we run it in a task.
     fn find_strangers(&self) -> JoinHandle<Callers> {
         let agents = self.agents.borrow().clone();
         let mut known = BTreeSet::new();
@@ -190,7 +193,8 @@ impl Session {
         }
         self.apply_cuts().await?;
 
-        // The kubelet's probes are too short to last through a cut.
+        // Only report connections that lasted through the whole cut. That rules out the kubelet's
+        // short probes.
         let Some(strangers) = self.filters.state.lock().strangers.take() else { return Ok(()) };
         let strangers = strangers.await?;
         let still_there = self.find_strangers().await?;
@@ -231,7 +235,8 @@ impl Links for Session {
             return None;
         }
 
-        // An open link drops nothing, which saves round trips before a fault.
+        // An open link drops nothing, so don't ask the agents. This saves round trips before a
+        // fault.
         let agents = if leaks.is_empty() { BTreeMap::new() } else { self.agents.borrow().clone() };
         let filtering = ends.iter().filter_map(|end| agents.get(end));
         let new: u64 = filtering

@@ -1,7 +1,8 @@
-//! Maps pods to nodes, and turns the pods' statuses into starts and exits. It does no I/O.
+//! Maps pods to nodes, and turns pod statuses into starts and exits. This module does no I/O.
 //!
-//! A node keeps its pod until that is gone. It then gets the new pod of the same name, as in a StatefulSet, or
-//! any new pod, as from a Deployment or an operator.
+//! A node keeps its pod until the pod is gone. For example, if n1 is the pod `db-0` and we delete
+//! it, n1 gets the new `db-0` that the StatefulSet creates. If there is no new pod with that name,
+//! as with a Deployment or an operator, n1 gets any new pod.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +18,14 @@ pub(super) const KILLED: ExitStatus = ExitStatus::Signal(nix::libc::SIGKILL);
 #[derive(Clone, Default)]
 pub(super) struct Member {
     pub(super) pod: Pod,
-    /// The runtime's ID of the store's latest container.
+    /// The runtime's ID for the store's latest container.
     container: String,
     /// How many containers the node has had.
     pub(super) starts: u64,
     /// How the latest container exited; `None` while it runs.
     pub(super) exit: Option<ExitStatus>,
-    /// The start that a fault has ended, until the heal. The kubelet does not wait for that.
+    /// The start that a fault killed or stopped. We keep this until the heal, though the kubelet
+    /// may restart the container sooner.
     pub(super) stopped: Option<Stopped>,
 }
 
@@ -43,7 +45,7 @@ pub(super) struct Members {
     pub(super) nodes: BTreeMap<NodeId, Member>,
     /// All matching pods, by UID.
     pub(super) pods: BTreeMap<String, Pod>,
-    /// Whether a fault has begun, to which a liveness probe or an operator may react.
+    /// Whether any fault has begun. If so, a liveness probe or an operator may react to it.
     pub(super) had_fault: bool,
     container: String,
 }
@@ -96,7 +98,7 @@ pub(super) fn by_uid(pods: Vec<Pod>) -> BTreeMap<String, Pod> {
 }
 
 impl Member {
-    /// Returns whether the container with this number of `starts` is the one that runs.
+    /// Returns whether the node's container number `start` is still running.
     pub(super) fn runs(&self, start: u64) -> bool {
         self.starts == start && self.exit.is_none()
     }
@@ -111,7 +113,7 @@ impl Member {
                 .find(|end| end.id == id)
         };
 
-        // One update can tell of an exit, a start and the next exit.
+        // One update can report an exit, a start and the next exit.
         let mut changes = Vec::new();
         let has_started = status.state.running.is_some() || end_of(&status.id).is_some();
         if has_started && !status.id.is_empty() && status.id != self.container {
@@ -127,7 +129,8 @@ impl Member {
         changes
     }
 
-    /// Notes the exit of the latest container, unless it is known. Without the kubelet's account, it counts as killed.
+    /// Notes that the latest container exited, unless we already know. If the kubelet gave no
+    /// details, we assume it was killed.
     pub(super) fn ended(&mut self, end: Option<&Terminated>, had_fault: bool) -> Option<Change> {
         if self.starts == 0 || self.exit.is_some() {
             return None;
@@ -158,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns a pod whose container `id` runs, after the container `a` has exited with this code.
+    /// Returns a pod that is running container `id`, after container `a` exited with this code.
     fn pod(name: &str, uid: &str, id: &str, code: Option<i32>) -> Pod {
         let end = code.map(|code| json!({ "containerID": "a", "exitCode": code }));
         let status = json!({ "name": "db", "containerID": id, "state": { "running": {} }, "lastState": { "terminated": end } });

@@ -1,6 +1,11 @@
-//! The agent's packet filter. It speaks netlink, so that the image needs no `nft`.
+//! The agent's packet filter. We speak netlink directly, so that the image doesn't need `nft`.
 //!
-//! Attributes are numbered as in `<linux/netfilter/nf_tables.h>`, and each function gives its `nft` syntax.
+//! Attributes are numbered as in `<linux/netfilter/nf_tables.h>`, and each function's comment gives
+//! the equivalent `nft` syntax. For example, dropping traffic from 10.0.0.7 amounts to:
+//!
+//! ```text
+//! add rule inet splitbrain Input ip saddr 10.0.0.7 counter name LINK drop
+//! ```
 
 use std::io::{self, Read as _};
 use std::net::IpAddr;
@@ -17,7 +22,7 @@ const NFT_OBJECT_COUNTER: i32 = 1;
 /// Blocks the packets from or to one address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Rule {
-    /// The link whose counter gets the packets.
+    /// The link to count the blocked packets against.
     pub(super) link: Link,
     pub(super) chain: Chain,
     pub(super) peer: IpAddr,
@@ -69,7 +74,7 @@ impl Table {
     pub(super) fn replace(&self, rules: &[Rule]) -> io::Result<()> {
         let mut messages = vec![message(libc::NFT_MSG_DELRULE, 0, &[])];
 
-        // ICMP carries rejections and neighbor discovery.
+        // Always allow ICMP, which carries rejections and neighbor discovery.
         for chain in [Chain::Input, Chain::Output] {
             for protocol in [libc::IPPROTO_ICMP, libc::IPPROTO_ICMPV6] {
                 messages.push(add_rule(
@@ -104,7 +109,7 @@ impl Table {
         self.commit(&messages)
     }
 
-    /// `reset counter inet splitbrain LINK`, which returns the packets so far.
+    /// `reset counter inet splitbrain LINK`, which returns the packet count before the reset.
     pub(super) fn take_dropped(&self, link: Link) -> io::Result<u64> {
         let request = message(
             libc::NFT_MSG_GETOBJ_RESET,
@@ -182,7 +187,7 @@ fn is_established() -> Bytes {
     .concat()
 }
 
-/// `& BITS`, for a value of one byte.
+/// `& BITS`, for a one-byte value.
 fn mask(bits: u8) -> Bytes {
     let [source, destination] = [1, 2].map(|kind| number(kind, libc::NFT_REG_1));
     let [and, xor] = [(4, bits), (5, 0)].map(|(kind, byte)| nested(kind, &[attribute(1, &[byte])]));
@@ -236,7 +241,7 @@ fn expression(name: &str, attributes: &[Bytes]) -> Bytes {
     nested(1, &[text(1, name), nested(2, attributes)])
 }
 
-/// Encodes a request. The first attribute of every kind is the table's name.
+/// Encodes a request. Every kind of request has the table's name as its first attribute.
 fn message(kind: i32, flags: i32, attributes: &[Bytes]) -> Bytes {
     framed(
         libc::NFNL_SUBSYS_NFTABLES << 8 | kind,
@@ -272,7 +277,7 @@ fn text(kind: u16, value: &str) -> Bytes {
     attribute(kind, format!("{value}\0").as_bytes())
 }
 
-/// Returns the value of the first attribute of a kind.
+/// Returns the value in the first attribute of type `kind`.
 fn find(attributes: &[u8], kind: u16) -> Option<&[u8]> {
     let &[a, b, c, d] = attributes.first_chunk()?;
     let length = usize::from(u16::from_ne_bytes([a, b])).max(4);

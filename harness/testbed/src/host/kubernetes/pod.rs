@@ -1,5 +1,5 @@
-//! The parts of the Kubernetes API objects that the harness reads. They leave out a container's environment,
-//! which may hold secrets.
+//! The Kubernetes API fields that the harness reads. We deliberately leave out a container's
+//! environment, which may hold secrets.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

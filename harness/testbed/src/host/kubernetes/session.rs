@@ -1,4 +1,9 @@
-//! Keeps a run's connections to the cluster up: the watch, and each container's log, port-forward and agent.
+//! Keeps a run's connections to the Kubernetes cluster up: the watch, and each container's log,
+//! port-forward and agent.
+//!
+//! For example, when the watch reports a new container for n1, we follow its log, open a
+//! port-forward, attach an agent, and send the agent the current cuts. If a connection drops while
+//! the container is still running, we reopen it.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader};
@@ -30,13 +35,13 @@ use crate::process::handle::{Exit, Purpose};
 /// The store's process ID in its container.
 pub(super) const PID: u32 = 1;
 
-/// The pause before a connection is opened again.
+/// How long we wait before reconnecting.
 const RETRY: Duration = Duration::from_millis(250);
 
 /// How long a connection may stay down while its container runs. The kubelet reports an exit well within that.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// What the host, the links and the background tasks of a run share.
+/// The state shared by a run's host, links and background tasks.
 pub(super) struct Session {
     pub(super) spec: Kubernetes,
     pub(super) kubectl: Kubectl,
@@ -47,7 +52,7 @@ pub(super) struct Session {
     pub(super) members: watch::Sender<Members>,
     pub(super) agents: watch::Sender<BTreeMap<NodeId, Agent>>,
     pub(super) filters: Filters,
-    /// The first error that cost the run its control over the pods.
+    /// The first error that made us lose control of the pods.
     pub(super) lost: watch::Sender<Option<String>>,
     pub(super) is_over: watch::Sender<bool>,
 }
@@ -58,7 +63,7 @@ impl Session {
         self.spawn(self.clone().watch_pods());
     }
 
-    /// Runs a task until the end of the run. Its error ends the run.
+    /// Runs a task until the run is over. If the task fails, so does the run.
     fn spawn(self: &Arc<Self>, task: impl Future<Output = anyhow::Result<()>> + Send + 'static) {
         let session = self.clone();
         let mut is_over = self.is_over.subscribe();
@@ -87,7 +92,7 @@ impl Session {
         timeout(limit, members.wait_for(|members| is_met(&members.nodes[&node]))).await.is_ok()
     }
 
-    /// Waits until the run has lost its control over the pods.
+    /// Waits until we lose control of the pods.
     pub(super) async fn fails(&self) -> anyhow::Error {
         self.lost.subscribe().wait_for(Option::is_some).await.ok();
         anyhow!(self.lost.borrow().clone().unwrap_or_default())
@@ -115,7 +120,7 @@ impl Session {
         }
     }
 
-    /// Changes the known pods, and reports the starts and exits that follow.
+    /// Updates the known pods, and reports the resulting starts and exits.
     fn update(self: &Arc<Self>, change: impl FnOnce(&mut Members)) {
         self.members.send_modify(|members| {
             change(members);
@@ -132,7 +137,7 @@ impl Session {
                 (self.on_exit)(Exit { purpose: Purpose::Node(node), pid: PID, status, cause })
             }
             Change::Started => {
-                // A status may name the leader by its pod.
+                // A node's status may refer to the leader by its pod name.
                 let pod = member.pod.name().to_string();
                 self.topology.learn(pod.clone(), node);
                 self.topology.nodes[&node].mark_log_start();
@@ -161,7 +166,8 @@ impl Session {
             let session = self.clone();
             spawn_blocking(move || session.read_watch(output)).await?;
 
-            // The API server ends watches from time to time. A new one would not tell of missed deletions.
+            // The API server closes watches from time to time. A new watch wouldn't report
+            // deletions that we missed, so list the pods again.
             sleep(RETRY).await;
             let session = self.clone();
             let pods = spawn_blocking(move || session.kubectl.pods(&session.spec.pods))
@@ -184,7 +190,7 @@ impl Session {
     }
 }
 
-/// One start of the store's container in one pod.
+/// One start of a pod's store container.
 pub(super) struct Container {
     pub(super) session: Arc<Session>,
     pub(super) node: NodeId,
@@ -216,7 +222,7 @@ impl Container {
 
     async fn copy_log(&self) -> anyhow::Result<()> {
         let Session { kubectl, found, topology, .. } = &*self.session;
-        // The first container's earlier lines are from before the run.
+        // Skip the first container's old log lines, which predate the run.
         let mut tail = if self.start == 1 { "--tail=0" } else { "--tail=-1" };
         loop {
             let mut log =

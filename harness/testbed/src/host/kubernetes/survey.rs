@@ -1,4 +1,5 @@
-//! Finds a target's pods, and checks that we may and can test them. Nothing here changes the cluster.
+//! Finds a target's pods, and checks that we are allowed and able to test them. Nothing here
+//! changes the cluster.
 
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::thread;
@@ -25,18 +26,18 @@ const PERMISSIONS: [(&str, &[&str]); 6] = [
 
 /// What a run needs to know about the cluster.
 pub(super) struct Found {
-    /// One for each node.
+    /// One pod per node.
     pub(super) pods: Vec<Pod>,
-    /// The name of the store's container.
+    /// The store's container name.
     pub(super) container: String,
     pub(super) port: u16,
     pub(super) service: Option<Service>,
-    /// The addresses of each dependency.
+    /// Each dependency's addresses.
     pub(super) dependencies: Vec<Vec<IpAddr>>,
 }
 
-/// Checks the permissions, and returns a text that lists the pods which faults will hit. Returns `None` if the
-/// target is not on Kubernetes. This blocks.
+/// Checks our permissions, and returns a message listing the pods that faults will hit. Returns
+/// `None` if the target is not on Kubernetes. This blocks.
 ///
 /// # Errors
 ///
@@ -104,7 +105,7 @@ fn check_permissions(kubectl: &Kubectl) -> anyhow::Result<()> {
 
 /// Looks up the pods, the Service and the dependencies. This blocks.
 pub(super) fn find(spec: &Kubernetes, nodes: u16) -> anyhow::Result<Found> {
-    // Validation has seen these before their placeholders were expanded.
+    // Validation only saw these values before their placeholders were expanded, so check again.
     let is_named =
         [&spec.context, &spec.namespace, &spec.pods].iter().all(|name| !name.trim().is_empty());
     ensure!(is_named, "`context`, `namespace` and `pods` cannot be empty");
@@ -179,7 +180,7 @@ fn check_pod(pod: &Pod, container: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Fails if faults in this pod would reach more than the store.
+/// Fails if faults in this pod would affect more than the store.
 pub(super) fn check_isolation(pod: &Pod) -> anyhow::Result<()> {
     let PodSpec { host_network, host_pid, share_process_namespace, .. } = pod.spec;
     for (key, is_set) in [

@@ -1,4 +1,4 @@
-//! The files of nodes on this machine, in the run directory.
+//! Node files on this machine, in the run directory.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -22,8 +22,8 @@ use crate::host::files::{
 };
 use crate::host::log_tail::LogTail;
 
-/// The directories of the nodes in a run directory. Slow work runs on blocking threads, so that the proxies
-/// keep running.
+/// The node directories in a run directory. Slow work runs on blocking threads, so that it doesn't
+/// stall the proxies.
 #[derive(Clone, Debug)]
 pub struct LocalFiles(pub RunDirectory);
 
@@ -78,7 +78,7 @@ impl NodeFiles for LocalFiles {
 }
 
 impl LocalFiles {
-    /// Returns the path of a file relative to the directory of its node.
+    /// Returns a file's path relative to its node's directory.
     pub fn name(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<PathBuf> {
         Ok(self.path(node, file).strip_prefix(self.0.node(node))?.to_path_buf())
     }
@@ -103,19 +103,19 @@ impl LocalFiles {
         }
     }
 
-    /// Changes a node's data directory (`Live`), or one of its copies. `Older` is the copy that a rollback
-    /// restores, and `Undamaged` the one from just before a fault damaged the data.
+    /// Changes a node's data directory (`Live`), or one of its copies. `Older` is the copy that a
+    /// rollback restores, and `Undamaged` is the copy from just before a fault damaged the data.
     fn apply(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let live = self.data(node, DataDir::Live);
-        // These are the changes of the live data, and the copy that precedes damage to it.
+        // This covers changes to the live data, and the copy that we take before damaging it.
         if change.needs_node_down() {
-            // This fails if `data` is a symbolic link, through which the change could hit other files.
+            // Fail if `data` is a symlink, because the change could then hit other files.
             if let Err(error) = if_found(self.0.open_node(node).and_then(|dir| dir.dir("data"))) {
                 let help = "let the store keep its files in `{data}` itself";
                 bail!(Diagnostic::new(format!("cannot change {}: {error}", live.display()), help));
             }
 
-            // The change would make the undo log of the file layer invalid, so all data now counts as synced.
+            // The change would invalidate the file layer's undo log, so treat all data as synced.
             disk::settle(&live)?;
         }
 
@@ -146,7 +146,7 @@ impl LocalFiles {
     }
 }
 
-/// Replaces the files of `live` that match a pattern by those of `older` that do.
+/// Replaces the files in `live` that match a pattern with the matching files in `older`.
 fn roll_back(live: &Path, older: &Path, pattern: Option<&FilePattern>) -> io::Result<()> {
     let from = Dir::open(older)?;
     let to = Dir::open(live)?;
@@ -166,8 +166,9 @@ fn matching_files(data: &Path, pattern: Option<&FilePattern>) -> io::Result<Vec<
     Ok(files)
 }
 
-/// Lists a node's data directory and all below it; `None` if `data` is no directory. Files that a running
-/// node deletes meanwhile are skipped, and those of the harness's own file layer count only in `bytes`.
+/// Lists a node's data directory recursively, or returns `None` if `data` isn't a directory. We
+/// skip files that a running node deletes in the meantime. The file layer's own files only count
+/// toward `bytes`.
 fn list(data: &Path) -> io::Result<Option<Listing>> {
     let Some(root) = if_found(fs::metadata(data))?.filter(fs::Metadata::is_dir) else {
         return Ok(None);
@@ -204,7 +205,7 @@ fn list(data: &Path) -> io::Result<Option<Listing>> {
     Ok(Some(listing))
 }
 
-/// Returns the target of a symbolic link, if that is a file or a directory outside the canonical path `root`.
+/// Returns a symlink's target, if it is a file or directory outside the canonical path `root`.
 fn outside_target(link: &Path, root: &Path) -> Option<PathBuf> {
     let target = link.canonicalize().ok()?;
     let is_outside = (target.is_dir() || target.is_file()) && !target.starts_with(root);

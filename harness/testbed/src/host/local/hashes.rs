@@ -1,4 +1,4 @@
-//! Identifies the executable that a process really runs.
+//! Identifies the executable that a process is actually running.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
@@ -10,16 +10,16 @@ use splitbrain_results::hash::hash;
 
 use crate::host::Program;
 
-/// A cache of the hashes of executables.
+/// A cache of executable hashes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Hashes(Arc<Mutex<BTreeMap<FileIdentity, String>>>);
 
-/// The device, the inode, and the seconds and nanoseconds of the last change.
+/// A file's device, inode and change time (seconds and nanoseconds).
 type FileIdentity = (u64, u64, i64, i64);
 
 impl Hashes {
-    /// Returns the executable of a process. It is read through `/proc/<pid>/exe`, which leads to the
-    /// running file even if another file has taken its name.
+    /// Returns a process's executable. We read it through `/proc/<pid>/exe`, which points to the
+    /// running file even if another file has replaced it.
     pub(crate) fn program(&self, pid: u32) -> Option<Program> {
         let link = PathBuf::from(format!("/proc/{pid}/exe"));
         let path = std::fs::read_link(&link).ok()?.display().to_string();

@@ -1,8 +1,12 @@
-//! Intercepts the system calls of a node, and passes those on its data to the [`Breakpoints`].
+//! Intercepts a node's file system calls, so that faults can act on them.
 //!
-//! The node's command line is wrapped in the hidden subcommand `__intercept`, which installs a seccomp
-//! filter, sends its listener to the harness over a socket in the node's directory, and execs the node. In
-//! the harness, one thread per started node answers the calls.
+//! For example, to crash a node at its third fsync, we must see that call before the kernel runs
+//! it. So we stop the node's thread at each fsync, and if the file is in its data directory, we
+//! offer the call to the [`Breakpoints`].
+//!
+//! We wrap the node's command line in the hidden subcommand `__intercept`. It installs a seccomp
+//! filter, sends the filter's listener to the harness over a socket in the node's directory, and
+//! execs the node. In the harness, one thread per started node handles the calls.
 
 use std::ffi::{CStr, OsStr, OsString};
 use std::fs::{self, File};
@@ -37,7 +41,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The libc crate has no name for this call on Arm.
 const SYS_RENAMEAT: c_long = if cfg!(target_arch = "x86_64") { 264 } else { 38 };
 
-/// The arguments of a system call that name a file, by their positions.
+/// Where a system call's arguments name a file, by argument position.
 #[derive(Clone, Copy)]
 enum Operand {
     Descriptor(usize),
@@ -47,7 +51,7 @@ enum Operand {
     At(usize),
 }
 
-/// The number, the family and the operands of each system call that can be intercepted.
+/// The system calls that we can intercept, each with its number, family and operands.
 const CALLS: &[(c_long, FileCall, &[Operand])] = {
     use Operand::{At, Descriptor, Path};
     &[
@@ -73,7 +77,8 @@ const CALLS: &[(c_long, FileCall, &[Operand])] = {
     ]
 };
 
-/// The calls that are forwarded to a FUSE file layer. Every filter has them, because they are rare.
+/// The calls that we forward to a FUSE file layer. They are rare, so we include them in every
+/// filter.
 const LAYER_CALLS: &[c_long] = &[
     libc::SYS_sync,
     libc::SYS_syncfs,
@@ -120,7 +125,7 @@ pub fn unavailable() -> Option<&'static str> {
     .as_deref()
 }
 
-/// Wraps a node's command line. `directory` is the node's own, as an absolute path.
+/// Wraps a node's command line. `directory` is the absolute path to the node's directory.
 pub(crate) fn wrap(
     directory: &Path,
     calls: &[FileCall],
@@ -155,20 +160,21 @@ fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallib
         seccomp::install(&[&numbers, LAYER_CALLS].concat(), &UNSUPPORTED.map(|(call, _)| call))
             .context("install the filter")?;
     descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
-    // If the harness is gone, the calls must fail instead of waiting for this process itself.
+    // Close our copy of the listener. Otherwise, if the harness died, the node's calls would hang
+    // instead of failing.
     drop(listener);
 
     let error = Command::new(program).args(arguments).exec();
     Err(error).with_context(|| format!("exec {}", program.display()))
 }
 
-/// Returns the path of the socket. A direct one could exceed the limit of 108 bytes (unix(7)).
+/// Returns a short path to the socket. The real path could exceed the 108-byte limit (unix(7)).
 fn socket_in(directory: &File) -> PathBuf {
     format!("/proc/self/fd/{}/calls.sock", directory.as_raw_fd()).into()
 }
 
-/// Answers the calls of the next process that [`wrap`] starts in `directory`, and of all its children.
-/// `layer` is the directory with the orders of its FUSE file layer, if it has one.
+/// Handles the calls from the next process that [`wrap`] starts in `directory`, and from all its
+/// children. If the node has a FUSE file layer, `layer` is that layer's orders directory.
 pub(crate) fn supervise(
     node: NodeId,
     directory: &Path,
@@ -182,7 +188,7 @@ pub(crate) fn supervise(
     fs::remove_file(socket_in(&directory)).ok();
     let socket = tokio::net::UnixListener::bind(socket_in(&directory))?;
 
-    // After an error the wrapper or the node fails, and that is reported.
+    // We can ignore errors here: they make the wrapper or the node fail, which is reported.
     tokio::spawn(async move {
         let (wrapper, _) = tokio::time::timeout(CONNECT_TIMEOUT, socket.accept()).await??;
         fs::remove_file(socket_in(&directory))?;
@@ -195,18 +201,19 @@ pub(crate) fn supervise(
     Ok(())
 }
 
-/// Decides what happens to the intercepted calls of one start of a node.
+/// Decides what to do with the intercepted calls from one start of a node.
 struct Interceptor {
     node: NodeId,
     /// The node's data directory, as an absolute path.
     data: PathBuf,
     breakpoints: Arc<Breakpoints>,
-    /// The directory with the orders of its FUSE file layer, if it has one.
+    /// The orders directory for the node's FUSE file layer, if it has one.
     layer: Option<PathBuf>,
 }
 
 impl Interceptor {
-    /// Receives the listener from the wrapper, and answers calls until no process is left under its filter.
+    /// Receives the listener from the wrapper, and handles calls until no process is left under the
+    /// filter.
     fn serve(&self, wrapper: &UnixStream) -> io::Result<()> {
         let listener = Arc::new(Listener(descriptor::receive(wrapper)?));
         while let Some(notification) = listener.receive() {
@@ -216,7 +223,7 @@ impl Interceptor {
                 health::record_unsupported(orders, &call);
             }
 
-            // If neither branch takes the call, it is dropped, and so continues.
+            // If neither branch takes the call, we drop it, which lets it continue.
             let waiting = WaitingCall { listener: listener.clone(), id: notification.id };
             if let Some((call, files)) = identify(&notification, &self.data, &self.breakpoints) {
                 let held = HeldCall { node: self.node, call, files, waiting: Arc::new(waiting) };
@@ -231,7 +238,7 @@ impl Interceptor {
     }
 }
 
-/// Returns the family of a call and its files in `data`, unless no breakpoint can match it.
+/// Returns a call's family and its files in `data`, or `None` if no breakpoint could match it.
 fn identify(
     notification: &seccomp_notif,
     data: &Path,
@@ -248,7 +255,8 @@ fn identify(
     if files.is_empty() { None } else { Some((*call, files)) }
 }
 
-/// Returns the path of an operand relative to `data`, unless it is outside or belongs to the file layer.
+/// Returns an operand's path relative to `data`, or `None` if it is outside `data` or belongs to
+/// the file layer.
 fn file_in_data(notification: &seccomp_notif, operand: Operand, data: &Path) -> Option<PathBuf> {
     let path = resolve(notification.pid, &notification.data.args, operand)?;
     let file = path.strip_prefix(data).ok().filter(|file| !disk::belongs_to_layer(file))?;
@@ -289,7 +297,7 @@ fn layer_call(notification: &seccomp_notif, data: &Path) -> Option<LayerCall> {
     is_root.then_some(LayerCall::CreateRoot { thread, mode: mode as u32 })
 }
 
-/// Returns the absolute path that an operand of a thread's call refers to.
+/// Resolves an operand in a thread's system call to an absolute path.
 fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
     let opened = |descriptor: i32| match descriptor {
         libc::AT_FDCWD => fs::read_link(format!("/proc/{thread}/cwd")).ok(),
@@ -301,7 +309,7 @@ fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
         Operand::At(at) => (args[at] as i32, args[at + 1]),
     };
 
-    // The argument is the address of a C string in the memory of the thread.
+    // The argument points to a C string in the thread's memory.
     let mut bytes = [0; libc::PATH_MAX as usize];
     File::open(format!("/proc/{thread}/mem")).ok()?.read_at(&mut bytes, address).ok()?;
     let name = Path::new(OsStr::from_bytes(CStr::from_bytes_until_nul(&bytes).ok()?.to_bytes()));
@@ -311,14 +319,15 @@ fn resolve(thread: u32, args: &[u64; 6], operand: Operand) -> Option<PathBuf> {
     Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
 }
 
-/// A system call that waits for its answer. Dropping it lets the kernel execute the call.
+/// A system call that is waiting for our response. Dropping it lets the kernel execute the call.
 struct WaitingCall {
     listener: Arc<Listener>,
     id: u64,
 }
 
 impl WaitingCall {
-    /// Answers with the result from the file layer. A stalled sync must not hold up other calls.
+    /// Forwards the call to the file layer, and responds with the result. We use a new thread, so
+    /// that a stalled sync doesn't hold up other calls.
     fn forward(self, call: LayerCall, orders: PathBuf) {
         std::thread::spawn(move || {
             let result = call.send(&orders).unwrap_or(Err(Errno::EIO));
@@ -339,7 +348,7 @@ impl Waiting for WaitingCall {
 
 impl Drop for WaitingCall {
     fn drop(&mut self) {
-        // The kernel refuses this if the call was answered, or its thread was killed.
+        // The kernel rejects this if we already responded or the thread was killed, which is fine.
         self.listener.answer(self.id, None);
     }
 }

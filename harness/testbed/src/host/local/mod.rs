@@ -1,4 +1,8 @@
 //! [`Host`] for nodes that run under the reaper: their command lines, signals and processes.
+//!
+//! For example, to start n1 for a test with disk faults, we wrap its command line so that it runs
+//! on the file layer, inside its network namespace if it has one. The reaper forks the process, we
+//! tell the proxies its PID, and only then do we let the program run.
 
 pub(crate) mod files;
 pub(crate) mod hashes;
@@ -38,11 +42,11 @@ use crate::process::command::Commands;
 use crate::process::handle::{Process, ProcessError, ProcessSpec, Processes, Purpose};
 use crate::watchdog::{self, Watchdog};
 
-/// A callback that runs before a node executes its program. It gets the node, its process ID, and the roots
-/// of all processes that share its links.
+/// A callback that runs before a node executes its program. It gets the node, its PID, and the
+/// roots of all processes that share the node's links.
 pub(crate) type OnFork = Box<dyn Fn(NodeId, u32, &[Root]) + Send + Sync>;
 
-/// The nodes of one run on this machine.
+/// A run's nodes on this machine.
 pub(crate) struct LocalHost {
     pub(crate) target: Arc<Target>,
     pub(crate) topology: Arc<Topology>,
@@ -51,18 +55,18 @@ pub(crate) struct LocalHost {
     pub(crate) reaper: Arc<Processes>,
     pub(crate) events: Arc<EventLog>,
     pub(crate) instruments: BTreeSet<Instrument>,
-    /// The services that get the instruments too, because a fault names them.
+    /// The services that we also instrument, because a fault names them.
     pub(crate) instrumented_services: BTreeSet<NodeId>,
-    /// The network namespaces, if the nodes have any. A sidecar runs in that of its node.
+    /// The network namespaces, if the nodes have any. A sidecar runs in its node's namespace.
     pub(crate) namespaces: BTreeMap<NodeId, Namespace>,
     pub(crate) on_fork: OnFork,
     pub(crate) state: LocalHostState,
 }
 
-/// The mutable state of a [`LocalHost`].
+/// A [`LocalHost`]'s mutable state.
 #[derive(Default)]
 pub(crate) struct LocalHostState {
-    /// The latest main process of each node.
+    /// Each node's latest main process.
     latest: Mutex<BTreeMap<NodeId, Process>>,
     hashes: Hashes,
     observer: OnceLock<Observer>,
@@ -101,7 +105,7 @@ impl Host for LocalHost {
 
         let process = prepared.run().await?;
         self.emit_change(node, &process, ProcessChange::Started);
-        // The exit of one of the user's commands is that command's result, not the crash of a worker.
+        // When one of the user's commands exits, that is its result rather than a worker crash.
         if !self.target.description().runs_commands() {
             self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
         }
@@ -192,7 +196,7 @@ impl Host for LocalHost {
     async fn shutdown(&self) -> anyhow::Result<()> {
         self.topology.nodes.keys().for_each(|node| self.observer().release(*node));
 
-        // Services have the highest IDs and die last, so that no node complains about their absence.
+        // Services have the highest IDs and die last, so that no node complains that they are gone.
         let processes: Vec<Process> = self.state.latest.lock().values().cloned().collect();
         let mut result = self.check_instruments();
         for process in processes {
@@ -222,7 +226,8 @@ impl LocalHost {
         })
     }
 
-    /// An unsupported call does not end the run, because many stores then try another way.
+    /// Fails if a node's file layer has died. We only report unsupported calls, because many stores
+    /// fall back to another method.
     fn check_file_layer(&self, node: NodeId) -> anyhow::Result<()> {
         let orders = self.files.0.disk(node);
         for call in health::unsupported(&orders) {
@@ -242,13 +247,15 @@ impl LocalHost {
         self.instruments.contains(&Instrument::Recording)
     }
 
-    /// Returns whether the data directories need a file layer. Commands beside a target have no data of their own.
+    /// Returns whether the data directories need a file layer. Commands that run alongside a target
+    /// have no data of their own.
     fn needs_file_layer(&self) -> bool {
         self.instruments.contains(&Instrument::Disk)
             || (self.is_recorded() && self.topology.offset == 0)
     }
 
-    /// Returns whether the store injects disk faults itself. Only our layer can record.
+    /// Returns whether the store injects disk faults itself. A recorded run always uses our layer,
+    /// because only ours can record.
     fn has_own_layer(&self) -> bool {
         self.target.description().launch.disk.is_some() && !self.is_recorded()
     }
@@ -262,7 +269,7 @@ impl LocalHost {
         self.state.latest.lock().get(&node).cloned()
     }
 
-    /// Returns whether a process gets the instruments. Sidecars never do.
+    /// Returns whether a process is instrumented. Sidecars never are.
     fn is_instrumented(&self, node: NodeId) -> bool {
         self.target.is_node(node) || self.instrumented_services.contains(&node)
     }
@@ -283,7 +290,7 @@ impl LocalHost {
         Ok(())
     }
 
-    /// Sends the description's stop signal. It is not an error if the node keeps running.
+    /// Sends the target's stop signal. It is not an error if the node keeps running.
     async fn terminate(&self, node: NodeId, process: &Process) -> anyhow::Result<()> {
         let description = self.target.description();
         let name = description.launch.stop.as_deref().unwrap_or("SIGTERM");
@@ -297,7 +304,8 @@ impl LocalHost {
         }
     }
 
-    /// Returns the roots of the other processes that use the same links: a node and its sidecars do.
+    /// Returns the roots of all other processes that use the same links. A node shares its links
+    /// with its sidecars.
     fn roots_sharing_links(&self, node: NodeId) -> Vec<Root> {
         let parent = self.topology.parent(node);
         let mut roots = Vec::new();
@@ -309,14 +317,14 @@ impl LocalHost {
         roots
     }
 
-    /// Returns the tracer of a process, if it is traced.
+    /// Returns a process's tracer, if it is traced.
     fn tracer(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
         let is_traced =
             self.is_instrumented(node) && self.instruments.contains(&Instrument::Tracer);
         if is_traced { self.state.tracers.get_or_start(node).map(Some) } else { Ok(None) }
     }
 
-    /// Returns the system calls of a process that must be intercepted.
+    /// Returns the system calls that we must intercept for a process.
     fn intercepted(&self, node: NodeId) -> Vec<FileCall> {
         if !self.is_instrumented(node) {
             return Vec::new();
@@ -325,13 +333,14 @@ impl LocalHost {
         FileCall::ALL.into_iter().filter(is_needed).collect()
     }
 
-    /// Returns whether a process runs on the FUSE layer, and can be given the calls that FUSE lacks.
+    /// Returns whether a process runs on the FUSE layer, and we can forward the calls that FUSE
+    /// doesn't pass on.
     fn forwards_calls(&self, node: NodeId) -> bool {
         let uses_fuse = self.has_file_layer() && !self.has_own_layer();
         self.is_instrumented(node) && uses_fuse && intercept::unavailable().is_none()
     }
 
-    /// Gets ready to answer the system calls of the next start of a node, if any are intercepted.
+    /// Prepares to handle the system calls from a node's next start, if we intercept any.
     fn supervise_calls(&self, node: NodeId, directory: &Path) -> anyhow::Result<()> {
         let layer = if self.forwards_calls(node) { Some(self.files.0.disk(node)) } else { None };
         if layer.is_none() && self.intercepted(node).is_empty() {
@@ -341,10 +350,11 @@ impl LocalHost {
             .with_context(|| format!("cannot intercept the system calls of {node}"))
     }
 
-    /// Builds a node's command line and environment, with the instrumentation and the namespace. With a
-    /// `replacement`, the node runs that program in place of the description's, as after an upgrade.
+    /// Builds a node's command line and environment, including its instrumentation and namespace.
+    /// With a `replacement`, the node runs that program instead of the target's own, as after an
+    /// upgrade.
     fn spec(&self, node: NodeId, replacement: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
-        // All paths are absolute, because the node has another working directory.
+        // All paths are absolute, because the node has a different working directory.
         let LocalFiles(run) = &self.files;
         let is_first_start =
             self.latest(node).is_none() && !self.topology.restored.lock().contains(&node);
@@ -359,7 +369,7 @@ impl LocalHost {
             && let Some(program) = command.first_mut()
         {
             let path = match replacement {
-                // The description's own program again, but from its copy in the run directory.
+                // The target's own program, but from the copy in the run directory.
                 Replacement::Copy => absolute(run.copy_of_program())?,
                 Replacement::File(path) => absolute(path)?,
             };
@@ -380,19 +390,20 @@ impl LocalHost {
         })
     }
 
-    /// Returns a node's command line inside the wrappers that it needs, each of which sets something up and
-    /// then runs the rest. From the inside out, they are for the tracer, the filter for system calls, the
-    /// file layer (a FUSE file system that injects disk faults), and the network namespace.
+    /// Wraps a node's command line as needed. Each wrapper sets something up and then runs the
+    /// rest. From the inside out, they are: the tracer, the system call filter, the file layer (a
+    /// FUSE file system that injects disk faults), and the network namespace.
     fn wrap(&self, node: NodeId, mut argv: Vec<String>) -> anyhow::Result<Vec<String>> {
         let LocalFiles(run) = &self.files;
 
-        // Innermost, so that the server of the file layer is not traced.
+        // The tracer is innermost, so that the file layer's server isn't traced.
         if let Some(tracer) = self.tracer(node)? {
             argv = tracer.wrap(argv)?;
         }
 
-        // The filter intercepts the calls that faults wait for, and those that FUSE lacks, which are
-        // forwarded to the file layer. It is inside that layer, whose own calls must not be intercepted.
+        // The filter intercepts the calls that faults wait for, and the calls that we forward to
+        // the file layer because FUSE doesn't. It goes inside the file layer, whose own calls must
+        // not be intercepted.
         let calls = self.intercepted(node);
         let forwards_calls = self.forwards_calls(node);
         if forwards_calls || !calls.is_empty() {
@@ -404,7 +415,8 @@ impl LocalHost {
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
                 .with_context(|| format!("cannot create {}", orders.display()))?;
-            // A store with a fault layer of its own only needs more arguments. Others run on our file layer.
+            // A store with its own fault layer only needs extra arguments. Other stores run on our
+            // file layer.
             let own_layer = self.target.disk_layer(&orders);
             argv = match own_layer.filter(|_| self.has_own_layer() && self.target.is_node(node)) {
                 Some(arguments) => [argv, arguments].concat(),
@@ -422,7 +434,7 @@ impl LocalHost {
             };
         }
 
-        // A check must see the scratch directory as it was at the crash, so that is recorded too.
+        // A check must see the scratch directory as it was at the crash, so we record it too.
         if self.is_recorded() && self.target.description().runs_commands() {
             let recording = absolute(run.recording_of_scratch())?;
             let orders = recording.with_extension("orders");
@@ -445,7 +457,7 @@ impl LocalHost {
     }
 }
 
-/// Turns the error that a node had exited before a pause or a resume into a finding about the store.
+/// If a node had already exited when we tried to pause or resume it, blames the error on the store.
 fn blame_store_if_ended(error: ProcessError) -> anyhow::Error {
     match error {
         ProcessError::Ended { .. } => TargetFailure::new(error.to_string()).into(),

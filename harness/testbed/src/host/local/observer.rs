@@ -1,5 +1,5 @@
-//! A thread that surveys the processes of the nodes for what the reaper cannot see: the exits of their
-//! [workers](super::workers), and their [run-queue delay](crate::linux::run_queue).
+//! A thread that periodically inspects the nodes' processes for things the reaper can't see: exits
+//! of their [workers](super::workers), and their [run-queue delay](crate::linux::run_queue).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -19,22 +19,23 @@ use crate::linux::process_table::ProcessTable;
 use crate::linux::run_queue::RunQueueDelays;
 use crate::process::handle::{Exit, Process, Purpose};
 
-/// The time between two surveys. A worker that lives for less may be missed.
+/// The time between two surveys. We may miss a worker that lives for less than this.
 const INTERVAL: Duration = Duration::from_millis(150);
 
-/// A smaller share of waiting is normal when several nodes share few processors, and is not recorded.
+/// We don't record a smaller share of time spent waiting for a CPU, which is normal when several
+/// nodes share a few processors.
 const WAITING_SHARE_MIN: f64 = 0.2;
 
 type Nodes = Mutex<BTreeMap<NodeId, Observed>>;
 
-/// The handle to the thread, which ends when this is dropped.
+/// A handle to the observer thread. Dropping it stops the thread.
 pub(crate) struct Observer {
     nodes: Arc<Nodes>,
     events: Arc<EventLog>,
 }
 
 impl Observer {
-    /// Starts the thread. `reaper` is the ID of the process that starts the nodes.
+    /// Starts the thread. `reaper` is the PID of the process that starts the nodes.
     pub(crate) fn start(reaper: u32, events: Arc<EventLog>) -> Observer {
         let observer = Observer { nodes: Arc::default(), events: events.clone() };
         let nodes = Arc::downgrade(&observer.nodes);
@@ -42,7 +43,7 @@ impl Observer {
         observer
     }
 
-    /// Begins to observe a new main process of a node.
+    /// Starts observing a node's new main process.
     pub(crate) fn watch(&self, node: NodeId, main: Process, client_port: u16) {
         self.release(node);
         let workers = Workers::new(client_port);
@@ -51,7 +52,8 @@ impl Observer {
         self.nodes.lock().insert(node, observed);
     }
 
-    /// Notes that a node is asked to stop. `exits` are the description's codes of an orderly shutdown.
+    /// Notes that we are asking a node to stop. `exits` are the target's exit codes for an orderly
+    /// shutdown.
     pub(crate) fn expect_stop(&self, node: NodeId, exits: &[i32]) {
         if let Some(observed) = self.nodes.lock().get_mut(&node) {
             observed.report_exits(&self.events);
@@ -60,7 +62,8 @@ impl Observer {
         }
     }
 
-    /// Reports the exits so far, and no later ones. Workers may abort when their node is killed.
+    /// Reports the exits so far, and stops observing the node, since workers may abort when their
+    /// node is killed.
     pub(crate) fn release(&self, node: NodeId) {
         if let Some(mut observed) = self.nodes.lock().remove(&node) {
             observed.report_exits(&self.events);
@@ -74,7 +77,7 @@ struct Observed {
     main: Process,
     workers: Workers,
     delays: RunQueueDelays,
-    /// The allowed exits, once the node was asked to stop.
+    /// The allowed exit statuses. Set once we ask the node to stop.
     stop_exits: Option<Vec<ExitStatus>>,
 }
 
@@ -88,7 +91,8 @@ impl Observed {
         self.delays.longest_since_last(&self.main.family_in(table))
     }
 
-    /// Reports the exits of workers that matter: crashes, and any exit of the server of a running node.
+    /// Reports the worker exits that matter: crashes, and any exit by a running node's server
+    /// process.
     fn report_exits(&mut self, events: &EventLog) {
         let node = self.node;
         let is_serving = self.stop_exits.is_none() && self.main.exit_status().is_none();
@@ -108,7 +112,8 @@ impl Observed {
         }
     }
 
-    /// Returns whether a worker has crashed, and the exit of the main process does not show that anyway.
+    /// Returns whether a worker crashed in a way that the main process's exit status doesn't
+    /// already show.
     fn is_hidden_crash(&self, status: ExitStatus) -> bool {
         let status = status.behind_shell();
         let is_passed_on = self.main.exit_status().map(ExitStatus::behind_shell) == Some(status);
@@ -125,14 +130,16 @@ fn survey_until_dropped(reaper: u32, nodes: &Weak<Nodes>, events: &EventLog) {
         let table = ProcessTable::read_below(reaper, &mut foreign);
         let interval = std::mem::replace(&mut last, Instant::now()).elapsed();
 
-        // The lock is held to the end, so that no event follows the release of the last node.
+        // Hold the lock until we are done, so that we emit no events after the last node is
+        // released.
         let mut nodes = nodes.lock();
         let delays =
             nodes.iter_mut().map(|(node, observed)| (observed.survey(&table, events), *node));
         if let Some((waited, node)) = delays.max()
             && waited >= interval.mul_f64(WAITING_SHARE_MIN)
         {
-            // The kernel accounts a wait when it ends, so it can be longer than the interval.
+            // The kernel only accounts for a wait when it ends, so the wait can be longer than our
+            // interval.
             let during = micros(interval.max(waited));
             events.emit(Event::NodeStarved { node, waited: micros(waited), during });
         }

@@ -1,4 +1,4 @@
-//! The tracers of the nodes on this machine.
+//! The tracers for the nodes on this machine.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use crate::host::ProcessInfo;
 use crate::linux::process_table::{self, ProcessStat};
 use crate::process::handle::{Process, TIMEOUT};
 
-/// The state in `/proc` of a thread that is stopped for its tracer, for whatever reason.
+/// The `/proc` state for a thread that is stopped by its tracer, for any reason.
 const TRACING_STOP: char = 't';
 
 #[derive(Default)]
@@ -36,7 +36,8 @@ impl Tracers {
         Ok(tracer)
     }
 
-    /// Like [`ProcessStat::info`], but a process that only waits for its tracer does not count as stopped.
+    /// Like [`ProcessStat::info`], but a process that is only waiting for its tracer doesn't count
+    /// as stopped.
     pub(crate) async fn info(&self, node: NodeId, process: ProcessStat) -> Option<ProcessInfo> {
         let mut info = process.info()?;
         let tracer = self.0.lock().get(&node).cloned();
@@ -48,7 +49,7 @@ impl Tracers {
         Some(info)
     }
 
-    /// Returns all live processes of a node.
+    /// Returns all of a node's live processes.
     pub(crate) async fn family(&self, node: NodeId, main: &Process) -> Vec<ProcessInfo> {
         let mut family = Vec::new();
         for process in main.family() {
@@ -57,7 +58,8 @@ impl Tracers {
         family
     }
 
-    /// Waits until the tracer of a paused node, if it has one, has passed SIGSTOP on to all processes.
+    /// If a paused node has a tracer, waits until the tracer has passed SIGSTOP on to all
+    /// processes.
     pub(crate) async fn await_pause(&self, node: NodeId, main: &Process) -> anyhow::Result<()> {
         if !self.0.lock().contains_key(&node) {
             return Ok(());
@@ -72,7 +74,7 @@ impl Tracers {
         Ok(())
     }
 
-    /// Ends all tracers.
+    /// Stops all tracers.
     pub(crate) fn shutdown(&self) {
         self.0.lock().clear();
     }
@@ -84,18 +86,20 @@ impl Tracers {
     }
 }
 
-/// Returns the processes of a node that run the same program as the one that listens on its client port. Others
-/// say nothing about the store: a script may read a false clock although its server does not.
+/// Returns a node's server processes: whatever listens on the client port, and any other process
+/// running the same program. The rest tell us nothing about the store. For example, a wrapper
+/// script may read a false clock even though the server doesn't.
 ///
 /// # Errors
 ///
-/// If a process of the node may not be inspected.
+/// If we aren't allowed to inspect one of the node's processes.
 pub(crate) async fn server(main: Option<Process>, port: u16) -> anyhow::Result<Vec<u32>> {
     let Some(main) = main else { return Ok(Vec::new()) };
     tokio::task::spawn_blocking(move || find_server(&main, port)).await?
 }
 
-/// Returns the user's processes in the family of `main`, for a worker or commands that are not a server.
+/// Returns the user's processes in `main`'s family. This is for workers and commands, which have no
+/// server.
 pub(crate) async fn workers(main: Option<Process>) -> anyhow::Result<Vec<u32>> {
     let Some(main) = main else { return Ok(Vec::new()) };
     let ours = fs::read_link("/proc/self/exe")?;
@@ -105,8 +109,8 @@ pub(crate) async fn workers(main: Option<Process>) -> anyhow::Result<Vec<u32>> {
     Ok(tokio::task::spawn_blocking(search).await?)
 }
 
-/// Returns the processes of the store's server, as opposed to the scripts and helpers of a node: those in
-/// the family of its `main` process that run the same program as one that listens on `port`.
+/// Tells the store's server from a node's scripts and helpers. Returns the processes in `main`'s
+/// family that run the same program as a process listening on `port`.
 fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
     let mut programs = BTreeMap::new();
     let mut uninspectable = None;
@@ -118,7 +122,8 @@ fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
         }
     }
 
-    // `listening_on` searches the network namespace of a process. Take the first that has such sockets.
+    // `listening_on` searches one process's network namespace. Use the first namespace with any
+    // listeners.
     let mut by_namespace = programs.keys().map(|pid| listening_on(port, *pid));
     let listening = by_namespace.find(|sockets| !sockets.is_empty()).unwrap_or_default();
 
@@ -130,8 +135,8 @@ fn find_server(main: &Process, port: u16) -> anyhow::Result<Vec<u32>> {
         }
     }
 
-    // Any process hides its program for a moment while it starts or exits. So that is an error only if the
-    // process could be the server: the port is open, but no other process was found to listen on it.
+    // Every process hides its program for a moment while it starts or exits. So we only fail if the
+    // process could be the server: the port is open, but we found no other process listening on it.
     if let Some(pid) = uninspectable
         && server_programs.is_empty()
         && !listening_on(port, pid).is_empty()

@@ -1,7 +1,11 @@
-//! Notices the exits of the processes that a node has started itself, which a supervisor would hide.
+//! Detects when a node's child processes exit, which a supervisor would otherwise hide.
 //!
-//! Helpers of a store fail all the time, so an error matters only in its *server*: the one innermost
-//! process that holds the listening socket for clients. A pool of such processes has no server.
+//! A store's helper processes fail all the time, so an error exit only matters in the *server*: the
+//! single innermost process that holds the listening socket for clients. If several processes share
+//! the socket as a pool, there is no server.
+//!
+//! For example, a wrapper script may restart the database in a loop. The script never exits, so the
+//! reaper sees nothing. But we see that the process holding the client port is gone, and report it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,17 +15,18 @@ use crate::host::ExitStatus;
 use crate::linux::pidfd::{self, Pidfd};
 use crate::linux::process_table::{self, ProcessStat};
 
-/// A worker's sockets are read at each of this many first surveys, and then once in as many.
+/// We read a worker's sockets in each of its first `YOUNG` surveys, and then once every `YOUNG`
+/// surveys.
 const YOUNG: u32 = 16;
 
-/// The age from which a listener counts. A child that was forked for another job holds the socket for a
-/// moment too, so one survey is not enough.
+/// How many surveys must see a listener before it counts. One isn't enough, because a child that
+/// was forked for another job also holds the socket for a moment.
 const LISTENER_AGE: u32 = 2;
 
-/// The exit of a worker.
+/// A worker's exit.
 pub(crate) struct Ended {
     pub pid: u32,
-    /// `None` if the kernel does not tell.
+    /// `None` if the kernel doesn't tell us.
     pub status: Option<ExitStatus>,
     pub was_server: bool,
 }
@@ -29,9 +34,9 @@ pub(crate) struct Ended {
 struct Worker {
     stat: ProcessStat,
     pidfd: Option<Pidfd>,
-    /// The number of surveys that have seen it.
+    /// How many surveys have seen this worker.
     age: u32,
-    /// Whether it holds a socket that listens on the client port.
+    /// Whether this worker holds a socket that listens on the client port.
     listens: bool,
 }
 
@@ -55,11 +60,12 @@ impl Worker {
 /// The descendants of one main process.
 pub(crate) struct Workers {
     client_port: u16,
-    /// The sockets that listen on that port. The kernel needs milliseconds to list them, so they are kept.
+    /// The sockets that listen on the client port. We cache them, because the kernel takes
+    /// milliseconds to list them.
     sockets: Vec<u32>,
     surveys: u32,
     known: BTreeMap<u32, Worker>,
-    /// Whether several of them have ever served side by side.
+    /// Whether several workers have ever listened side by side.
     is_pool: bool,
 }
 
@@ -74,9 +80,9 @@ impl Workers {
         }
     }
 
-    /// Records the current descendants of a node's main process as its *workers*, and finds out which of
-    /// them listen on the client port, and so could be its server. This *survey* is repeated regularly, and
-    /// the age of a worker is the number of surveys that have seen it.
+    /// Records the main process's current descendants as the node's *workers*, and finds out which
+    /// of them listen on the client port and so could be the server. We repeat this *survey*
+    /// regularly, and a worker's age is the number of surveys that have seen it.
     pub(crate) fn survey(&mut self, descendants: impl Iterator<Item = ProcessStat>) {
         self.surveys += 1;
         // Listing the sockets that listen on the port takes milliseconds, so most surveys reuse the list.
@@ -92,10 +98,11 @@ impl Workers {
             });
             worker.age += 1;
 
-            // Reading a worker's sockets is slow too. A server opens its port early, so a young worker is
-            // checked at every survey, and an older one only now and then.
+            // Reading a worker's sockets is slow too. A server opens its port early, so we check a
+            // young worker in every survey, and an older worker only now and then.
             let is_due = worker.age < YOUNG || worker.age.is_multiple_of(YOUNG);
-            // No check is needed of a known listener, or once the workers are a pool (see below).
+            // There is no need to check a known listener, or any worker once we know they form a
+            // pool (see below).
             let is_settled = (worker.listens && worker.age > LISTENER_AGE) || self.is_pool;
             if is_settled || !is_due {
                 continue;
@@ -109,8 +116,9 @@ impl Workers {
             worker.listens = held.iter().any(|socket| self.sockets.contains(socket));
         }
 
-        // Several workers that listen side by side are a pool, in which none counts as the server. A
-        // listener with a listening child does not count: it may be a supervisor that passed on its socket.
+        // Several workers listening side by side form a pool, and none of them is the server. We
+        // ignore a listener with a listening child, since it may be a supervisor that passed on its
+        // socket.
         self.is_pool |= self.innermost_listeners().len() > 1;
     }
 
@@ -132,8 +140,8 @@ impl Workers {
             .collect()
     }
 
-    /// Returns the listening workers that have no listening child. Only those of [`LISTENER_AGE`] or
-    /// older count.
+    /// Returns the listening workers that have no listening child. Workers younger than
+    /// [`LISTENER_AGE`] don't count.
     fn innermost_listeners(&self) -> Vec<u32> {
         let listeners =
             self.known.values().filter(|worker| worker.listens && worker.age >= LISTENER_AGE);
@@ -142,14 +150,14 @@ impl Workers {
     }
 }
 
-/// Returns the inodes of the sockets that listen on `port`, in the network namespace of a process.
+/// Returns the inodes of the sockets that listen on `port` in a process's network namespace.
 pub(crate) fn listening_on(port: u16, pid: u32) -> Vec<u32> {
     let all = ["tcp", "tcp6"].into_iter().flat_map(|table| listeners(pid, table));
     all.filter(|(at, _)| *at == port).map(|(_, inode)| inode).collect()
 }
 
-/// Returns the port and the inode of each listening socket in the network namespace of a process. They
-/// come first in the kernel's table, which `procfs` would parse to its end.
+/// Returns the port and inode of each listening socket in a process's network namespace. Listeners
+/// come first in the kernel's table, so we can stop early, whereas `procfs` would parse all of it.
 fn listeners(pid: u32, table: &str) -> impl Iterator<Item = (u16, u32)> {
     const LISTEN: &str = "0A";
 
@@ -177,7 +185,8 @@ mod tests {
     }
 
     impl Holder {
-        /// Starts the process. Its `stat` names `parent`, although it is a child of the test.
+        /// Starts the process. It is really the test's child, but its `stat` claims that its parent
+        /// is `parent`.
         fn start(socket: &TcpListener, parent: u32) -> Holder {
             let copy = OwnedFd::from(socket.try_clone().unwrap());
             let child = Command::new("sleep").arg("600").stdin(copy).spawn().unwrap();
@@ -222,7 +231,7 @@ mod tests {
     fn a_child_that_has_closed_the_socket_does_not_hide_the_server() {
         let (socket, mut workers) = listen();
         let server = Holder::start(&socket, 1);
-        // The process of this test plays the child.
+        // The test's own process plays the child.
         let own = ProcessStat::read(std::process::id()).unwrap();
         let child = ProcessStat { parent: server.stat.pid, ..own };
 

@@ -1,7 +1,8 @@
-//! The agent: this program on a host, started by `ssh` for one run.
+//! The agent, which is this program running on a remote host. `ssh` starts one for each run.
 //!
-//! It owns the processes and files of the host's nodes. When its input closes or falls silent, it kills all
-//! processes and removes the files. If the agent itself is killed, its reaper kills the processes.
+//! The agent owns the processes and files of its host's nodes. For example, if the harness is
+//! killed, the agent's input closes or the heartbeats stop, and it kills all processes and removes
+//! the files. If the agent itself is killed, its reaper kills the processes.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{File, Permissions};
@@ -54,19 +55,19 @@ use crate::process::handle::{Processes, Reaper};
 /// The hidden subcommand.
 pub const COMMAND: &str = "__agent";
 
-/// The time between two copies of the logs. That much of them is lost with a host.
+/// How often we copy the logs. If a host is lost, we lose this much of its logs.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs the agent on standard input and `output`. Must be called before any thread exists.
 pub fn main(output: impl AsFd) -> ExitCode {
     let Err(error) = serve(output) else { return ExitCode::SUCCESS };
-    // The harness quotes this, if it is still there.
+    // If the harness is still there, it will quote this.
     writeln!(io::stderr(), "splitbrain agent: {error:#}").ok();
     ExitCode::FAILURE
 }
 
-/// Executes the calls of the harness until it is gone. Then kills all processes and removes the files of the
-/// run, even after an error.
+/// Executes the harness's calls until the harness is gone. Then kills all processes and removes the
+/// run's files, even after an error.
 fn serve(output: impl AsFd) -> anyhow::Result<()> {
     let input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut output = File::from(output.as_fd().try_clone_to_owned()?);
@@ -88,7 +89,7 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
     });
     let ended = agent.receive_calls(input, &runtime);
 
-    // Stop reporting exits: those that follow are caused by the shutdown, not by the store.
+    // Stop reporting exits. From here on they are caused by the shutdown, not by the store.
     reaper.on_exit(|_| {});
     let killed = runtime.block_on(reaper.shutdown());
     runtime.shutdown_timeout(Duration::from_millis(200));
@@ -102,17 +103,17 @@ fn serve(output: impl AsFd) -> anyhow::Result<()> {
 struct Agent {
     sender: Sender,
     reaper: Arc<Processes>,
-    /// The directory of the run on this host.
+    /// The run directory on this host.
     files: Mutex<Option<TempDir>>,
-    /// The events of the local host that have not been sent yet.
+    /// The local host's events that we haven't sent yet.
     events: Mutex<Option<Subscription>>,
     run: OnceLock<HostRun>,
-    /// The system calls that wait for the harness, by their numbers.
+    /// The system calls that are waiting for the harness, keyed by the number we gave them.
     held: Mutex<HashMap<u64, HeldCall>>,
     next_held: AtomicU64,
 }
 
-/// This host's part of the run.
+/// The state for this host's part in the run.
 struct HostRun {
     host: LocalHost,
     proxies: Proxies,
@@ -154,7 +155,8 @@ impl HostRun {
         self.host.run(node, &argv, limit).await
     }
 
-    /// Writes one of the description's `files` with the paths of this host, or else `copy` unchanged.
+    /// Writes one of the target's `files`, expanded with this host's paths. For any other name,
+    /// writes `copy` unchanged.
     async fn configure(
         &self,
         node: NodeId,
@@ -185,7 +187,7 @@ impl HostRun {
 }
 
 impl Agent {
-    /// Answers each call in a task of its own, until the input closes or falls silent.
+    /// Handles each call in its own task, until the input closes or the heartbeats stop.
     fn receive_calls(self: &Arc<Self>, input: File, runtime: &Runtime) -> anyhow::Result<()> {
         let mut input = BufReader::new(Timed(input, SILENCE));
         loop {
@@ -209,18 +211,18 @@ impl Agent {
     }
 
     fn report(&self, report: Report) {
-        // Only a path can fail to be encoded, and callers with one use `send`.
+        // Encoding can only fail for a path, and reports that contain paths use `send`.
         self.send(Message::Report(report), &[]).ok();
     }
 
-    /// Keeps a system call waiting under a new number, and reports it to the harness.
+    /// Holds a system call, gives it a number, and reports it to the harness.
     fn hold(&self, held: HeldCall) {
         let number = self.next_held.fetch_add(1, Ordering::Relaxed);
         let report =
             Report::Held { number, node: held.node, call: held.call, files: held.files.clone() };
         self.held.lock().insert(number, held);
 
-        // The harness cannot release a call of which it has not heard.
+        // The harness can't release a call that it never heard about.
         if self.send(Message::Report(report), &[]).is_err() {
             self.held.lock().remove(&number);
         }
@@ -244,19 +246,21 @@ impl Agent {
 
     async fn answer(self: Arc<Self>, number: u64, call: SshCall, mut bytes: Vec<u8>) {
         let agent = self.clone();
-        // In a task of its own, so that a panic becomes an error instead of a call without an answer.
+        // Use a separate task, so that a panic becomes an error instead of a call that never gets a
+        // response.
         let executed = tokio::spawn(async move { (agent.execute(call, &mut bytes).await, bytes) });
         let (result, bytes) =
             executed.await.unwrap_or_else(|panic| (Err(panic.into()), Vec::new()));
 
-        // If the answer cannot be encoded, that error takes its place.
+        // If we can't encode the response, send that error instead.
         if let Err(error) = self.send(Message::Answer(number, result.map_err(Into::into)), &bytes) {
             self.send(Message::Answer(number, Err(anyhow!(error).into())), &[]).ok();
         }
     }
 
-    /// Executes a call of the harness on this machine. `bytes` carries the contents of a file beside the
-    /// JSON: first those that came with the call, and afterwards those that go with the answer.
+    /// Executes one of the harness's calls on this machine. `bytes` carries file contents alongside
+    /// the JSON: on entry it holds the bytes that came with the call, and on return the bytes for
+    /// the response.
     async fn execute(self: &Arc<Self>, call: SshCall, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
         match call {
             // The run as a whole.
@@ -299,7 +303,7 @@ impl Agent {
             SshCall::Configure { node, name, is_private } => {
                 json(self.run()?.configure(node, &name, is_private, &std::mem::take(bytes)).await?)
             }
-            // The answer says whether the file exists.
+            // The response says whether the file exists.
             SshCall::Read(node, name) => {
                 let Some(contents) = self.run()?.read_file(node, &name)? else {
                     return json(false);
@@ -316,7 +320,7 @@ impl Agent {
             }
             SshCall::CopyLogs => json(self.run()?.copier.send_logs()?),
 
-            // System calls of nodes that are held at a breakpoint, each known by a number.
+            // System calls that are held at a breakpoint, identified by number.
             SshCall::IsWaiting(number) => json(self.held_call(number)?.waiting.is_waiting()),
             SshCall::Fail(number, errno) => {
                 json(self.held_call(number)?.waiting.fail(Errno::from_raw(errno)))
@@ -326,7 +330,7 @@ impl Agent {
         }
     }
 
-    /// Connects to the agents of the other hosts, and begins to watch them.
+    /// Connects to the other hosts' agents, and starts watching them.
     async fn join(self: &Arc<Self>, others: Vec<OtherHost>) -> anyhow::Result<()> {
         let run = self.run()?;
         run.proxies.join_hosts(run.secret.clone(), others).await?;
@@ -334,8 +338,8 @@ impl Agent {
         Ok(())
     }
 
-    /// Sets up this machine's part of a run, without starting a node: the directory, the proxies, the
-    /// tunnels through which other machines reach the nodes that run here (`own`), and the local host.
+    /// Sets up this machine for a run, without starting any nodes. This creates the directory, the
+    /// proxies, the local host, and the tunnels that other machines use to reach our nodes (`own`).
     async fn prepare(self: &Arc<Self>, setup: Setup) -> anyhow::Result<Prepared> {
         let Setup { target, own, instruments, secret, forwarded, .. } = setup;
         let target = spawn_blocking(|| target.open()).await??;
@@ -349,7 +353,7 @@ impl Agent {
         let mut topology: Topology = serde_json::from_value(setup.topology)?;
         for (node, endpoints) in &mut topology.nodes {
             endpoints.folder = directory.node(*node);
-            // A sidecar has no links of its own, but uses those of its parent.
+            // A sidecar has no links of its own; it uses its parent's.
             let parent = topology.sidecars.get(node).and_then(|sidecar| sidecar.parent);
             if parent.is_none() {
                 proxies.add_node(*node, endpoints.peer, endpoints.client);
@@ -357,7 +361,8 @@ impl Agent {
         }
         proxies.open_proxies(setup.proxies)?;
 
-        // The harness comes through the port that `ssh` forwards, and other hosts to the public address.
+        // The harness connects through the port that `ssh` forwards, and other hosts connect to our
+        // public address.
         let ports: Vec<_> = own.iter().flat_map(|node| topology.ports_of(*node)).collect();
         proxies.follow_ports(&ports)?;
         proxies.accept_tunnels(forwarded.into(), &secret, &ports).await?;
@@ -374,10 +379,10 @@ impl Agent {
         Ok(Prepared { has_file_layer, tunnel, addresses: own_addresses()? })
     }
 
-    /// Creates the temporary directory of the run, and checks that it has space for the nodes `own`.
+    /// Creates the temporary run directory, and checks that it has space for the nodes in `own`.
     fn create_directory(&self, target: &Target, own: &[NodeId]) -> anyhow::Result<RunDirectory> {
         let root = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent_directory())?;
-        // Some stores run as a user of their own.
+        // Some stores run as their own user.
         std::fs::set_permissions(root.path(), Permissions::from_mode(0o755))?;
         let directory = SuiteDirectory::at(root.path()).run("run");
         *self.files.lock() = Some(root);
@@ -425,7 +430,7 @@ impl Agent {
         })
     }
 
-    /// Returns the callback that announces a new main process to the proxies and to the harness.
+    /// Returns the callback that tells the proxies and the harness about a new main process.
     fn on_fork(self: &Arc<Self>, topology: Arc<Topology>, proxies: Proxies) -> OnFork {
         let agent = self.clone();
         Box::new(move |node, pid, roots| {
@@ -443,8 +448,8 @@ impl Agent {
         });
     }
 
-    /// Lets the harness decide about every intercepted call on a node's data. That costs a round trip for
-    /// each, but no call can pass a breakpoint that the harness has just set.
+    /// Lets the harness decide what to do with every intercepted call on a node's data. This costs
+    /// a round trip per call, but no call can slip past a breakpoint that the harness has just set.
     fn forward_system_calls(self: &Arc<Self>, host: &LocalHost) {
         let Some(breakpoints) = host.breakpoints() else { return };
         for instrument in &host.instruments {
@@ -460,8 +465,8 @@ impl Agent {
         }
     }
 
-    /// Copies the logs regularly, until the disk is full, another host cannot be reached, or a tracer fails.
-    /// Each would be a fault that no plan has.
+    /// Copies the logs regularly. Stops if the disk fills up, another host becomes unreachable, or
+    /// a tracer fails, since each of those would be an unplanned fault.
     async fn watch(self: Arc<Self>) {
         let Ok(run) = self.run() else { return };
         let copying = async {
@@ -524,7 +529,7 @@ fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspe
     })
 }
 
-/// Replaces the advice in an error of [`space`], which is about the results directory.
+/// Replaces the help text in a [`space`] error, since the original refers to the results directory.
 fn full_disk(error: anyhow::Error) -> anyhow::Error {
     let help = "make space there, or set TMPDIR for SSH sessions on that host";
     match error.downcast::<Diagnostic>() {
@@ -533,7 +538,7 @@ fn full_disk(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
-/// Locks the loopback address of the run on this host.
+/// Locks the run's loopback address on this host.
 fn lock_address(ip: Ipv4Addr) -> Result<RunAddress, Diagnostic> {
     let help = "each host must be a separate machine, and not this one";
     RunAddress::at(ip).map_err(|error| Diagnostic::new(error, help))
@@ -546,7 +551,7 @@ fn parent_directory() -> PathBuf {
     chosen.unwrap_or_else(|| Path::new("/var/tmp").into())
 }
 
-/// Returns the address at which `sshd` was reached, on which the other hosts can reach this one too.
+/// Returns the address on which `sshd` was reached. The other hosts can reach us there too.
 fn public_address() -> anyhow::Result<IpAddr> {
     let ends = std::env::var("SSH_CONNECTION").unwrap_or_default();
     let address = ends.split(' ').nth(2).and_then(|address| address.parse().ok());

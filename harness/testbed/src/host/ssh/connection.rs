@@ -44,12 +44,12 @@ impl Observer<SshCall> for HostObserver {
 /// A host to connect to.
 pub(super) struct Destination {
     pub(super) name: HostName,
-    /// An address on this machine that is to lead to the same address on the host.
+    /// A local address to forward to the same address on the host.
     pub(super) forward: Option<SocketAddr>,
     pub(super) on_report: OnReport,
 }
 
-/// Blocks until the agent runs; see [`Session::open`].
+/// Blocks until the agent is running; see [`Session::open`].
 fn connect(destination: Destination) -> anyhow::Result<Arc<Connection>> {
     let Destination { name, forward, on_report } = destination;
     let session = Session::open(&name, forward)?;
@@ -58,7 +58,7 @@ fn connect(destination: Destination) -> anyhow::Result<Arc<Connection>> {
     Ok(Channel::open(format!("host {name}"), stream, Some(SILENCE), observer)?)
 }
 
-/// A system call that an agent holds under a number, until this is dropped.
+/// A system call that an agent is holding, identified by number. Dropping this releases the call.
 pub(super) struct Held {
     pub(super) agent: Arc<Connection>,
     pub(super) number: u64,
@@ -70,13 +70,13 @@ impl Drop for Held {
     }
 }
 
-/// Connections whose agents end when this is dropped.
+/// A set of connections. Dropping it shuts down their agents.
 #[derive(Default)]
 pub(super) struct Connections(pub(super) Vec<Arc<Connection>>);
 
 impl Connections {
-    /// Connects to several hosts concurrently, and blocks until all agents run. The error lists every
-    /// host that failed.
+    /// Connects to several hosts concurrently, and blocks until all agents are running. The error
+    /// lists every host that failed.
     pub(super) fn open(destinations: Vec<Destination>) -> anyhow::Result<Connections> {
         let mut threads = Vec::new();
         for destination in destinations {

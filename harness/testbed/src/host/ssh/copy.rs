@@ -1,5 +1,5 @@
-//! Copies the files of nodes from their host into the run directory: logs as they grow, so that they
-//! survive the host, and everything else at the end.
+//! Copies node files from a host into the run directory. We copy the logs as they grow, so that we
+//! still have them if the host is lost, and everything else at the end.
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
@@ -19,7 +19,7 @@ use splitbrain_tracer::channel::frame::Sender;
 use super::message::Report;
 use crate::assertions::files::NodeTails;
 
-/// The most bytes that are copied for a node, besides its logs and blocks of zeros.
+/// The most bytes we copy per node, not counting logs and blocks of zeros.
 const BYTES_MAX: usize = 256 << 20;
 
 /// The sending side, on the host.
@@ -68,7 +68,7 @@ impl Copier {
 
     fn send_assertions(&self) -> io::Result<()> {
         for (node, tails) in self.assertions.lock().iter_mut() {
-            // The copy's reader waits for the end of an unfinished line.
+            // It is fine to send a partial line, because whoever reads the copy waits for the rest.
             while let Some((file, bytes)) = tails.next_chunk() {
                 self.send(Report::Assertions(*node, file), &bytes)?;
             }
@@ -76,13 +76,13 @@ impl Copier {
         Ok(())
     }
 
-    /// Sends the other regular files of a node that has exited.
+    /// Sends a node's remaining regular files, after it has exited.
     pub(super) fn send_files(&self, node: NodeId) -> io::Result<()> {
         self.send_tree(node, &self.directory.open_node(node)?, Path::new(""), &mut 0)
     }
 
-    /// Sends the files in the directory `below` of `root`, and in its subdirectories. `sent` counts the
-    /// bytes of the node so far.
+    /// Recursively sends the files in `below`, a directory relative to `root`. `sent` counts the
+    /// bytes sent for this node so far.
     fn send_tree(
         &self,
         node: NodeId,
@@ -124,7 +124,8 @@ impl Copier {
     }
 }
 
-/// Writes a report of a [`Copier`] into the run directory. No name leads out of the node's directory.
+/// Writes a [`Copier`]'s report into the run directory. File names can't escape the node's
+/// directory.
 pub(super) fn receive(directory: &RunDirectory, report: Report, bytes: &[u8]) -> io::Result<()> {
     match report {
         Report::Log(node, name) => {

@@ -1,7 +1,7 @@
-//! [`Host`] for nodes on other machines: each method is a call to the agent of the node.
+//! [`Host`] for nodes on other machines. Each method is a call to the node's agent.
 //!
-//! An observation of a host that is gone returns nothing. The run then ends with that host's error, so no
-//! result depends on it.
+//! If a host is gone, the methods that observe it return nothing. That can't affect a result,
+//! because the run then fails with that host's error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::host::local::files::LocalFiles;
 use crate::host::log_tail::LogTail;
 use crate::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
 
-/// The nodes of one run on hosts that `ssh` reaches.
+/// A run's nodes, on hosts that we reach with `ssh`.
 pub(crate) struct SshHost {
     pub(crate) hosts: Arc<Hosts>,
     pub(crate) topology: Arc<Topology>,
-    /// The copies of the nodes' files in the run directory.
+    /// Our copies of node files, in the run directory.
     pub(crate) copies: LocalFiles,
 }
 
@@ -34,7 +34,8 @@ impl SshHost {
         self.hosts.agent_of(node).call(call).await
     }
 
-    /// Brings the copies of a node's logs up to date. Without the host, they have all that is known.
+    /// Brings our copies of a node's logs up to date. If the host is gone, we make do with what we
+    /// have.
     async fn copy_logs(&self, node: NodeId) {
         self.call::<()>(node, SshCall::CopyLogs).await.ok();
     }
@@ -109,7 +110,8 @@ impl Host for SshHost {
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {
-        // In the same order as on one machine. This fails for a spare that was never started.
+        // Kill the nodes in the same order as on a single machine. This fails for a spare that was
+        // never started, which is fine.
         for &node in self.topology.nodes.keys() {
             self.signal(node, Signal::Kill).await.ok();
         }
@@ -133,7 +135,7 @@ impl NodeFiles for SshHost {
 
     async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()> {
         if let NodeFile::Config(name) | NodeFile::PrivateConfig(name) = file {
-            // These contents have the paths of this machine, where a driver may read them.
+            // Keep a local copy with this machine's paths, since a driver may read it here.
             self.copies.write(node, file, contents).await?;
             let name = name.to_string();
             let is_private = matches!(file, NodeFile::PrivateConfig(_));

@@ -1,7 +1,8 @@
-//! The agents of one run: places the nodes, and joins the hosts.
+//! Manages a run's agents: assigns the nodes to hosts, and connects the hosts to each other.
 //!
-//! A connection between nodes passes a proxy on the host of the node that opened it. Clients keep their
-//! proxies in the harness.
+//! For example, with two hosts and three nodes, n1 and n3 run on the first host and n2 on the
+//! second. When n1 connects to n2, the connection goes through a proxy on n1's host, and then
+//! through a tunnel to n2's host. The clients' proxies stay in the harness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -32,40 +33,40 @@ use crate::process::handle::Exit;
 /// How long an agent may take to kill its processes and to remove its files.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often a host is asked for its time. The fastest answer has the smallest error.
+/// How many times we ask a host for its time. The fastest response has the smallest error.
 const CLOCK_SAMPLES: usize = 8;
 
 /// The parts of a run's plan that its hosts need.
 pub(crate) struct HostsSpec {
-    /// The hosts, which get the nodes in turn. There is at least one.
+    /// The hosts, which are assigned nodes round-robin. There is at least one.
     pub(crate) hosts: Vec<HostName>,
     pub(crate) instruments: BTreeSet<Instrument>,
-    /// The secret that admits to the tunnels.
+    /// The secret that is required to open a tunnel.
     pub(crate) secret: String,
 }
 
-/// The receivers of what happens on the hosts.
+/// The callbacks for things that happen on the hosts.
 #[derive(Clone)]
 pub(crate) struct Callbacks {
     pub(crate) events: Arc<EventLog>,
-    /// Gets the process ID of a node before any exit of that process.
+    /// Called with a node's PID, always before that process's exit is reported.
     pub(crate) on_fork: Arc<dyn Fn(NodeId, u32) + Send + Sync>,
     pub(crate) on_exit: Arc<dyn Fn(Exit) + Send + Sync>,
 }
 
-/// The hosts of a run. Their agents end when this is dropped.
+/// A run's hosts. Dropping this shuts down their agents.
 pub(crate) struct Hosts {
     agents: Connections,
-    /// The index of the host of each process.
+    /// The host index for each process.
     places: BTreeMap<NodeId, usize>,
     pub(super) has_file_layer: bool,
     pub(super) breakpoints: Arc<Breakpoints>,
 }
 
-/// One host's part of a run.
+/// What one host does in a run.
 struct HostPlan {
     name: HostName,
-    /// The processes that run there.
+    /// The processes that run on this host.
     nodes: Vec<NodeId>,
     /// The address on this machine that `ssh` forwards to the host.
     forward: SocketAddr,
@@ -121,7 +122,7 @@ impl Hosts {
         Ok(Hosts { agents, places, has_file_layer, breakpoints })
     }
 
-    /// Returns the agent of a process.
+    /// Returns the agent that is responsible for a process.
     pub(super) fn agent_of(&self, node: NodeId) -> &Arc<Connection> {
         &self.agents.0[self.places[&node]]
     }
@@ -135,7 +136,7 @@ impl Hosts {
         join_all(calls).await.into_iter().collect()
     }
 
-    /// Returns the proxies of each host.
+    /// Returns each host's proxies.
     pub(crate) fn links(&self) -> impl Iterator<Item = Arc<dyn Links>> {
         self.agents.0.iter().map(|agent| agent.clone() as Arc<dyn Links>)
     }
@@ -147,8 +148,8 @@ impl Hosts {
         self.check().err().unwrap_or(anyhow!(first))
     }
 
-    /// Fails if a host is gone or unusable. A host that is gone comes first, because the others then
-    /// report that they cannot reach it.
+    /// Fails if a host is gone or unusable. We report a host that is gone first, because the other
+    /// hosts then complain that they can't reach it.
     pub(super) fn check(&self) -> anyhow::Result<()> {
         let mut gone: Vec<String> = Vec::new();
         let mut unusable: Vec<String> = Vec::new();
@@ -164,7 +165,7 @@ impl Hosts {
         first.map_or(Ok(()), |why| Err(anyhow!(why)))
     }
 
-    /// Ends the agents, and waits until they have removed their files.
+    /// Shuts down the agents, and waits until they have removed their files.
     pub(crate) async fn end(&self) {
         self.agents.0.iter().for_each(|agent| agent.end());
         for agent in &self.agents.0 {
@@ -190,13 +191,14 @@ impl RemoteNodes for Hosts {
     }
 }
 
-/// Returns the index of the host of each process. The nodes take turns, and a sidecar stays with its node.
+/// Returns the host index for each process. Nodes are assigned round-robin, and a sidecar stays
+/// with its node.
 fn place_nodes(topology: &Topology, hosts: usize) -> BTreeMap<NodeId, usize> {
     let place = |node: NodeId| usize::from(topology.parent(node).0 - 1) % hosts;
     topology.nodes.keys().map(|&node| (node, place(node))).collect()
 }
 
-/// Returns the plans of the hosts up to the last one that gets a node.
+/// Returns a plan for each host, up to the last host that gets a node.
 fn plan_hosts(
     names: &[HostName],
     places: &BTreeMap<NodeId, usize>,
@@ -212,7 +214,7 @@ fn plan_hosts(
     Ok(plans)
 }
 
-/// Opens the tunnels from this machine to every host, and then those between the hosts.
+/// Opens the tunnels from this machine to every host, and then the tunnels between the hosts.
 async fn join_machines(
     agents: &Connections,
     plans: &[HostPlan],
@@ -249,7 +251,7 @@ async fn join_machines(
     Ok(())
 }
 
-/// Describes a host to another machine, which opens its tunnels to it at `tunnel`.
+/// Describes a host to another machine, which will open tunnels to it at `tunnel`.
 fn other_host(
     plan: &HostPlan,
     prepared: &Prepared,
@@ -264,7 +266,7 @@ fn other_host(
     }
 }
 
-/// Emits the event that has the nodes of a host and the offset of its clock.
+/// Emits an event with a host's nodes and clock offset.
 async fn record_host(agent: &Connection, plan: &HostPlan, events: &EventLog) -> anyhow::Result<()> {
     let clock = measure_clock(agent).await?;
     events.emit(Event::Host {
@@ -276,7 +278,7 @@ async fn record_host(agent: &Connection, plan: &HostPlan, events: &EventLog) -> 
     Ok(())
 }
 
-/// Returns the receiver of an agent's reports.
+/// Returns the handler for an agent's reports.
 fn on_report(callbacks: Callbacks, breakpoints: Arc<Breakpoints>, run: RunDirectory) -> OnReport {
     Box::new(move |agent: &Arc<Connection>, report: Report, bytes: Vec<u8>| {
         match report {
@@ -305,7 +307,7 @@ impl Waiting for Held {
     }
 }
 
-/// One comparison of a host's wall clock with ours. The one with the shorter round trip is the smaller.
+/// One comparison between a host's wall clock and ours. Samples are ordered by round trip time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ClockSample {
     round_trip: Duration,
@@ -313,8 +315,8 @@ struct ClockSample {
     offset_us: i64,
 }
 
-/// Returns the sample with the shortest round trip. The error of its offset is at most half of that round
-/// trip (Cristian, "Probabilistic clock synchronization", 1989).
+/// Returns the sample with the shortest round trip. Its offset is accurate to within half that
+/// round trip (Cristian, "Probabilistic clock synchronization", 1989).
 async fn measure_clock(agent: &Connection) -> anyhow::Result<ClockSample> {
     let mut best = ClockSample { round_trip: Duration::MAX, offset_us: 0 };
     for _ in 0..CLOCK_SAMPLES {

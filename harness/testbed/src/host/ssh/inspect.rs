@@ -8,7 +8,7 @@ use super::HostName;
 use super::connection::{Connections, Destination};
 use super::message::{Inspection, PortableTarget, SshCall};
 
-/// Agents that run no node. All methods block.
+/// Agents that only inspect their hosts, without running any nodes. All methods block.
 pub struct Inspector {
     hosts: Vec<HostName>,
     agents: Connections,
@@ -30,7 +30,7 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// If a host lacks a program of the target, one of `programs`, or disk space.
+    /// If a host lacks one of the target's programs, one of `programs`, or disk space.
     pub fn inspect(
         &self,
         target: &Target,

@@ -23,20 +23,20 @@ use crate::network::proxies::{OtherHost, ProxyRoute};
 use crate::network::remote::LinksCall;
 use crate::process::handle::Exit;
 
-/// The silence after which the other side counts as gone. An agent has ended its nodes a moment later,
-/// within five seconds of a cut.
+/// If we hear nothing from the other side for this long, we consider it gone. An agent kills its
+/// nodes right after that, within five seconds of losing the connection.
 pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
-/// A call to an agent. Most are methods of `Host` or `NodeFiles`, and return the same.
+/// A call to an agent. Most calls mirror a `Host` or `NodeFiles` method, and return the same value.
 #[derive(Serialize, Deserialize)]
 pub(super) enum SshCall {
     /// Returns an [`Inspection`] for a target, and checks that these other programs exist.
     Inspect(PortableTarget, Vec<PathBuf>),
     /// Returns the wall clock, in microseconds since 1970.
     Time,
-    /// Returns [`Prepared`]. The calls below need it first.
+    /// Returns [`Prepared`]. This must come before any of the calls below.
     Prepare(Box<Setup>),
-    /// Connects to the agents of the other hosts.
+    /// Connects to the other hosts' agents.
     Join(Vec<OtherHost>),
     Start {
         node: NodeId,
@@ -54,19 +54,21 @@ pub(super) enum SshCall {
     Run(NodeId, String, Duration),
     SetCleanup(NodeId, Option<String>),
     Ask(Box<Question>),
-    /// Expands and writes one of the description's `files`, or writes the bytes as one of its `copies`.
+    /// Expands and writes one of the target's `files`, or writes the frame's bytes as one of its
+    /// `copies`.
     Configure {
         node: NodeId,
         name: String,
         is_private: bool,
     },
-    /// Returns whether a file in a node's directory exists. Its contents are the bytes of the frame.
+    /// Returns whether a file exists in a node's directory. The response frame carries the file's
+    /// contents.
     Read(NodeId, PathBuf),
-    /// Replaces a file in a node's directory by the bytes of the frame.
+    /// Replaces a file in a node's directory with the frame's bytes.
     Write(NodeId, PathBuf),
     ListData(NodeId, DataDir),
     ChangeData(NodeId, DataChange),
-    /// Answered after a [`Report::Log`] for all that the nodes have printed.
+    /// Sends everything that the nodes have printed as [`Report::Log`], and then responds.
     CopyLogs,
     IsWaiting(u64),
     /// Makes a held system call fail with this `errno`.
@@ -84,32 +86,32 @@ impl From<LinksCall> for SshCall {
     }
 }
 
-/// A report of an agent. Paths are relative to the directory of the node.
+/// A report from an agent. Paths are relative to the node's directory.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Report {
     Event(Event),
     /// A node is about to execute its program as this process.
     Forked(NodeId, u32),
     Exited(Exit),
-    /// A system call waits until its number is released.
+    /// A system call is being held until the harness releases this number.
     Held {
         number: u64,
         node: NodeId,
         call: FileCall,
         files: Vec<PathBuf>,
     },
-    /// The bytes of the frame were appended to a log.
+    /// The frame's bytes were appended to a log.
     Log(NodeId, PathBuf),
-    /// More bytes of the assertion file that belongs to this start of a node.
+    /// The frame carries more bytes from one of a node's assertion files.
     Assertions(NodeId, crate::assertions::files::RemoteFile),
-    /// A file exists. It has only zeros besides the blocks that follow.
+    /// Announces a file. Its contents are all zeros, except for the blocks that follow.
     File {
         node: NodeId,
         name: PathBuf,
         length: u64,
         mode: u32,
     },
-    /// The bytes of the frame are at this offset of a file.
+    /// The frame's bytes belong at this offset in a file.
     Block(NodeId, PathBuf, u64),
     /// The host cannot continue the run, for this reason.
     Unusable(String),
@@ -148,19 +150,19 @@ impl PortableTarget {
 /// What a host offers for a target.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Inspection {
-    /// The version that the store's program reports there.
+    /// The version that the store's program reports on this host.
     pub version: String,
-    /// The SHA-256 of that program; `None` for the built-in store.
+    /// The SHA-256 hash of the store's program; `None` for the built-in store.
     pub sha256: Option<String>,
-    /// Why the file layer cannot be mounted there, if it cannot.
+    /// Why the file layer can't be mounted on this host; `None` if it can.
     pub cannot_mount: Option<String>,
-    /// Why system calls cannot be intercepted there, if they cannot.
+    /// Why system calls can't be intercepted on this host; `None` if they can.
     pub cannot_intercept: Option<String>,
-    /// Why nodes cannot be traced there, if they cannot.
+    /// Why nodes can't be traced on this host; `None` if they can.
     pub cannot_trace: Option<String>,
 }
 
-/// An agent's part of a run.
+/// What an agent needs to know about a run.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Setup {
     pub(super) target: PortableTarget,
@@ -171,18 +173,18 @@ pub(super) struct Setup {
     pub(super) proxies: Vec<ProxyRoute>,
     /// Whether a node will be upgraded to a copy of its program.
     pub(super) copies_program: bool,
-    /// The secret with which the machines of the run open tunnels.
+    /// The secret that the run's machines use to open tunnels.
     pub(super) secret: String,
-    /// The port, at the run's loopback address, to which `ssh` forwards the harness's connections.
+    /// The port on the run's loopback address that `ssh` forwards the harness's connections to.
     pub(super) forwarded: SocketAddrV4,
 }
 
-/// The answer to [`SshCall::Prepare`].
+/// The response to [`SshCall::Prepare`].
 #[derive(Serialize, Deserialize)]
 pub(super) struct Prepared {
     pub(super) has_file_layer: bool,
-    /// The address at which other hosts open tunnels to this one.
+    /// The address that other hosts use to open tunnels to this host.
     pub(super) tunnel: SocketAddr,
-    /// The addresses of all its interfaces.
+    /// The addresses of all interfaces on this host.
     pub(super) addresses: Vec<IpAddr>,
 }

@@ -1,13 +1,15 @@
-//! Nodes on other machines, which the system's OpenSSH reaches.
+//! Runs nodes on other machines, which we reach with the system's OpenSSH.
 //!
 //! ```text
 //! harness: clients, client proxies, status --ssh--> agent: LocalHost, proxies --tunnel--> other agents
 //! ```
 //!
-//! For each run, this program runs on each host as an [`agent`]. The agent has a `LocalHost` and `Proxies`
-//! of its own, and executes the harness's calls on them. Every machine uses the same loopback addresses: that
-//! of a node elsewhere leads through a tunnel to its host. So descriptions need no change, and no store listens
-//! on a public address.
+//! For each run, we start this program on each host as an [`agent`]. The agent has its own
+//! `LocalHost` and `Proxies`, and executes the harness's calls on them.
+//!
+//! Every machine uses the same loopback addresses. For example, if n1 runs on host A and n2 on host
+//! B, n1 still connects to a loopback address for n2, and A's agent carries that connection through
+//! a tunnel to B. So targets need no changes, and no store listens on a public address.
 
 pub mod agent;
 mod connection;
@@ -29,7 +31,7 @@ pub(crate) use hosts::{Callbacks, Hosts, HostsSpec};
 pub use inspect::Inspector;
 pub use message::Inspection;
 
-/// A destination of `ssh`: a name from `ssh_config`, an address, or `user@host`.
+/// An `ssh` destination: a name from `ssh_config`, an address, or `user@host`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct HostName(String);

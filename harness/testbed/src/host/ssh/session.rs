@@ -1,4 +1,8 @@
-//! Starts an agent with `ssh`, after copying this program to the host if it is not there yet.
+//! Starts an agent with `ssh`, first copying this program to the host if it isn't there yet.
+//!
+//! We run a shell script on the host, which prints a marked line at each step. On a new host, for
+//! example, it prints `Linux x86_64` and then `absent`. We send it our binary, and it checks the
+//! hash, prints `present`, and execs the agent.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -33,12 +37,13 @@ const OPTIONS: [&str; 8] = [
     "ClearAllForwardings=no",
     "RemoteCommand=none",
     "RequestTTY=no",
-    // These end `ssh` if the harness is killed while the host does not answer.
+    // These make `ssh` exit if the harness is killed while the host isn't responding.
     "ServerAliveInterval=1",
     "ServerAliveCountMax=4",
 ];
 
-/// How long a step of the start may make no progress. Hashing the program takes seconds on a slow host.
+/// How long a startup step may go without progress. Hashing the program takes seconds on a slow
+/// host.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long `ssh` may take to report its error and exit, after it has closed its output.
@@ -51,18 +56,20 @@ const PROGRAM: &str = "/proc/self/exe";
 pub(super) struct Session {
     ssh: Child,
     errors: File,
-    /// The input and output of the agent.
+    /// The agent's input and output.
     pub(super) stream: UnixStream,
 }
 
 impl Session {
-    /// Blocks until the agent runs. Connections to `forward` then lead to the same address on the host.
+    /// Blocks until the agent is running. Connections to `forward` are then forwarded to the same
+    /// address on the host.
     ///
     /// # Errors
     ///
-    /// If `ssh` fails, or the host cannot store or execute this program. The error quotes the host.
+    /// If `ssh` fails, or the host cannot store or execute this program. The error quotes the
+    /// host's output.
     pub(super) fn open(host: &HostName, forward: Option<SocketAddr>) -> anyhow::Result<Session> {
-        /// The hosts on which this process has checked the hash of its copy.
+        /// The hosts on which we have already verified our copy's hash.
         static CHECKED: Mutex<BTreeSet<HostName>> = Mutex::new(BTreeSet::new());
 
         let is_checked = CHECKED.lock().contains(host);
@@ -97,7 +104,7 @@ impl Session {
             .stdin(Stdio::from(OwnedFd::from(theirs.try_clone()?)))
             .stdout(Stdio::from(OwnedFd::from(theirs)))
             .stderr(errors.try_clone()?)
-            // After Ctrl-C the run still needs its hosts, to end in order.
+            // After Ctrl-C, the run still needs its hosts to shut down cleanly.
             .process_group(0)
             .spawn()
             .map_err(|error| {
@@ -132,7 +139,7 @@ impl Session {
         Ok(())
     }
 
-    /// Sends this program if the host asks for it, and waits until it is present there.
+    /// Sends this program if the host asks for it, and waits until the host has it.
     fn copy_program_if_absent(&mut self) -> io::Result<()> {
         if self.next_line()? == "absent" {
             self.stream.set_write_timeout(Some(STEP_TIMEOUT))?;
@@ -150,7 +157,7 @@ impl Session {
         Diagnostic::new(format!("{what}: {}", self.explain(error)), help)
     }
 
-    /// Describes a failed read or write, with the last lines that `ssh` and the host have printed.
+    /// Describes a failed read or write, including the last lines that `ssh` and the host printed.
     pub(super) fn explain(&mut self, error: io::Error) -> String {
         if error.kind() == io::ErrorKind::TimedOut {
             return format!("{error}{}", self.quote_errors());
@@ -163,7 +170,8 @@ impl Session {
         format!("the connection was closed{}", self.quote_errors())
     }
 
-    /// Returns the last three lines of the standard error of `ssh`, indented to continue a message.
+    /// Returns the last three lines that `ssh` wrote to standard error, indented to continue a
+    /// message.
     fn quote_errors(&self) -> String {
         let length = self.errors.metadata().map_or(0, |file| file.len());
         let searched = length.min(4096);
@@ -171,7 +179,7 @@ impl Session {
         self.errors.read_exact_at(&mut bytes, length - searched).ok();
         let end = String::from_utf8_lossy(&bytes);
 
-        // `ssh` also reports each forwarded connection that failed as a consequence.
+        // Skip the lines about forwarded connections, which only failed as a consequence.
         let is_shown = |line: &&str| !line.trim().is_empty() && !line.starts_with("channel ");
         let lines: Vec<&str> = end.lines().filter(is_shown).collect();
 
@@ -185,14 +193,15 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // It may have exited already, but its ID cannot be reused before the wait.
+        // `ssh` may have exited already, but its PID can't be reused until we wait for it.
         self.ssh.kill().ok();
         self.ssh.wait().ok();
     }
 }
 
-/// Returns the script that installs and starts the agent. It is one line without single quotes, so that
-/// any login shell passes it on. The file is named after its hash, and gets that name only when complete.
+/// Returns the script that installs and starts the agent. It is one line without single quotes, so
+/// that any login shell passes it on. The program's path contains its hash, and we only move it
+/// there once it is complete.
 fn script(is_checked: bool) -> anyhow::Result<String> {
     static SHA256: OnceLock<io::Result<String>> = OnceLock::new();
     let sha256 = SHA256.get_or_init(|| hash(Path::new(PROGRAM))).as_ref();
@@ -201,13 +210,14 @@ fn script(is_checked: bool) -> anyhow::Result<String> {
 
     let is_present = if is_checked { "test -f" } else { "is_ours" };
     let lines = [
-        // Print the kind of the machine.
+        // Print the machine's OS and architecture.
         format!(r#"echo "{MARKER}$(uname -sm)""#),
         // Look for the program in the cache.
         format!(r#"d="${{XDG_CACHE_HOME:-$HOME/.cache}}/splitbrain/{}""#, &sha256[..16]),
         format!(r#"is_ours() {{ test -f "$1" && sha256sum <"$1" | grep -q ^{sha256}; }}"#),
         format!(r#"if {is_present} "$d/splitbrain"; then :; else mkdir -p "$d" || exit"#),
-        // If it is absent, read it from standard input into a temporary file, check that and rename it.
+        // If it is absent, read it from standard input into a temporary file, check the hash, and
+        // rename the file.
         format!(r#"t=$(mktemp "$d/part.XXXXXX") || exit; echo "{MARKER}absent""#),
         format!(
             r#"head -c {size} >"$t" && is_ours "$t" && chmod 755 "$t" && mv "$t" "$d/splitbrain""#

@@ -1,7 +1,8 @@
 //! The proxy between one client and its node.
 //!
-//! Every byte of the client passes through it. It can therefore prove that no byte of a request was
-//! forwarded, and reset the client's connections so that nothing arrives later.
+//! Every byte that the client sends passes through the proxy. For example, if a write times out, we
+//! reset the client's connections so that nothing can arrive later, and check the byte counter. If
+//! it didn't move, we have proof that the write never reached the node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ pub struct ClientProxy {
 }
 
 impl ClientProxy {
-    /// Returns the address to which the client connects.
+    /// Returns the address that the client connects to.
     pub fn addr(&self) -> SocketAddr {
         self.proxy.address
     }
@@ -45,9 +46,9 @@ impl ClientProxy {
         Ok(self.forwarded() - before)
     }
 
-    /// Resets all connections. Afterwards no more of their bytes reach the node, neither held bytes
-    /// nor those of connections not yet accepted. The node may still read what its kernel has
-    /// already received.
+    /// Resets all connections. Afterwards, none of their bytes can reach the node, including held
+    /// bytes and bytes on connections that weren't accepted yet. The node may still read what its
+    /// kernel has already received.
     ///
     /// # Errors
     ///

@@ -1,4 +1,9 @@
-//! One connection through a proxy: dials the node, runs a pump in each direction, and ends both sockets.
+//! One connection through a proxy: dials the node, runs a pump in each direction, and closes both
+//! sockets.
+//!
+//! For example, when n1 connects to the proxy for n2, n1 is the *dialler* and n2 the *acceptor*. We
+//! open a second connection to n2's real port. One pump then copies bytes under the rules for link
+//! `n1->n2`, and the other under the rules for `n2->n1`.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,7 +28,7 @@ use crate::network::CutAction;
 /// unless the acceptor is paused and its backlog is full.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The two links of a connection.
+/// A connection's two links, one for each direction.
 pub(super) struct LinkPair {
     /// From the dialler to the acceptor.
     pub(super) outbound: Arc<LinkState>,
@@ -32,7 +37,7 @@ pub(super) struct LinkPair {
 }
 
 impl LinkPair {
-    /// Returns links that no fault knows.
+    /// Returns private links that no fault can affect.
     pub(super) fn exempt(acceptor: NodeId) -> LinkPair {
         LinkPair {
             outbound: Arc::new(LinkState::new(Link::to_node(acceptor))),
@@ -63,13 +68,13 @@ impl LinkPair {
     }
 }
 
-/// The destination of a connection.
+/// A connection's destination.
 pub(super) struct Upstream {
     pub(super) shared: Arc<SharedState>,
     /// `None` if no fault affects the connection.
     pub(super) dialler: Option<Party>,
     pub(super) acceptor: NodeId,
-    /// The real address of the acceptor.
+    /// The acceptor's real address.
     pub(super) address: SocketAddr,
 }
 
@@ -88,23 +93,24 @@ impl Upstream {
     }
 }
 
-/// The socket that leads to one party of a connection.
+/// Our socket to one party in a connection.
 struct End {
     stream: Arc<TcpStream>,
     filtered: Filtered,
 }
 
 impl End {
-    /// `link` is the one on which that party sends.
+    /// `link` is the link that this party sends on.
     fn new(stream: TcpStream, link: &LinkState) -> End {
         let stream = Arc::new(stream);
         End { filtered: link.filter.add(stream.clone()), stream }
     }
 }
 
-/// Forwards one connection from the *dialler*, which has connected to the proxy, to the *acceptor*, the
-/// node behind it, until it ends or a fault ends it. Such a fault resets both ends, or only one to leave
-/// the connection half-open. Canceling the future resets both ends, and discards all pending bytes.
+/// Forwards one connection from the *dialler*, which connected to the proxy, to the *acceptor*, the
+/// node behind the proxy. Returns when the connection closes or a fault breaks it. A fault either
+/// resets both ends, or resets one end to leave the connection half open. Canceling the future
+/// resets both ends, and discards all pending bytes.
 ///
 /// # Errors
 ///
@@ -118,7 +124,8 @@ pub(super) async fn forward(
     let mut outbound_fault = links.outbound.disconnects();
     let mut inbound_fault = links.inbound.disconnects();
     let dialler = End::new(dialler, &links.outbound);
-    // The forwarding stores the acceptor's end here, so that it stays open when a fault cancels that future.
+    // The forwarding future stores the acceptor's end here, so that the end stays open when a fault
+    // cancels the future.
     let acceptor = OnceLock::new();
     let forwarding = forward_until_closed(&dialler.stream, &acceptor, upstream, &links, forwarded);
 
@@ -135,26 +142,26 @@ pub(super) async fn forward(
         end.stream.set_zero_linger().ok();
     }
 
-    // Dropping `outbound_fault` and `inbound_fault` tells the injector that the fault has taken effect. So
-    // the counters, which are its evidence, must be updated before that.
+    // Dropping `outbound_fault` and `inbound_fault` tells the injector that the fault has taken
+    // effect. So we must first update the counters, which are the fault's evidence.
     let Some(Disconnect::HalfOpen { by, mut healed }) = disconnect else {
-        // The fault is a reset, which happens when the return drops both ends.
+        // The fault is a reset. Returning drops both ends, which resets them.
         for link in links.both() {
             link.counters().connections_reset += 1;
         }
         return Ok(());
     };
-    // Reset the end that leads to the party `by`, and make the other one ignore all packets.
+    // Reset our connection to the party `by`, and make the other end ignore all packets.
     leave_half_open(&mut ends, by, &links);
     drop((outbound_fault, inbound_fault));
 
-    // The end that is left stays open until the heal.
+    // The surviving end stays open until the heal.
     healed.changed().await.ok();
     Ok(())
 }
 
-/// Drops the end that leads to the party `by`, and makes the other one ignore all packets. `ends` are
-/// those of the dialler and of the acceptor.
+/// Drops our connection to the party `by`, and makes the other end ignore all packets. `ends` holds
+/// the dialler's end and then the acceptor's.
 fn leave_half_open(ends: &mut [Option<End>; 2], by: Party, links: &LinkPair) {
     let [dialler, acceptor] = ends;
     let is_by_dialler = links.outbound.link().from == by;
@@ -169,7 +176,7 @@ fn leave_half_open(ends: &mut [Option<End>; 2], by: Party, links: &LinkPair) {
     }
 }
 
-/// Dials the acceptor, stores its end in `acceptor`, and runs both pumps until they end.
+/// Dials the acceptor, stores its end in `acceptor`, and runs both pumps until they finish.
 async fn forward_until_closed(
     dialler: &TcpStream,
     acceptor: &OnceLock<End>,
@@ -190,18 +197,20 @@ async fn forward_until_closed(
     Ok(())
 }
 
-/// Connects to the acceptor, the node behind the proxy, on behalf of a dialler whose connection the proxy
-/// has accepted. Waits as long as a cut drops packets. Returns `None` if a cut rejects the connection, or
-/// if the node does not accept it.
+/// Connects to the acceptor (the node behind the proxy) on behalf of a dialler that we have
+/// accepted. Waits for as long as a cut drops packets. Returns `None` if a cut rejects the
+/// connection, or if the node doesn't accept it.
 async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStream>> {
-    // A listener that several nodes share stays open during a cut, so the connection is refused here.
+    // A listener that several nodes share stays open during a cut, so we have to refuse the
+    // connection here.
     if links.rejects() {
         links.outbound.counters().refused += 1;
         return Ok(None);
     }
     links.await_handshake_possible().await;
 
-    // The kernel has completed the dialler's handshake at once. Add the round trip that it would have taken.
+    // The kernel completed the dialler's handshake immediately. Add the round trip that it would
+    // have taken on this link.
     let handshake: Duration = links.both().iter().map(|link| link.shaper().distance()).sum();
     if !handshake.is_zero() {
         tokio::time::sleep(handshake).await;
@@ -210,22 +219,22 @@ async fn dial(upstream: &Upstream, links: &LinkPair) -> io::Result<Option<TcpStr
     match timeout(CONNECT_TIMEOUT, upstream.connect()).await {
         Ok(Ok(connected)) if !is_self_connected(&connected) => Ok(Some(connected)),
         Ok(Err(error)) if error.kind() != io::ErrorKind::ConnectionRefused => Err(error),
-        // The node does not accept: it has refused, the time is up, or the socket has connected to itself,
-        // which can happen only at a closed port.
+        // The node didn't accept: it refused, we timed out, or the socket connected to itself,
+        // which can only happen on a closed port.
         Ok(_) | Err(_) => {
             // The proxy has already accepted this connection, which a real network would have refused.
             if let Some(Party::Node(_)) = upstream.dialler {
                 upstream.shared.findings.lock().insert(NetworkFinding::LateRefusal);
             }
-            // Check now which ports of nodes are closed, so that their proxies stop accepting.
+            // Check right away which node ports are closed, so that their proxies stop accepting.
             upstream.shared.upstreams.refresh()?;
             Ok(None)
         }
     }
 }
 
-/// Returns whether both directions closed gracefully. Does not wait for the other direction if this
-/// one's source failed, because that source is the other's sink.
+/// Returns whether both directions closed gracefully. If this direction's source failed, we don't
+/// wait for the other direction, because it writes to that same socket.
 async fn both_close_gracefully(
     ended: Result<(), FailedEnd>,
     other: impl Future<Output = Result<(), FailedEnd>>,
@@ -234,7 +243,7 @@ async fn both_close_gracefully(
         Ok(()) => other.await.is_ok(),
         Err(FailedEnd::Source) => false,
         Err(FailedEnd::Sink) => {
-            // The other direction reads from the failed socket, so it ends by itself.
+            // The other direction reads from the failed socket, so it will finish on its own.
             let _ = other.await;
             false
         }
@@ -250,8 +259,8 @@ fn is_self_connected(stream: &TcpStream) -> bool {
     }
 }
 
-/// Both sockets of a connection. Unless both directions closed gracefully, dropping this makes them
-/// reset, so that the kernel delivers no buffered bytes later.
+/// A connection's two sockets. Unless both directions closed gracefully, dropping this resets them,
+/// so that the kernel can't deliver buffered bytes later.
 struct ResetOnDrop<'a> {
     dialler: &'a TcpStream,
     acceptor: &'a TcpStream,

@@ -22,7 +22,8 @@ impl Links for Proxies {
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
         let states = self.link_states(links)?;
 
-        // The links whose connections were ordered to end, each with a channel that closes when all have.
+        // The links whose connections we told to close, each with a channel that closes once they
+        // all have.
         let mut disconnects = Vec::new();
         for state in &states {
             match change {
@@ -42,10 +43,10 @@ impl Links for Proxies {
                 LinkChange::EndHalfOpen => state.half_open_ends.send_replace(()),
             }
         }
-        // Record for the report where the proxies fall short of a real network with this change.
+        // Note for the report if the proxies can't apply this change the way a real network would.
         self.note_differences(&states, change);
 
-        // A fault that ends connections returns only when all of them have ended.
+        // If the fault closes connections, wait until they are all closed.
         for (link, connections) in disconnects {
             let ended = tokio::time::timeout(CHANGE_TIMEOUT, connections.closed()).await;
             ended.map_err(|_| NetworkError::ResetTimeout { link })?;
@@ -100,7 +101,7 @@ impl Links for Proxies {
 }
 
 impl Proxies {
-    /// Returns a port at the run's address that a node has opened, and to which no tunnel leads.
+    /// Returns a port that a node opened on the run's address, but that no tunnel leads to.
     fn unreachable_port(&self) -> io::Result<Option<SocketAddr>> {
         let has_other_hosts =
             self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty());
@@ -118,8 +119,8 @@ impl Proxies {
         Ok(addresses.find(|address| address.ip() == run_ip && !declared.contains(address)))
     }
 
-    /// Returns whether the traffic of a link passes these proxies, and not a switch or those of another
-    /// machine.
+    /// Returns whether a link's traffic goes through these proxies, rather than through a switch or
+    /// another machine's proxies.
     fn carries(&self, state: &LinkState, reverse: &LinkState) -> bool {
         if state.link().is_between_nodes() {
             self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
@@ -128,7 +129,8 @@ impl Proxies {
         }
     }
 
-    /// Records where a change falls short of a real network, on the links that pass these proxies.
+    /// Records where a change behaves differently from a real network, for the links that go
+    /// through these proxies.
     fn note_differences(&self, changed: &[Arc<LinkState>], change: LinkChange) {
         for state in changed {
             let Some(reverse) = self.shared.link_state(state.link().reverse()) else { continue };

@@ -1,4 +1,4 @@
-//! The state of one directed link at the proxies: whether bytes may pass, and its counters.
+//! The proxies' state for one directed link: whether bytes may pass, and the link's counters.
 
 use std::io;
 
@@ -14,21 +14,22 @@ use crate::network::{CutAction, LinkEvidence};
 /// The state of one directed link.
 pub(super) struct LinkState {
     link: Link,
-    /// Every write holds this for reading, so a cut waits for the writes in progress.
+    /// Every write takes the read lock, so a cut waits for any writes in progress.
     cuts: RwLock<Cuts>,
-    /// The action of the cut, or `None` while the link is open.
+    /// The cut's action, or `None` while the link is open.
     action: watch::Sender<Option<CutAction>>,
     /// The sockets that are connected to the link's sender.
     pub(super) filter: SocketFilter,
     shaper: Mutex<Shaper>,
     counters: Mutex<LinkEvidence>,
-    /// Every connection over this link subscribes to this channel. Ending the connections replaces it.
+    /// Every connection over this link subscribes to this channel. We replace the channel when we
+    /// close the connections.
     disconnects: Mutex<watch::Sender<Option<Disconnect>>>,
-    /// Notifies the connections that were left half open of the heal.
+    /// Notifies half-open connections when the fault is healed.
     pub(super) half_open_ends: watch::Sender<()>,
 }
 
-/// The way in which a fault ends connections.
+/// How a fault breaks connections.
 #[derive(Clone, Debug)]
 pub(super) enum Disconnect {
     /// Both ends are reset.
@@ -37,7 +38,7 @@ pub(super) enum Disconnect {
     HalfOpen {
         /// The party whose end is reset.
         by: Party,
-        /// Changed by the heal.
+        /// Signaled when the fault is healed.
         healed: watch::Receiver<()>,
     },
 }
@@ -105,13 +106,14 @@ impl LinkState {
         LinkEvidence { dropped: self.filter.dropped(), ..*self.counters() }
     }
 
-    /// Subscribes to faults that end this link's connections. A connection must keep the receiver
-    /// until it has ended or is half open.
+    /// Subscribes to faults that break this link's connections. A connection must keep the receiver
+    /// until it is closed or half open.
     pub(super) fn disconnects(&self) -> watch::Receiver<Option<Disconnect>> {
         self.disconnects.lock().subscribe()
     }
 
-    /// Orders every connection over this link to end. The returned sender closes when all have.
+    /// Tells every connection over this link to disconnect. The returned sender closes once they
+    /// all have.
     pub(super) fn end(&self, how: Disconnect) -> watch::Sender<Option<Disconnect>> {
         let mut disconnects = self.disconnects.lock();
         let old = std::mem::replace(&mut *disconnects, watch::Sender::new(None));

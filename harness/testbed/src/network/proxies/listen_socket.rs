@@ -1,4 +1,5 @@
-//! The socket of a proxy's listener, which keeps its port while it accepts, refuses or ignores connections.
+//! A proxy's listening socket. It keeps its port whether it is accepting, refusing or ignoring
+//! connections.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr};
@@ -13,14 +14,15 @@ const BACKLOG: i32 = 1024;
 
 pub(super) struct ListenSocket {
     socket: Arc<Socket>,
-    /// `None` while it does not listen, because the runtime would then consider it readable forever.
+    /// `None` while the socket isn't listening, because the runtime would then consider it readable
+    /// forever.
     listener: Option<TcpListener>,
-    /// Set while it drops packets.
+    /// Set while the socket drops packets.
     filtered: Option<Filtered>,
 }
 
 impl ListenSocket {
-    /// Takes a port, and refuses connections.
+    /// Binds a port. The socket starts out refusing connections.
     pub(super) fn bind(address: SocketAddr) -> io::Result<ListenSocket> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
         socket.set_reuse_address(true)?;
@@ -34,16 +36,17 @@ impl ListenSocket {
         self.listen()
     }
 
-    /// Lets connection attempts time out, and counts them at `filter`.
+    /// Lets connection attempts time out, and counts them in `filter`.
     pub(super) fn drop_packets(&mut self, filter: &SocketFilter) -> io::Result<()> {
         self.filtered.get_or_insert_with(|| filter.add(self.socket.clone())).drop_always();
         self.listen()
     }
 
-    /// Refuses connections, and resets those in the backlog. Returns whether it had been listening.
+    /// Refuses new connections, and resets any in the backlog. Returns whether the socket was
+    /// listening.
     ///
-    /// It uses shutdown(2) instead of close(2). A close only ends the socket once no other reference to
-    /// it exists, and a reader of `/proc/<pid>/fd` briefly holds one.
+    /// We use shutdown(2) instead of close(2). A close only takes effect once there are no other
+    /// references to the socket, and anyone reading `/proc/<pid>/fd` briefly holds one.
     pub(super) fn refuse(&mut self) -> io::Result<bool> {
         let was_listening = self.listener.take().is_some();
         if was_listening {
@@ -53,7 +56,7 @@ impl ListenSocket {
         Ok(was_listening)
     }
 
-    /// Accepts the next connection, or waits forever while it refuses them.
+    /// Accepts the next connection, or waits forever if the socket is refusing connections.
     pub(super) async fn accept(&self) -> io::Result<TcpStream> {
         match &self.listener {
             Some(listener) => Ok(listener.accept().await?.0),

@@ -1,14 +1,17 @@
-//! The TCP proxies of one machine.
+//! The TCP proxies on one machine.
 //!
-//! Every connection passes through a listener (`proxy`), and each of its two directions obeys the
-//! state of its own link (`link_state`, `pump`, `socket_filter`). The source of a connection is known in one
-//! of two ways:
+//! Every connection passes through a listener (`proxy`), and each direction obeys its own link's
+//! state (`link_state`, `pump`, `socket_filter`). For example, n1 reaches n2 through a proxy port.
+//! If we stall `n1->n2`, the proxy holds n1's bytes until the heal, while n2's bytes still reach
+//! n1.
 //!
-//! - Each ordered pair of nodes has its own port, if the target takes a list of peers per node.
-//! - The kernel is asked (`peer_identity`), if nodes advertise one address to all.
+//! To pick the right link, we must know who opened a connection. There are two ways:
 //!
-//! Each client has a [`ClientProxy`]. `monitor` detects traffic that bypasses the proxies. This module
-//! knows nothing about faults, plans or targets.
+//! - If the target takes a list of peers per node, each ordered pair of nodes gets its own port.
+//! - If each node advertises one address to everyone, we ask the kernel (`peer_identity`).
+//!
+//! Each client has a [`ClientProxy`]. `monitor` detects traffic that bypasses the proxies. This
+//! module knows nothing about faults, plans or targets.
 
 mod client_proxy;
 mod connection;
@@ -69,7 +72,7 @@ const UNKNOWN_PEERS_MAX: usize = 256;
 const OUT_OF_RESOURCES: [Errno; 5] =
     [Errno::EMFILE, Errno::ENFILE, Errno::ENOBUFS, Errno::ENOMEM, Errno::EADDRNOTAVAIL];
 
-/// An error of the proxied network.
+/// An error in the proxied network.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     /// One end of the link does not exist.
@@ -78,7 +81,7 @@ pub enum NetworkError {
     /// The node was never added.
     #[error("{0}: unknown node")]
     NoNode(NodeId),
-    /// The connections of the link did not end in time.
+    /// The link's connections didn't close in time.
     #[error("reset {link}: its connections did not close within {} s", CHANGE_TIMEOUT.as_secs())]
     ResetTimeout {
         /// The link.
@@ -94,7 +97,7 @@ pub enum NetworkError {
         address: SocketAddr,
         /// The link that the proxy was for.
         what: String,
-        /// The error of the system call.
+        /// The error from the system call.
         source: io::Error,
     },
 }
@@ -102,13 +105,14 @@ pub enum NetworkError {
 /// A connection that was dropped because its source may not use that listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownPeer {
-    /// The link whose listener it reached, such as `n1->n2`, or `*->n2` where any node may dial.
+    /// The link whose listener the connection reached, such as `n1->n2`, or `*->n2` if any node may
+    /// dial it.
     pub link: String,
-    /// A description of the source process.
+    /// Describes the source process.
     pub caller: String,
 }
 
-/// The proxies of a run on one machine. Cheap to clone.
+/// A run's proxies on one machine. Cheap to clone.
 #[derive(Clone)]
 pub struct Proxies {
     shared: Arc<SharedState>,
@@ -120,7 +124,7 @@ pub(crate) struct SharedState {
     pub(crate) peers: PeerIdentifier,
     unknown_peers: mpsc::Sender<UnknownPeer>,
     reported_peers: AtomicUsize,
-    /// For each node, a process outside the run that has reached it past the faults.
+    /// For each node, a process outside the run that reached it without being subject to faults.
     unknown_callers: Mutex<BTreeMap<NodeId, String>>,
     /// The first connection that failed for lack of file descriptors, memory or ports.
     exhausted: OnceLock<String>,
@@ -136,18 +140,18 @@ pub(crate) struct SharedState {
 #[derive(Default)]
 struct Routes {
     nodes: BTreeMap<NodeId, Ports>,
-    /// The network namespaces of the nodes that have their own.
+    /// The network namespace for each node that has one.
     namespaces: BTreeMap<NodeId, Namespace>,
     states: BTreeMap<Link, Arc<LinkState>>,
     /// The listeners between nodes, by source (`None` for any node) and upstream address.
     listeners: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
     client_proxies: Vec<Proxy>,
-    /// The listeners whose addresses another machine has chosen, or that stand for its nodes.
+    /// The listeners whose addresses another machine chose, or that stand in for its nodes.
     for_hosts: Vec<Proxy>,
-    /// A UDP socket at the address of each of those listeners on the host, to detect datagrams.
+    /// A UDP socket on each listener's address, to detect datagrams that the proxies can't forward.
     sinks: Vec<(NetworkFinding, UdpSocket)>,
     monitor: Option<Monitor>,
-    /// The tasks that follow whether the nodes listen.
+    /// The tasks that track whether the nodes are listening.
     followers: JoinSet<()>,
 }
 
@@ -157,7 +161,7 @@ impl Routes {
     }
 }
 
-/// The real addresses of a node.
+/// A node's real addresses.
 #[derive(Clone, Copy, Debug)]
 struct Ports {
     peer: SocketAddr,
@@ -196,14 +200,14 @@ impl SharedState {
         }
     }
 
-    /// Returns the host of the node that listens at an address, unless it is this machine.
+    /// Returns the host where a node listens on this address, or `None` if it is this machine.
     fn host_of(&self, address: SocketAddr) -> Option<&OtherHost> {
         let mut hosts = self.tunnels.get()?.hosts.iter();
         hosts.find(|host| host.ports.iter().any(|(_, port)| *port == address))
     }
 
-    /// Connects to a node on this machine. The connection is recorded before the first `await`, so that
-    /// the monitor recognizes it as ours even if the task is canceled.
+    /// Connects to a node on this machine. We record the connection before the first `await`, so
+    /// that the monitor recognizes it as ours even if the task is canceled.
     async fn dial_here(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -217,7 +221,7 @@ impl SharedState {
         let ends = (stream.local_addr()?, address);
         self.dialled.lock().insert(ends);
 
-        // The socket becomes writable when the handshake has ended, even if it has failed.
+        // The socket becomes writable when the handshake finishes, even if it failed.
         stream.writable().await?;
         match stream.take_error()? {
             Some(error) => Err(error),
@@ -225,8 +229,7 @@ impl SharedState {
         }
     }
 
-    /// Returns the nodes on this machine whose peer address differs from their client address, by peer
-    /// address.
+    /// Returns the local nodes that have separate peer and client addresses, keyed by peer address.
     fn peer_addresses(&self) -> BTreeMap<SocketAddr, NodeId> {
         let routes = self.routes();
         let separate = routes.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
@@ -234,7 +237,8 @@ impl SharedState {
         here.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
-    /// Returns the proxies that listen at the address of a node, and exempt some callers from faults.
+    /// Returns the proxies that listen on a node's real address. These exempt some callers from
+    /// faults.
     fn exempting_listeners(&self) -> Vec<(SocketAddr, NodeId)> {
         let mut listeners = Vec::new();
         for (&(dialler, upstream), proxy) in &self.routes().listeners {
@@ -268,8 +272,8 @@ impl SharedState {
         let _ = self.unknown_peers.try_send(peer);
     }
 
-    /// Records a failed connection if the cause was a lack of file descriptors, memory or ports.
-    /// Any other cause lies with one of its two ends.
+    /// Records a failed connection if we ran out of file descriptors, memory or ports. Any other
+    /// failure is down to the client or node at either end.
     pub(crate) fn note_failure(&self, what: &str, error: &io::Error) {
         let errno = error.raw_os_error().map(Errno::from_raw);
         if !errno.is_some_and(|errno| OUT_OF_RESOURCES.contains(&errno)) {
@@ -288,7 +292,8 @@ impl SharedState {
 }
 
 impl Proxies {
-    /// Creates an empty network on the run's address, and the receiver of reports of unknown peers.
+    /// Creates an empty network on the run's address. Also returns a receiver for reports about
+    /// unknown peers.
     pub fn new(address: Arc<RunAddress>) -> (Proxies, mpsc::Receiver<UnknownPeer>) {
         let (unknown_peers, reports) = mpsc::channel(UNKNOWN_PEERS_MAX);
         let shared = SharedState {
@@ -307,7 +312,7 @@ impl Proxies {
         (Proxies { shared: Arc::new(shared) }, reports)
     }
 
-    /// Returns the loopback address of the run.
+    /// Returns the run's loopback address.
     pub fn address(&self) -> &RunAddress {
         &self.shared.address
     }
@@ -336,7 +341,7 @@ impl Proxies {
         self.shared.routes().namespaces.insert(node, namespace);
     }
 
-    /// Returns the network namespaces of the nodes, if they have any.
+    /// Returns the nodes' network namespaces, if they have any.
     pub fn namespaces(&self) -> BTreeMap<NodeId, Namespace> {
         self.shared.routes().namespaces.clone()
     }
@@ -351,8 +356,8 @@ impl Proxies {
         self.open_listener(None, acceptor, address, ListenerKind::Admin).map(|_| ())
     }
 
-    /// Makes the proxies of these ports listen only while their node does. The nodes must be processes of
-    /// this machine.
+    /// Makes the proxies for these ports listen only while their node does. The nodes must be
+    /// processes on this machine.
     pub fn follow_ports(&self, ports: &[(NodeId, SocketAddr)]) -> io::Result<()> {
         for &(node, address) in ports {
             let table = match self.shared.namespace(node) {
@@ -366,7 +371,7 @@ impl Proxies {
         self.shared.upstreams.refresh()
     }
 
-    /// Lets the proxies of a node that has just started or ended follow it without a delay.
+    /// Updates a node's proxies right away, after it has started or exited.
     pub async fn refresh(&self, node: NodeId) -> io::Result<()> {
         self.shared.upstreams.refresh()?;
         self.update_listeners(&[Party::Node(node)]).await
@@ -378,18 +383,19 @@ impl Proxies {
         try_join_all(proxies.iter().map(Proxy::update)).await.map(drop)
     }
 
-    /// Registers the root processes of a node. Call it before each start of the node, because
-    /// connections from unknown processes are dropped.
+    /// Registers a node's root processes. Call this before each start, because we drop connections
+    /// from unknown processes.
     pub fn set_processes(&self, node: NodeId, roots: &[Root]) {
         self.shared.peers.set(Party::Node(node), roots);
     }
 
-    /// Registers a process, besides this one, whose connections count as those of clients.
+    /// Registers a process whose connections count as client connections, like the harness's own.
     pub fn set_client(&self, pid: u32) {
         self.shared.peers.set(Party::Clients, &[Root::alone(pid)]);
     }
 
-    /// Registers the commands of the run. They may reach the nodes past all faults until they exit.
+    /// Registers the run's commands. While they are running, they can reach the nodes regardless of
+    /// faults.
     pub fn set_commands(&self, commands: Commands) {
         self.shared.peers.commands.get_or_init(|| commands);
     }
@@ -400,8 +406,8 @@ impl Proxies {
         self.port_to(dialler, acceptor, self.ports(acceptor)?.peer)
     }
 
-    /// Like [`peer_port`](Proxies::peer_port), for another address of the acceptor, such as that of
-    /// a sidecar.
+    /// Like [`peer_port`](Proxies::peer_port), but for one of the acceptor's other addresses, such
+    /// as a sidecar's.
     pub fn port_to(
         &self,
         dialler: NodeId,
@@ -419,8 +425,8 @@ impl Proxies {
         self.advertised_port_to(node, self.ports(node)?.peer)
     }
 
-    /// Like [`advertised_port`](Proxies::advertised_port), for another address of the node, such as
-    /// that of a sidecar.
+    /// Like [`advertised_port`](Proxies::advertised_port), but for one of the node's other
+    /// addresses, such as a sidecar's.
     pub fn advertised_port_to(
         &self,
         node: NodeId,
@@ -431,7 +437,8 @@ impl Proxies {
 
     /// Opens a proxy for one client of `node`. It uses the links `client->node` and `node->client`.
     pub fn client_proxy(&self, node: NodeId) -> Result<ClientProxy, NetworkError> {
-        // The node may have become ready a moment ago. The next poll reports a lasting error.
+        // The node may have become ready a moment ago. We can ignore errors, since the next poll
+        // reports any that persist.
         self.shared.upstreams.refresh().ok();
 
         let dialler = Some(Party::Clients);
@@ -459,14 +466,14 @@ impl Proxies {
         self.shared.peers.open();
     }
 
-    /// Returns the first connection that failed for lack of file descriptors, memory or ports.
-    /// After that, the clients' observations say nothing about the nodes.
+    /// Returns the first connection that failed for lack of file descriptors, memory or ports. From
+    /// then on, what the clients observe tells us nothing about the nodes.
     pub fn exhausted(&self) -> Option<&str> {
         self.shared.exhausted.get().map(String::as_str)
     }
 
-    /// Closes all connections and listeners. A network that is merely dropped runs until its
-    /// runtime ends.
+    /// Closes all connections and listeners. If the network is merely dropped, it keeps running
+    /// until its runtime shuts down.
     pub async fn shutdown(&self) {
         let proxies: Vec<Proxy> = {
             let mut routes = self.shared.routes();
@@ -482,7 +489,8 @@ impl Proxies {
         }
     }
 
-    /// Returns the address of the listener from `dialler` to `upstream`. The first call starts it.
+    /// Returns the address for the listener from `dialler` to `upstream`. The first call starts the
+    /// listener.
     fn open_listener(
         &self,
         dialler: Option<NodeId>,
@@ -498,13 +506,14 @@ impl Proxies {
         let config = ListenerConfig { dialler: dialler.map(Party::Node), acceptor, upstream, kind };
         let proxy = self.listen(config, Arc::default())?;
 
-        // Without the sink, datagrams are dropped all the same; only the explanation is missing.
+        // The sink is optional. Without it, datagrams are still dropped, but we can't tell the user
+        // about it.
         if let Some(sink) = kind.udp_sink(proxy.address) {
             let finding = NetworkFinding::DroppedUdp { from: dialler, to: acceptor };
             self.shared.routes().sinks.push((finding, sink));
         }
 
-        // If two were opened concurrently, the first is kept and the other is dropped.
+        // If two listeners were opened concurrently, keep the first and drop the second.
         Ok(self.shared.routes().listeners.entry(key).or_insert(proxy).address)
     }
 

@@ -1,11 +1,17 @@
-//! Detects nodes that communicate without passing through the proxies.
+//! Detects nodes that communicate without going through the proxies.
 //!
-//! Without privileges the kernel reports no per-process socket events. A thread therefore samples
-//! the socket tables (`diag`), and finds the holders of sockets in `/proc/<pid>/fd`.
-//! A long-lived connection is always found. A short one is found if a sample catches it, or by the
-//! TIME_WAIT entry that it leaves at a node's peer address. Connections within one node, and those
-//! of the harness, its running commands and its driver, are ignored. Any other process that talks to a
-//! node is reported, because it may carry data between nodes.
+//! For example, if n1 learns n2's real address and connects to it directly, no partition can
+//! separate them. We find that connection in the socket table, see that n1's process holds it, and
+//! report a bypass.
+//!
+//! Without privileges, the kernel reports no per-process socket events. So a thread samples the
+//! socket tables (`diag`), and looks up each socket's holder in `/proc/<pid>/fd`. We always find a
+//! long-lived connection. We find a short one if a sample catches it, or if it leaves a TIME_WAIT
+//! entry at a node's peer address.
+//!
+//! We ignore connections within one node, and connections from the harness, its running commands
+//! and its driver. We report any other process that talks to a node, because it may carry data
+//! between nodes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
@@ -33,21 +39,22 @@ const SURVEY_INTERVAL: Duration = Duration::from_millis(300);
 /// The shortest time between two samples of the connections.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(3);
 
-/// After a sample, the thread sleeps for this multiple of the CPU time that the sample took. That
-/// limits it to 10 % of a processor during [`EAGER`], and to 2 % afterwards.
+/// After a sample, the thread sleeps for this multiple of its CPU time. That limits the thread to
+/// 10 % of one processor during [`EAGER`], and to 2 % afterwards.
 const EAGER_SLEEP_FACTOR: u32 = 9;
 const LATER_SLEEP_FACTOR: u32 = 49;
 
-/// The time at the start in which samples and surveys are more frequent.
+/// How long we take samples and surveys more frequently at the start.
 const EAGER: Duration = Duration::from_secs(10);
 
-/// The number of connections from unknown processes that is reported. Fewer may be a port scan.
+/// We report connections from unknown processes once there are this many. Fewer may just be a port
+/// scan.
 const UNIDENTIFIED_MIN: u32 = 3;
 
-/// The source and destination addresses of a TCP connection.
+/// A TCP connection's source and destination addresses.
 pub(super) type Endpoints = (SocketAddr, SocketAddr);
 
-/// A handle to the monitor thread, which ends when the handle is dropped.
+/// A handle to the monitor thread. Dropping it stops the thread.
 pub(super) struct Monitor {
     end: mpsc::Sender<()>,
     thread: JoinHandle<io::Result<Vec<Bypass>>>,
@@ -76,22 +83,23 @@ impl Monitor {
     }
 }
 
-/// The state of the monitor thread. A *survey* finds the processes and listeners of the nodes, and a
-/// *sample*, which is cheaper, looks at their open connections.
+/// The monitor thread's state. A *survey* finds the nodes' processes and listeners. A *sample* is
+/// cheaper, and only looks at their open connections.
 struct Sampler {
     shared: Arc<SharedState>,
     diag: SockDiag,
-    /// The network namespaces of nodes. Only Unix sockets with a path can cross them.
+    /// The socket tables in the nodes' network namespaces. Only Unix sockets with a path can cross
+    /// between namespaces.
     inside: Vec<SockDiag>,
-    /// The addresses of other hosts, each with a node there.
+    /// The other hosts' addresses, each paired with a node on that host.
     other_hosts: BTreeSet<(IpAddr, NodeId)>,
     holders: SocketHolders,
-    /// The listening addresses of nodes, as of the last survey.
+    /// The nodes' listening addresses, as of the last survey.
     listeners: Listeners,
     /// The names of the Unix sockets that nodes held at the last survey.
     unix_names: HashSet<String>,
-    /// The byte counts of connections that were open at the first survey, by inode. A connection
-    /// that is left over from the set-up and stays idle does not count as traffic.
+    /// Byte counts for the connections that were open at the first survey, by inode. A connection
+    /// left over from setup doesn't count as traffic as long as it stays idle.
     idle: HashMap<u32, u64>,
     /// Connections to a peer address that are already explained or counted.
     accounted: HashSet<Endpoints>,
@@ -103,11 +111,12 @@ struct Sampler {
     commands_at_start: Option<u64>,
     /// The connections to nodes that no node held at the last survey, by inode.
     unattributed: HashSet<u32>,
-    /// The sockets of the harness, of its drivers and of nodes, by inode. Linux does not reuse these soon.
+    /// The inodes of sockets that belong to the harness, its drivers or the nodes. Linux doesn't
+    /// reuse inodes quickly.
     identified: HashSet<u32>,
-    /// The UDP listeners of nodes.
+    /// The nodes' UDP listeners.
     udp: BTreeMap<NodeId, SocketAddr>,
-    /// The first connection that was seen from one node to another.
+    /// The first direct connection that we saw between each pair of nodes.
     found: BTreeMap<(NodeId, NodeId), Bypass>,
 }
 
@@ -123,9 +132,9 @@ struct NodeConnection {
 #[derive(Default)]
 struct SocketHolders {
     processes: Vec<(NodeId, u32)>,
-    /// All processes under the reaper of the nodes, including the daemons of commands.
+    /// All processes under the nodes' reaper, including daemons that commands started.
     supervised: Vec<u32>,
-    /// By inode. `None` for a socket that no node held when it was last searched for.
+    /// Each socket's node, by inode. `None` if no node held the socket when we last searched.
     sockets: HashMap<u32, Option<NodeId>>,
 }
 
@@ -187,7 +196,7 @@ impl Listeners {
         Listeners(sockets.iter().filter_map(with_node).collect())
     }
 
-    /// Returns the node at the remote end of `socket`.
+    /// Returns the node that `socket` is connected to.
     fn reached_by(&self, socket: &InetSocket) -> Option<NodeId> {
         let to = socket.remote;
         let is_on_this_machine = to.ip().is_loopback() || to.ip() == socket.local.ip();
@@ -203,15 +212,16 @@ impl Listeners {
 }
 
 impl Sampler {
-    /// Creates the state of the thread that looks for traffic that bypasses the proxies, with nothing seen
-    /// yet. `commands_at_start` is the number of commands that the run has started so far; a later one
-    /// could explain connections that no node is known to have opened.
+    /// Creates the initial state for the thread that looks for bypasses. `commands_at_start` is the
+    /// number of commands that the run has started so far. If another command starts later, it
+    /// could explain connections that we can't attribute to a node.
     fn new(shared: Arc<SharedState>, commands_at_start: Option<u64>) -> io::Result<Sampler> {
         let namespaces: Vec<_> = shared.routes().namespaces.values().cloned().collect();
-        // Sockets are listed per network namespace: `diag` lists those of ours, and `inside` those of
-        // nodes.
+        // Sockets are listed per network namespace: `diag` covers our namespace, and `inside` the
+        // nodes' namespaces.
         let inside = namespaces.iter().map(SockDiag::inside);
-        // If nodes run on other machines, a direct connection to one of these bypasses the tunnels.
+        // If nodes run on other machines, a direct connection to one of those machines bypasses the
+        // tunnels.
         let other_hosts = match shared.tunnels.get() {
             Some(tunnels) => tunnels.bypass_addresses()?,
             None => BTreeSet::new(),
@@ -252,7 +262,7 @@ impl Sampler {
         Ok(self.findings(is_udp_idle))
     }
 
-    /// Keeps the connections of the set-up from counting as traffic.
+    /// Keeps connections from the setup phase from counting as traffic.
     fn discount_earlier_traffic(&mut self) -> io::Result<()> {
         self.unidentified.clear();
         let open = self.diag.tcp(CONNECTED)?;
@@ -261,13 +271,15 @@ impl Sampler {
         Ok(())
     }
 
-    /// Looks for traffic that bypasses the proxies, until the sender of `ended` is dropped. A survey lists all
-    /// processes and listeners. A sample lists only the connections, and so is taken more often.
+    /// Looks for traffic that bypasses the proxies, until `ended`'s sender is dropped. A survey
+    /// lists all processes and listeners. A sample only lists the connections, so we can take it
+    /// more often.
     fn watch_until(&mut self, ended: &mpsc::Receiver<()>, began: Instant) -> io::Result<()> {
         let mut surveyed = Instant::now();
         let mut sleep = Duration::ZERO;
         while ended.recv_timeout(sleep) == Err(RecvTimeoutError::Timeout) {
-            // After the first seconds (`EAGER`), samples and surveys become rarer by about the same ratio.
+            // After the first few seconds (`EAGER`), we slow down samples and surveys by about the
+            // same ratio.
             let sleep_factor =
                 if began.elapsed() > EAGER { LATER_SLEEP_FACTOR } else { EAGER_SLEEP_FACTOR };
             let survey_interval = SURVEY_INTERVAL * (sleep_factor / EAGER_SLEEP_FACTOR);
@@ -276,15 +288,15 @@ impl Sampler {
                 surveyed = Instant::now();
             }
 
-            // Nodes in network namespaces can bypass the packet switch only through Unix sockets with a
-            // name. If they have none, a sample could find nothing.
+            // Nodes in network namespaces can only bypass the packet switch through named Unix
+            // sockets. If they have none, a sample can't find anything.
             let has_namespaces = !self.inside.is_empty();
             if has_namespaces && self.unix_names.is_empty() {
                 sleep = SURVEY_INTERVAL;
                 continue;
             }
 
-            // Sleep for a multiple of the CPU time that a sample takes, which limits the use of the CPU.
+            // To limit our CPU use, sleep for a multiple of however much CPU time the sample took.
             let before = cpu_time()?;
             self.sample()?;
             let cost = cpu_time()? - before;
@@ -298,7 +310,7 @@ impl Sampler {
         let unknown = std::mem::take(&mut *self.shared.unknown_callers());
         all.extend(unknown.into_iter().map(|(to, process)| Bypass::Process { to, process }));
 
-        // Commands may connect to any address, and cannot be told from an unidentified node.
+        // Commands may connect to any address, and we can't tell them from an unidentified node.
         let commands_now = self.shared.peers.commands.get().map(Commands::started);
         if commands_now == self.commands_at_start {
             for (address, to) in self.shared.peer_addresses() {
@@ -317,12 +329,12 @@ impl Sampler {
         all
     }
 
-    /// Returns whether a connection from another node to this one was found.
+    /// Returns whether we found a connection from any other node to this node.
     fn has_connection_to(&self, node: NodeId) -> bool {
         self.found.keys().any(|(_, to)| *to == node)
     }
 
-    /// Finds the processes and listeners of all nodes, and counts recently closed connections.
+    /// Finds every node's processes and listeners, and counts recently closed connections.
     fn survey(&mut self) -> io::Result<()> {
         self.holders.survey(&self.shared);
 
@@ -330,7 +342,7 @@ impl Sampler {
         unix.retain(|socket| self.holders.node_of(Some(socket.inode)).is_some());
         self.unix_names = unix.into_iter().filter_map(|socket| socket.name).collect();
 
-        // The TCP and UDP traffic between namespaces always passes the switch.
+        // TCP and UDP traffic between namespaces always goes through the switch.
         if !self.inside.is_empty() {
             return self.survey_unknown_callers();
         }
@@ -342,7 +354,7 @@ impl Sampler {
         self.count_closed_connections()
     }
 
-    /// Counts the unexplained connections to peer addresses that have left a TIME_WAIT entry.
+    /// Counts the unexplained connections to peer addresses that left a TIME_WAIT entry.
     fn count_closed_connections(&mut self) -> io::Result<()> {
         let peers = self.shared.peer_addresses();
         for socket in self.diag.tcp(TIME_WAIT)? {
@@ -360,8 +372,8 @@ impl Sampler {
         Ok(())
     }
 
-    /// Records the ports at which nodes listen without a proxy. A health check to such a port is too
-    /// short for the samples to find.
+    /// Records the ports that nodes listen on without a proxy. We must go by the port, since a
+    /// health check to it would be too short for a sample to catch.
     fn note_undeclared_ports(&self) {
         let declared: Vec<u16> =
             self.shared.upstreams.addresses().iter().map(SocketAddr::port).collect();
@@ -373,11 +385,12 @@ impl Sampler {
         }
     }
 
-    /// Records for each node one process outside the run that talks to it, and so could carry data past a
-    /// cut. The proxies miss those that connect directly, and a daemon that connected before its command
-    /// exited. This is called regularly, and only a connection that two calls in a row have seen counts.
+    /// For each node, records one process outside the run that talks to it, and so could carry data
+    /// past a cut. The proxies can't see a process that connects directly, or a daemon that
+    /// connected before its command exited. This is called regularly, and a connection only counts
+    /// if two calls in a row see it.
     fn survey_unknown_callers(&mut self) -> io::Result<()> {
-        // A connection is unattributed as long as the process that has opened it is not known.
+        // A connection is unattributed until we know which process opened it.
         let seen_last_time = std::mem::take(&mut self.unattributed);
         let mut connections = self.unattributed_connections()?;
         self.unattributed = connections.iter().map(|connection| connection.inode).collect();
@@ -387,7 +400,8 @@ impl Sampler {
             return Ok(());
         }
 
-        // Rule out the harness's own sockets. It has many, for all its clusters, so list them only now.
+        // Rule out the harness's own sockets. It has many, across all its clusters, so we put off
+        // listing them until now.
         self.identified.extend(process_table::sockets(std::process::id()));
 
         for NodeConnection { inode, local, remote, to } in connections {
@@ -404,15 +418,15 @@ impl Sampler {
                 PeerIdentity::Unknown(process) if !may_be_killed_node(&process) => {
                     self.shared.unknown_callers().insert(to, process.to_string());
                 }
-                // Not reported: what may be a killed node that still has its sockets, a command of the run
-                // that is still running, and a connection that has closed.
+                // Don't report a possibly killed node that still has its sockets, one of our
+                // commands that is still running, or a closed connection.
                 PeerIdentity::Unknown(_) | PeerIdentity::Command | PeerIdentity::Gone => {}
             }
         }
         Ok(())
     }
 
-    /// Returns the connections to nodes that are in use, and whose process is not known yet.
+    /// Returns the active connections to nodes for which we don't know the calling process yet.
     fn unattributed_connections(&mut self) -> io::Result<Vec<NodeConnection>> {
         let proxies = Listeners(self.shared.exempting_listeners());
 
@@ -435,14 +449,14 @@ impl Sampler {
         Ok(connections)
     }
 
-    /// Returns a node of the other host to which a socket leads. Hosts have other reasons to talk to each
-    /// other, so only what the run has started counts.
+    /// If a socket is connected to another host, returns a node on that host. Hosts have other
+    /// reasons to talk to each other, so we only count processes that the run started.
     fn reached_on_other_host(&self, socket: &InetSocket, inode: u32) -> Option<NodeId> {
         let (_, node) = self.other_hosts.iter().find(|(ip, _)| *ip == socket.remote.ip())?;
         if self.holders.is_supervised(inode) { Some(*node) } else { None }
     }
 
-    /// Finds the UDP sockets of nodes that are connected to another node, and those that listen.
+    /// Finds the nodes' UDP sockets that are either listening or connected to another node.
     fn survey_udp(&mut self) -> io::Result<()> {
         let all = self.diag.udp()?;
         let ephemeral = ephemeral_range().map_err(io::Error::other)?;
@@ -489,12 +503,13 @@ impl Sampler {
         Ok(())
     }
 
-    /// Returns the connected sockets that lead to a node, apart from those of the proxies, each with that
-    /// node.
+    /// Returns the sockets that are connected to a node, each paired with that node. Excludes the
+    /// proxies' own sockets.
     fn tcp_sockets_to_nodes(&mut self) -> io::Result<Vec<(InetSocket, NodeId)>> {
         let mut connections = Vec::new();
         for socket in self.diag.tcp(CONNECTED)? {
-            // Only that host knows which of its nodes is at the other end, so all of them count.
+            // Only the remote host knows which of its nodes is at the other end, so count all of
+            // them.
             let hosts = self.other_hosts.iter().filter(|(ip, _)| *ip == socket.remote.ip());
             connections.extend(hosts.map(|(_, to)| (socket, *to)));
 
@@ -510,7 +525,7 @@ impl Sampler {
     fn sample_unix(&mut self) -> io::Result<()> {
         let sockets = self.unix_sockets()?;
 
-        // An accepted socket has the name of its listener.
+        // An accepted socket has its listener's name.
         let mut names_by_inode = HashMap::new();
         for socket in &sockets {
             if let Some(name) = &socket.name
@@ -545,7 +560,7 @@ impl Sampler {
         Ok(sockets)
     }
 
-    /// Returns whether a connection was open at the first survey, and has carried no byte since.
+    /// Returns whether a connection was open at the first survey, and has carried no bytes since.
     fn is_idle(&self, socket: &InetSocket) -> bool {
         let earlier = socket.inode.and_then(|inode| self.idle.get(&inode));
         earlier.is_some_and(|earlier| Some(*earlier) == socket.bytes)
@@ -555,7 +570,7 @@ impl Sampler {
         self.shared.dialled.lock().contains(&ends)
     }
 
-    /// Records a connection between two different nodes, unless the pair has one already.
+    /// Records a connection between two different nodes, unless we already have one for that pair.
     fn note(&mut self, from: NodeId, to: NodeId, way: impl FnOnce() -> String) {
         if from != to {
             let entry = self.found.entry((from, to));
@@ -564,7 +579,7 @@ impl Sampler {
     }
 }
 
-/// A killed node hides its descriptors, and can take long to close its sockets.
+/// A killed node hides its descriptors, and can take a long time to close its sockets.
 fn may_be_killed_node(process: &UnknownProcess) -> bool {
     process.found.is_none() && (geteuid().is_root() || process.uid == geteuid().as_raw())
 }
@@ -580,7 +595,7 @@ fn datagrams_delivered() -> Option<u64> {
     Some(snmp_counter("/proc/net/snmp", "Udp:")? + v6)
 }
 
-/// Returns the number that follows `name` at the start of a line. Lines of column headings are skipped.
+/// Returns the number that follows `name` at the start of a line. Skips lines with column headings.
 fn snmp_counter(file: &str, name: &str) -> Option<u64> {
     let text = std::fs::read_to_string(file).ok()?;
     let mut rows = text.lines().filter_map(|line| line.strip_prefix(name));

@@ -1,9 +1,12 @@
 //! Identifies the process that opened a TCP connection.
 //!
-//! An exact sock_diag(7) lookup yields the inode of the source socket, and the links in
-//! `/proc/<pid>/fd` yield the process that holds it. This needs no privileges for processes of the
-//! same user. It blocks for some hundred microseconds per connection, so it runs outside the async
-//! threads. A source that is none of the known processes is reported, never guessed.
+//! For example, suppose n2's proxy accepts a connection from port 51234. An exact sock_diag(7)
+//! lookup gives us that socket's inode. We then search `/proc/<pid>/fd` for the process that holds
+//! the inode. If it belongs to n1, the connection uses the link `n1->n2`. If it is none of the
+//! known processes, we report it rather than guess.
+//!
+//! This needs no privileges for processes that run as our user. It blocks for a few hundred
+//! microseconds per connection, so it runs outside the async threads.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream};
@@ -22,23 +25,24 @@ use crate::linux::process_table::{ProcessStat, ProcessTable, Root, holds};
 use crate::network::diag::SockDiag;
 use crate::process::command::Commands;
 
-/// The source of a connection.
+/// Who opened a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerIdentity {
-    /// A process of this party.
+    /// A process that belongs to this party.
     Known(Party),
     /// The source has closed its socket or exited.
     Gone,
-    /// A command of the run that has not exited, or a process that it has started.
+    /// One of the run's commands that is still running, or a process that it started.
     Command,
-    /// Any other process, such as a daemon that a command has left behind.
+    /// Any other process, such as a daemon that a command left behind.
     Unknown(UnknownProcess),
 }
 
 /// A process that belongs to no node, client or running command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnknownProcess {
-    /// Its ID and name. `None` if it hides its descriptors: it is another user's, or is exiting.
+    /// The process's ID and name. `None` if we can't see its descriptors, because it belongs to
+    /// another user or is exiting.
     pub(super) found: Option<(u32, String)>,
     pub(super) uid: u32,
 }
@@ -70,7 +74,7 @@ pub(crate) struct PeerIdentifier {
 }
 
 impl PeerIdentifier {
-    /// Registers the root processes of a party. Their descendants are looked up when needed.
+    /// Registers a party's root processes. We look up their descendants when needed.
     pub(crate) fn set(&self, party: Party, roots: &[Root]) {
         self.roots.lock().insert(party, roots.to_vec());
     }
@@ -80,8 +84,8 @@ impl PeerIdentifier {
         self.open.store(true, Ordering::Relaxed);
     }
 
-    /// Finds who has opened the TCP connection from `local` to `remote`, by searching the descriptors of
-    /// processes for its socket. The party `likely` is searched first. Blocks for some hundred
+    /// Finds out who opened the TCP connection from `local` to `remote`, by searching process
+    /// descriptors for its socket. We search the party `likely` first. Blocks for a few hundred
     /// microseconds, or milliseconds for an unknown process.
     pub(crate) fn identify(
         &self,
@@ -91,26 +95,28 @@ impl PeerIdentifier {
     ) -> io::Result<PeerIdentity> {
         let Some(socket) = look_up(local, remote)? else { return Ok(PeerIdentity::Gone) };
 
-        // The roots are the processes that the harness has started for each party, and the harness itself.
+        // The roots are the processes that the harness started for each party, and the harness
+        // itself.
         let mut roots = self.known();
         roots.sort_by_key(|(party, _)| if Some(*party) == likely { 0 } else { 1 });
         if let Some((party, _)) = roots.iter().find(|(_, root)| holds(root.pid, socket.inode)) {
             return Ok(PeerIdentity::Known(*party));
         }
 
-        // It is not a root process, so check their descendants.
+        // No root process holds the socket, so check their descendants.
         let processes = ProcessTable::read();
         if let Some(party) = search_descendants(socket, &roots, &processes) {
             return Ok(PeerIdentity::Known(party));
         }
-        // `open` is set once any process on this machine may act as a client. Otherwise, a running command
-        // of the run, such as a step of a task, must be told from a foreign process.
+        // `open` is set once any process on this machine may act as a client. Otherwise, we must
+        // distinguish our own running commands, such as a task's steps, from foreign processes.
         let unknown_is_client = self.open.load(Ordering::Relaxed);
         if !unknown_is_client && self.is_held_by_command(socket, &processes) {
             return Ok(PeerIdentity::Command);
         }
 
-        // The search also finds nothing if the process has closed the socket or exited meanwhile.
+        // The search also comes up empty if the process closed the socket or exited in the
+        // meantime.
         if look_up(local, remote)? != Some(socket) {
             return Ok(PeerIdentity::Gone);
         }
@@ -118,7 +124,8 @@ impl PeerIdentifier {
             return Ok(PeerIdentity::Known(Party::Clients));
         }
 
-        // A killed process of the run looks unknown until it has closed its sockets, so give it time to.
+        // A process that we killed looks unknown until it has closed its sockets, so give it time
+        // to do that.
         let process = UnknownProcess::find(socket);
         std::thread::sleep(EXIT_GRACE);
         if look_up(local, remote)? != Some(socket) {
@@ -127,7 +134,7 @@ impl PeerIdentifier {
         Ok(PeerIdentity::Unknown(process))
     }
 
-    /// Returns whether a running command, or a process that it has started, holds a socket.
+    /// Returns whether a running command, or a process that it started, holds a socket.
     fn is_held_by_command(&self, socket: HeldSocket, processes: &ProcessTable) -> bool {
         let Some(commands) = self.commands.get() else { return false };
         let running = commands.processes().commands();
@@ -135,9 +142,9 @@ impl PeerIdentifier {
         members.any(|member| holds(member.pid, socket.inode))
     }
 
-    /// Returns true if a running command or a descendant holds the socket from `local` to `remote`. This
-    /// fast path does not read the process table. It misses the children of threads, and all children if
-    /// the kernel lacks `CONFIG_PROC_CHILDREN`.
+    /// Returns true if a running command or a descendant holds the socket from `local` to `remote`.
+    /// This fast path doesn't read the process table. It misses children forked by any thread but
+    /// the first, and misses all children if the kernel lacks `CONFIG_PROC_CHILDREN`.
     pub(super) fn is_command(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
         let Some(commands) = self.commands.get() else { return false };
         let Ok(Some(socket)) = look_up(local, remote) else { return false };
@@ -173,13 +180,13 @@ impl PeerIdentifier {
         for (party, roots) in roots_by_party.iter() {
             known.extend(roots.iter().map(|root| (*party, root.clone())));
         }
-        // Last, because it has the most descriptors to search.
+        // The harness comes last, because it has the most descriptors to search.
         known.push((Party::Clients, Root::alone(std::process::id())));
         known
     }
 }
 
-/// Returns the party in which a process other than a root holds a socket.
+/// Returns the party that holds a socket in one of its non-root processes.
 fn search_descendants(
     socket: HeldSocket,
     roots: &[(Party, Root)],
@@ -196,7 +203,7 @@ fn search_descendants(
     None
 }
 
-/// Returns the children of the first thread of a process.
+/// Returns the children forked by a process's first thread.
 fn children(pid: u32) -> Vec<u32> {
     let list = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
     list.split_whitespace().filter_map(|child| child.parse().ok()).collect()
@@ -226,18 +233,20 @@ pub(crate) fn check() -> io::Result<()> {
     Ok(())
 }
 
-/// How long a killed process may take to close its sockets. Meanwhile it may outlive its command, or hide
-/// its descriptors.
+/// How long a killed process may take to close its sockets. During this time, it may outlive its
+/// command or hide its descriptors.
 const EXIT_GRACE: Duration = Duration::from_millis(20);
 
-/// The number of consecutive unused descriptors that is taken as the end of the table. The kernel
+/// After this many consecutive unused descriptors, we assume that the table has ended. The kernel
 /// allocates the lowest free descriptor, so gaps are short.
 const MAX_GAP: RawFd = 128;
 
-/// Returns true if this process holds the socket from `local` to `remote`, which makes it a
-/// client's. This fast path takes tens of microseconds, but may miss a descriptor behind a gap.
+/// Returns true if this process holds the socket from `local` to `remote`, which makes it a client
+/// connection. This fast path takes tens of microseconds, but may miss a descriptor that comes
+/// after a gap.
 ///
-/// `accepted` is the other end. The socket was opened just before it, so the search starts there.
+/// `accepted` is the connection's other end. The socket was opened just before it, so we start
+/// searching there.
 pub(crate) fn is_own_socket(local: SocketAddrV4, remote: SocketAddrV4, accepted: RawFd) -> bool {
     let mut gap = 0;
     for descriptor in (0..accepted).rev().chain(accepted..) {
@@ -259,8 +268,9 @@ fn is_address(end: nix::Result<SockaddrIn>, address: SocketAddrV4) -> bool {
     end.is_ok_and(|end| SocketAddrV4::from(end) == address)
 }
 
-/// Returns whether the socket from `local` to `remote` belongs to our user, to root, or to a
-/// descendant of this process. Under root, commands may switch to the user of their store.
+/// Returns whether the socket from `local` to `remote` belongs to our user, to root, or to one of
+/// our descendants. We check descendants because under root, commands may switch to their store's
+/// user.
 pub(crate) async fn is_own_user(local: SocketAddrV4, remote: SocketAddrV4) -> io::Result<bool> {
     let Some(socket) = look_up(local, remote)? else { return Ok(false) };
     let user = nix::unistd::geteuid();
@@ -286,7 +296,7 @@ struct HeldSocket {
     uid: u32,
 }
 
-/// Searches all visible processes for the one that holds `socket`.
+/// Searches all visible processes for the holder of `socket`.
 fn holder(socket: HeldSocket) -> Option<u32> {
     fs::read_dir("/proc")
         .into_iter()

@@ -1,8 +1,10 @@
 //! A listener in front of a node: accepts connections, identifies their source, and forwards them.
 //!
-//! One task per listener owns all its connections, so that it can end them reliably. A connection
-//! from an unexpected source is dropped and reported. The listener answers a connection attempt as the
-//! network would: not at all across a cut, and with a refusal while its node does not listen.
+//! The listener treats a connection attempt as a real network would. For example, while `n1->n2`
+//! drops packets, n1's attempts get no response and time out. While n2 is down, they are refused.
+//! We drop and report any connection from an unexpected source.
+//!
+//! One task per listener owns all its connections, so that it can close them reliably.
 
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4};
@@ -26,36 +28,36 @@ use super::{SharedState, UnknownPeer};
 /// target, which would otherwise exhaust the harness's file descriptors.
 const MAX_CONNECTIONS: usize = 1024;
 
-/// The source and the destination of a listener.
+/// A listener's source and destination.
 #[derive(Clone, Debug)]
 pub(crate) struct ListenerConfig {
     /// The only allowed source, or `None` if any node may connect.
     pub(crate) dialler: Option<Party>,
     /// The node behind the listener.
     pub(crate) acceptor: NodeId,
-    /// The real address of that node.
+    /// The acceptor's real address.
     pub(crate) upstream: SocketAddr,
     pub(crate) kind: ListenerKind,
 }
 
-/// The location of a listener, which determines who can connect to it.
+/// Where a listener is, which determines who can connect to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListenerKind {
     /// On the host, where any process can connect, so the source must be identified.
     Host,
-    /// On the host, for the user's commands. They are too short-lived to be looked up in the process
-    /// table, so any process of the same user counts as one of them.
+    /// On the host, for the user's commands. They are too short-lived to look up in the process
+    /// table, so any process that runs as our user counts as a command.
     Commands,
     /// On the host, in front of a node with its own namespace, for status requests and commands.
-    /// Faults do not affect it, and other users of the machine are not admitted.
+    /// Faults don't affect this listener, and it rejects other users on the machine.
     Admin,
-    /// At the real address of a node on another machine. Faults affect the connections of nodes, but not
-    /// those of status requests and commands. Other users of the machine are not admitted.
+    /// At the real address for a node on another machine. Faults affect connections from nodes, but
+    /// not status requests or commands. The listener rejects other users on the machine.
     Remote,
 }
 
 impl ListenerKind {
-    /// Binds a non-blocking UDP socket to the address of a listener that nodes dial.
+    /// If nodes dial this kind of listener, binds a non-blocking UDP socket to its address.
     pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
         let (ListenerKind::Host | ListenerKind::Remote) = self else { return None };
         let socket = std::net::UdpSocket::bind(address).ok()?;
@@ -65,7 +67,7 @@ impl ListenerKind {
 }
 
 impl ListenerConfig {
-    /// Returns the name of the listener's link, with `*` for an unknown source.
+    /// Returns the listener's link name, with `*` for an unknown source.
     pub(crate) fn name(&self) -> String {
         match self.dialler {
             Some(dialler) => Link { from: dialler, to: Party::Node(self.acceptor) }.to_string(),
@@ -84,11 +86,11 @@ pub(crate) struct Proxy {
 
 #[derive(Debug)]
 enum Control {
-    /// Accept, refuse or ignore connections, as the links and the node now require.
+    /// Accept, refuse or ignore connections, depending on the links' and the node's current state.
     Update(oneshot::Sender<io::Result<()>>),
-    /// Reset all connections, including those not yet accepted, and listen again.
+    /// Reset all connections, including any that weren't accepted yet, and listen again.
     Abandon(oneshot::Sender<io::Result<()>>),
-    /// Reset all connections, close the listener, and end the task.
+    /// Reset all connections, close the listener, and stop the task.
     Close,
 }
 
@@ -120,13 +122,13 @@ impl Proxy {
         Ok(proxy)
     }
 
-    /// Waits until the listener has adapted to the state of its links and of its node.
+    /// Waits until the listener reflects its links' and its node's current state.
     pub(crate) async fn update(&self) -> io::Result<()> {
         self.ask(Control::Update).await
     }
 
-    /// Resets all connections, including those not yet accepted. Afterwards none of their bytes
-    /// reaches the node. New connections are served as before.
+    /// Resets all connections, including any that weren't accepted yet. Afterwards, none of their
+    /// bytes can reach the node. New connections are served as before.
     pub(crate) async fn abandon(&self) -> io::Result<()> {
         self.ask(Control::Abandon).await
     }
@@ -146,7 +148,7 @@ impl Proxy {
     }
 }
 
-/// The source of an admitted connection.
+/// Where an admitted connection came from.
 enum Source {
     /// The connection obeys the links between this party and the acceptor.
     Party(Party),
@@ -154,12 +156,12 @@ enum Source {
     Exempt,
 }
 
-/// The state of a listener's task.
+/// A listener task's state.
 struct Listener {
     socket: ListenSocket,
     node_listens: watch::Receiver<bool>,
     connections: JoinSet<()>,
-    /// Whether it has ever accepted a connection.
+    /// Whether the listener has ever accepted a connection.
     was_used: bool,
     handler: Arc<Handler>,
 }
@@ -168,7 +170,7 @@ impl Listener {
     async fn serve(mut self, mut inbox: mpsc::Receiver<Control>) {
         loop {
             tokio::select! {
-                // The sender of a command may have stopped waiting for its result.
+                // Whoever sent the command may have stopped waiting for the result.
                 command = inbox.recv() => match command {
                     Some(Control::Update(done)) => _ = done.send(self.update()),
                     Some(Control::Abandon(done)) => _ = done.send(self.abandon().await),
@@ -220,7 +222,8 @@ impl Listener {
         }
     }
 
-    /// Canceled connections have ended when `shutdown` returns, because their writes never block.
+    /// Resets all connections. They are really closed when `shutdown` returns, because their writes
+    /// never block.
     async fn abandon(&mut self) -> io::Result<()> {
         self.socket.refuse()?;
         self.connections.shutdown().await;
@@ -246,18 +249,18 @@ impl Listener {
     }
 }
 
-/// Admits and forwards the connections of one listener.
+/// Admits and forwards one listener's connections.
 struct Handler {
     shared: Arc<SharedState>,
     config: ListenerConfig,
     /// The bytes forwarded from diallers to the acceptor.
     forwarded: Arc<AtomicU64>,
-    /// Whether the acceptor connects to itself here, which no cut may prevent.
+    /// Whether the acceptor uses this listener to connect to itself, which no cut may prevent.
     is_used_by_acceptor: AtomicBool,
 }
 
 impl Handler {
-    /// Returns the links of all parties that can use the listener.
+    /// Returns the links for every party that can use the listener.
     fn callers(&self) -> Vec<LinkPair> {
         let ListenerConfig { dialler, acceptor, kind, .. } = self.config;
         let mut parties = Vec::from_iter(dialler);
@@ -270,7 +273,8 @@ impl Handler {
         parties.into_iter().filter_map(|party| self.shared.link_pair(party, acceptor)).collect()
     }
 
-    /// Records it if a shared listener has accepted a connection that one of these links should have lost.
+    /// Records a finding if a shared listener accepted a connection whose handshake one of these
+    /// links should have dropped.
     fn note_handshake(&self, suspects: &[LinkPair]) {
         let is_shared = self.config.dialler.is_none();
         if is_shared && suspects.iter().any(|links| links.dropping().is_some()) {
@@ -278,12 +282,12 @@ impl Handler {
         }
     }
 
-    /// Identifies the caller of an accepted connection, and forwards it to the acceptor, the node behind
-    /// this listener, subject to the faults of the links between them. Resets the connection of a caller
-    /// that is not admitted.
+    /// Identifies who opened an accepted connection, and forwards it to the acceptor (the node
+    /// behind this listener), subject to any faults on the links between them. If the caller isn't
+    /// admitted, we reset the connection.
     ///
-    /// A listener that several nodes share accepts before it knows the caller, even across a cut. A real
-    /// network would not, so `note_handshake` records that for the report.
+    /// A listener that several nodes share must accept before it knows the caller, even across a
+    /// cut. A real network wouldn't, so `note_handshake` records that for the report.
     async fn forward(self: Arc<Self>, stream: TcpStream) {
         let acceptor = self.config.acceptor;
         // `None` for a caller that no fault affects, such as a status request.
@@ -291,8 +295,9 @@ impl Handler {
             Some(Source::Party(dialler)) => Some(dialler),
             Some(Source::Exempt) => None,
             None => {
-                // A TCP health check closes its connection before it can be identified, yet its handshake may
-                // have crossed a cut. So the links of all possible callers are checked.
+                // A TCP health check closes its connection before we can identify it, but its
+                // handshake may still have crossed a cut. So check the links for all possible
+                // callers.
                 self.note_handshake(&self.callers());
                 stream.set_zero_linger().ok();
                 return;
@@ -308,7 +313,8 @@ impl Handler {
         self.note_handshake(links.as_slice());
         let Some(links) = links else { return self.report("a node that has no such link".into()) };
 
-        // Once a node has connected to itself here, a cut from all others must not close this listener.
+        // Once a node has connected to itself here, we must keep this listener open even if the
+        // node is cut off from all others.
         if dialler == Some(Party::Node(acceptor)) {
             self.is_used_by_acceptor.store(true, Ordering::Relaxed);
         }
@@ -317,7 +323,7 @@ impl Handler {
         let is_for_commands = self.config.kind == ListenerKind::Commands;
         let upstream = Upstream {
             shared: self.shared.clone(),
-            // Other machines do not know the commands as a process.
+            // Other machines don't know about the commands process, so to them it is a client.
             dialler: if is_for_commands { Some(Party::Clients) } else { dialler },
             acceptor,
             address: self.config.upstream,
@@ -327,7 +333,7 @@ impl Handler {
         }
     }
 
-    /// Returns the source of a connection if it may use this listener, and reports it otherwise.
+    /// Returns a connection's source if it may use this listener. Otherwise reports the connection.
     async fn admit(&self, stream: &TcpStream) -> Option<Source> {
         let Ok(SocketAddr::V4(caller)) = stream.peer_addr() else { return None };
         let Ok(SocketAddr::V4(here)) = stream.local_addr() else { return None };
@@ -366,13 +372,13 @@ impl Handler {
         None
     }
 
-    /// Admits a caller at the real address of a node. Faults affect it only if it is a node.
+    /// Admits a caller at a node's real address. Faults only affect the caller if it is a node.
     fn admit_at_node(&self, identity: PeerIdentity) -> Option<Source> {
         match identity {
             PeerIdentity::Gone => None,
             PeerIdentity::Known(Party::Clients) | PeerIdentity::Command => Some(Source::Exempt),
             PeerIdentity::Known(node) => Some(Source::Party(node)),
-            // Refusing it could break the store, which would then be blamed.
+            // Let it through. Refusing it could break the store, and we would then blame the store.
             PeerIdentity::Unknown(process) if process.found.is_some() => {
                 self.shared.unknown_callers().insert(self.config.acceptor, process.to_string());
                 Some(Source::Exempt)
@@ -388,9 +394,10 @@ impl Handler {
         }
     }
 
-    /// Identifies the process that has connected from `caller` to this listener at `here`.
+    /// Identifies the process that connected from `caller` to this listener at `here`.
     ///
-    /// Only a `Host` listener admits other users of the machine. Elsewhere this returns `None` for them.
+    /// Only a `Host` listener admits other users on the machine. For any other listener, we return
+    /// `None` for them.
     async fn identify(
         &self,
         caller: SocketAddrV4,
@@ -403,8 +410,8 @@ impl Handler {
             return Ok(None);
         }
 
-        // Try the clients before the slow search of processes. The driver comes first, because the harness
-        // holds the sockets of all clusters.
+        // Try the clients before the slow process search. We check the driver first, because the
+        // harness has many more sockets, from all its clusters.
         let may_be_client = is_private || likely == Some(Party::Clients);
         let is_client =
             || self.shared.peers.is_driver(caller, here) || is_own_socket(caller, here, accepted);
@@ -417,8 +424,9 @@ impl Handler {
 
         let shared = Arc::clone(&self.shared);
         let search = tokio::task::spawn_blocking(move || {
-            // A shortcut for the user's commands. It could take a node that a command has started for that
-            // command, so it is used only at an admin listener, to which no node connects.
+            // A shortcut for the user's commands. If a command started a node, this could mistake
+            // the node for the command. So we only use it on admin listeners, which nodes never
+            // connect to.
             if kind == ListenerKind::Admin && shared.peers.is_command(caller, here) {
                 return Ok(PeerIdentity::Command);
             }

@@ -1,12 +1,13 @@
-//! Forwards the bytes of one direction of a connection, as the state of its link allows.
+//! Forwards a connection's bytes in one direction, as far as its link's state allows.
 //!
-//! While a link is cut, the bytes that reach the proxy wait in a bounded buffer, and are forwarded
-//! after the heal. A stream that continues never has a gap. If the sender closes during the cut,
-//! its held bytes are discarded and the receiver is reset after the heal. A close or reset only
-//! reaches the other end once its link is open.
+//! While a link is cut, any bytes that reach the proxy wait in a bounded buffer. For example, if n1
+//! sends "a" before a cut and "b" during it, n2 gets "a" right away and "b" after the heal. A
+//! stream that continues never has a gap. If n1 closes the connection during the cut, we discard
+//! "b" and reset n2's end after the heal. A close or reset only reaches the other end once the link
+//! is open.
 //!
-//! A slow link queues each chunk with its due time and keeps reading. Sleeping per chunk would
-//! multiply the delay by the number of chunks.
+//! On a slow link, we queue each chunk with its due time and keep reading. Sleeping for each chunk
+//! would multiply the delay by the number of chunks.
 
 use std::collections::VecDeque;
 use std::io;
@@ -27,22 +28,23 @@ use crate::network::link_profile::DueTime;
 /// The size of one read: about what a socket buffer yields at once.
 const CHUNK: usize = 64 << 10;
 
-/// The limit on held or queued bytes per connection and direction. Beyond it the proxy stops
-/// reading, and TCP slows the sender down. A minute of heartbeats and requests fits, while hundreds
-/// of busy connections cannot exhaust the memory.
+/// The most bytes we hold or queue per connection and direction. Beyond this we stop reading, and
+/// TCP slows the sender down. It is enough for a minute of heartbeats and requests, but small
+/// enough that hundreds of busy connections can't exhaust our memory.
 const HOLD_LIMIT: usize = 1 << 20;
 
-/// The end that failed in one direction. Its pending bytes are lost, and both sockets are reset.
+/// Which end failed in one direction. That direction's pending bytes are lost, and both sockets are
+/// reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FailedEnd {
-    /// The source failed, and its link is open, so the sink may learn of it.
+    /// The source failed. Its link is open, so we may tell the sink.
     Source,
     /// The sink accepts no more bytes. Its earlier bytes and its close may still be on their way in
     /// the other direction.
     Sink,
 }
 
-/// A buffer of bytes that wait for a heal.
+/// Holds bytes until the link is healed.
 struct HoldBuffer<'a> {
     source: &'a TcpStream,
     state: &'a LinkState,
@@ -50,8 +52,8 @@ struct HoldBuffer<'a> {
 }
 
 impl HoldBuffer<'_> {
-    /// Reads once from the source, or waits forever if the buffer is full. A close of the source is
-    /// an error, because its held bytes are discarded.
+    /// Reads once from the source, or waits forever if the buffer is full. If the source closes,
+    /// that is an error, because we discard its held bytes.
     async fn read(&mut self) -> Result<(), FailedEnd> {
         if self.bytes.len() >= HOLD_LIMIT {
             return std::future::pending().await;
@@ -96,7 +98,7 @@ pub(super) struct Pump<'a> {
     sink: &'a TcpStream,
     state: &'a LinkState,
     cut: watch::Receiver<Option<CutAction>>,
-    /// The byte counter of a client proxy.
+    /// The client proxy's byte counter, if this is a client's connection.
     forwarded: Option<&'a AtomicU64>,
 }
 
@@ -110,9 +112,9 @@ impl<'a> Pump<'a> {
         Pump { source, sink, state, cut: state.watch(), forwarded }
     }
 
-    /// Forwards one direction of a connection, from the socket `source` to the socket `sink`, until the
-    /// source has closed and the sink has been shut down. While the link is cut, bytes, a close and a
-    /// failure of the source all wait for the heal. The error says which socket has failed.
+    /// Forwards bytes from the socket `source` to the socket `sink`, until the source has closed
+    /// and we have shut down the sink. While the link is cut, everything waits for the heal: bytes,
+    /// a close, or a source failure. The error says which socket failed.
     pub(super) async fn run(mut self) -> Result<(), FailedEnd> {
         let mut chunk = vec![0; CHUNK];
         loop {
@@ -141,15 +143,15 @@ impl<'a> Pump<'a> {
             }
         }
 
-        // Pass on the close as soon as the link is not cut. It is a half-close: the other direction may
-        // continue.
+        // Pass on the close as soon as the link is open. This is a half-close, so the other
+        // direction may continue.
         await_open(&mut self.cut).await;
         shutdown(self.sink.as_raw_fd(), Shutdown::Write).map_err(|_| FailedEnd::Sink)
     }
 
-    /// Forwards bytes over a slow link. Each read from the source, beginning with `first`, waits in a queue
-    /// until it is due; so does the close or the failure of the source. Returns when that is passed on, or
-    /// when the queue is empty. After a cut of the link, `hold_queue` takes over.
+    /// Forwards bytes over a slow link. Each read from the source, starting with `first`, waits in
+    /// a queue until it is due. So does the source's close or failure. Returns once that is passed
+    /// on, or when the queue is empty. If the link is cut, `hold_queue` takes over.
     async fn run_slow(&mut self, first: QueueItem) -> Result<SlowPathExit, FailedEnd> {
         let mut queue = DelayQueue::default();
         queue.push(self.state, first);
@@ -175,7 +177,7 @@ impl<'a> Pump<'a> {
                 }
             }
 
-            // Pass on the first item. An earlier write may have taken only a part of its bytes.
+            // Pass on the first item. An earlier write may have sent some of its bytes already.
             let unwritten = match queue.front() {
                 Some(QueueItem::Bytes(bytes)) => &bytes[queue.written..],
                 Some(QueueItem::End) => return Ok(SlowPathExit::End),
@@ -192,7 +194,7 @@ impl<'a> Pump<'a> {
         }
     }
 
-    /// Holds the queued bytes of a slow link that was cut, until they have been delivered.
+    /// After a slow link is cut, holds its queued bytes until they can be delivered.
     async fn hold_queue(&mut self, queue: DelayQueue) -> Result<SlowPathExit, FailedEnd> {
         let has_source_ended = queue.has_source_ended;
         let offered = queue.into_bytes();
@@ -246,7 +248,7 @@ impl<'a> Pump<'a> {
         }
     }
 
-    /// Holds `offered` and all further bytes of the source until they have been delivered.
+    /// Holds `offered` and any further bytes from the source until they have been delivered.
     async fn hold(&mut self, offered: Vec<u8>) -> Result<(), FailedEnd> {
         self.state.counters().held += offered.len() as u64;
         let mut held = HoldBuffer { source: self.source, state: self.state, bytes: offered };
@@ -289,14 +291,14 @@ impl<'a> Pump<'a> {
         passed
     }
 
-    /// Reports the failure of the source as soon as the link is open.
+    /// Reports that the source failed, as soon as the link is open.
     async fn report_source_failure<T>(&mut self) -> Result<T, FailedEnd> {
         await_open(&mut self.cut).await;
         Err(FailedEnd::Source)
     }
 }
 
-/// The reason why a pump left its slow path.
+/// Why a pump left its slow path.
 enum SlowPathExit {
     /// The queue is empty.
     QueueEmpty,
@@ -304,17 +306,17 @@ enum SlowPathExit {
     End,
 }
 
-/// An entry in the queue of a slow link.
+/// An entry in a slow link's queue.
 enum QueueItem {
     Bytes(Vec<u8>),
-    /// A graceful close of the source.
+    /// The source closed gracefully.
     End,
-    /// A failure of the source.
+    /// The source failed.
     Failure,
 }
 
 impl QueueItem {
-    /// Converts the result of a read that did not block.
+    /// Converts the result from a read that didn't block.
     fn from_read(read: io::Result<Vec<u8>>) -> QueueItem {
         match read {
             Ok(bytes) if bytes.is_empty() => QueueItem::End,
@@ -324,20 +326,20 @@ impl QueueItem {
     }
 }
 
-/// An item with the times at which it was read and is to be forwarded.
+/// An item, along with when it was read and when it is due.
 struct Delayed {
     read: Instant,
     due: DueTime,
     item: QueueItem,
 }
 
-/// The delayed chunks of one direction of a connection.
+/// The delayed chunks for one direction of a connection.
 #[derive(Default)]
 struct DelayQueue {
     items: VecDeque<Delayed>,
     /// The total bytes of all items.
     bytes: usize,
-    /// The bytes of the first item that were already written.
+    /// How many bytes from the first item we have already written.
     written: usize,
     /// Whether the source has closed or failed.
     has_source_ended: bool,
@@ -384,7 +386,8 @@ impl DelayQueue {
         self.items.front().map(|first| &first.item)
     }
 
-    /// Notes that more bytes of the first item were written, and removes it once all are.
+    /// Notes that we wrote more bytes from the first item, and removes the item once it is fully
+    /// written.
     fn advance(&mut self, state: &LinkState, written: usize) {
         self.written += written;
         let Some(first) = self.items.front() else { return };
@@ -420,7 +423,7 @@ async fn await_open(link: &mut watch::Receiver<Option<CutAction>>) {
     let _ = link.wait_for(Option::is_none).await;
 }
 
-/// Appends the result of one read to `buffer`.
+/// Reads once, and appends the bytes to `buffer`.
 fn read_into(
     buffer: &mut Vec<u8>,
     read: impl FnOnce(&mut [u8]) -> io::Result<usize>,

@@ -1,8 +1,9 @@
-//! Makes the sockets of a proxy drop the packets that they receive, as a firewall would.
+//! Makes a proxy's sockets drop incoming packets, as a firewall would.
 //!
-//! With `IP_MINTTL` at 255 (RFC 5082), the kernel discards every segment for a socket before TCP sees it.
-//! Nothing is acknowledged, so the sender's handshakes, keepalives and retransmissions time out. This
-//! needs no privileges.
+//! With `IP_MINTTL` set to 255 (RFC 5082), the kernel discards every segment for a socket before
+//! TCP sees it. For example, while `n1->n2` drops packets, we set this option on our sockets to n1.
+//! Nothing that n1 sends is acknowledged, so its handshakes, keepalives and retransmissions time
+//! out. This needs no privileges.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
@@ -13,7 +14,7 @@ use nix::sys::socket::{getsockopt, setsockopt};
 use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
 use parking_lot::Mutex;
 
-/// The counters of `SO_MEMINFO`, of which the last is `SK_MEMINFO_DROPS`.
+/// The `SO_MEMINFO` counters. The last one is `SK_MEMINFO_DROPS`.
 type MemoryCounters = [u32; 9];
 
 sockopt_impl!(
@@ -33,7 +34,7 @@ sockopt_impl!(
     usize
 );
 sockopt_impl!(
-    /// The memory use and the dropped packets of a socket.
+    /// A socket's memory use and dropped packet count.
     MemoryInfo,
     GetOnly,
     libc::SOL_SOCKET,
@@ -41,7 +42,7 @@ sockopt_impl!(
     MemoryCounters
 );
 
-/// The sockets at which the packets of one link arrive.
+/// The sockets that receive one link's packets.
 #[derive(Clone, Default)]
 pub(super) struct SocketFilter(Arc<Mutex<FilterState>>);
 
@@ -50,19 +51,19 @@ struct FilterState {
     is_dropping: bool,
     sockets: BTreeMap<u64, Socket>,
     last_number: u64,
-    /// The dropped packets that were collected from the sockets.
+    /// The total drops that we have collected from the sockets.
     dropped: u64,
 }
 
 struct Socket {
     descriptor: Arc<dyn AsFd + Send + Sync>,
-    /// Whether it drops packets even while the link is open.
+    /// Whether the socket drops packets even while the link is open.
     always_drops: bool,
     /// The kernel's count of drops when it was last read; `None` while the socket accepts packets.
     counted: Option<u32>,
 }
 
-/// Keeps a socket open and under a filter until it is dropped.
+/// A guard that keeps a socket open and filtered until it is dropped.
 pub(super) struct Filtered {
     filter: SocketFilter,
     number: u64,
@@ -72,7 +73,8 @@ impl SocketFilter {
     pub(super) fn add(&self, descriptor: Arc<dyn AsFd + Send + Sync>) -> Filtered {
         let mut state = self.0.lock();
         let mut socket = Socket { descriptor, always_drops: false, counted: None };
-        // Also if the link is open, because an accepted socket inherits the option of its listener.
+        // Do this even if the link is open, because an accepted socket inherits the option from its
+        // listener.
         socket.set_dropping(state.is_dropping);
 
         state.last_number += 1;
@@ -117,14 +119,15 @@ impl Socket {
             self.counted = Some(self.drops());
         }
 
-        // Only one of the options fits the socket's family. If neither works, the cut has no evidence.
+        // Only one option applies to the socket's address family. If neither works, the cut will
+        // have no evidence.
         let minimum = if is_dropping { 255 } else { 0 };
         setsockopt(&self.descriptor, MinimumTtl, &minimum).ok();
         setsockopt(&self.descriptor, MinimumHopCount, &minimum).ok();
     }
 
-    /// Sends keepalives, to find out whether the node has given up the connection during a cut. The other
-    /// node cannot find that out by itself, because the proxy answers its keepalives.
+    /// Sends keepalives, to find out whether the node gave up on the connection during a cut. The
+    /// other node can't find that out for itself, because the proxy responds to its keepalives.
     fn set_probing(&self, is_probing: bool) {
         setsockopt(&self.descriptor, TcpKeepIdle, &1).ok();
         setsockopt(&self.descriptor, KeepAlive, &is_probing).ok();

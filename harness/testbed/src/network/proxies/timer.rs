@@ -12,7 +12,7 @@ use std::time::Instant;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
-/// Returns a receiver that completes at `instant`. It may be dropped earlier.
+/// Returns a receiver that completes at `instant`. It is fine to drop it before then.
 pub(super) fn at(instant: Instant) -> oneshot::Receiver<()> {
     static THREAD: Once = Once::new();
     THREAD.call_once(|| {

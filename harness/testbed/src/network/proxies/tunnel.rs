@@ -1,12 +1,13 @@
-//! Tunnels that carry connections between the machines of a run.
+//! Tunnels that carry connections between a run's machines.
 //!
-//! Every machine uses the same loopback addresses. A proxy whose node is elsewhere connects to the one
-//! public port of that host instead, and sends the run's secret and a request. The host answers
-//! with one byte, whether the node accepted, and then relays. It connects only to the ports of its own nodes.
-//! One more connection for each port reports whether its node listens.
+//! Every machine uses the same loopback addresses. For example, when a proxy on host A must reach
+//! n2 on host B, it connects to B's single public port, and sends the run's secret and n2's
+//! address. B responds with one byte that says whether n2 accepted, and then relays the traffic. A
+//! host only connects to its own nodes' ports. For each port, one more connection reports whether
+//! the node is listening.
 //!
-//! Any machine can connect to that port. So only a few callers may wait to send the secret, and a new one
-//! displaces the oldest. A proxy that is displaced connects again.
+//! Any machine can connect to the public port. So we limit how many callers may be waiting to send
+//! the secret, and a new caller displaces the oldest. A displaced proxy simply reconnects.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -28,36 +29,38 @@ use tokio::time::timeout;
 use super::proxy::{ListenerConfig, ListenerKind, Proxy};
 use super::{NetworkError, Proxies, SharedState, UnknownPeer};
 
-/// How long a host may take to answer a check, and a caller to send the secret. It is longer than the
-/// harness takes to notice that a host is gone, which is the better explanation.
+/// How long a host may take to respond to a check, and a caller to send the secret. This is longer
+/// than the harness takes to notice that a host is gone, so that the user gets that more useful
+/// error instead.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a node may take to accept. The proxy at the other end has given up before.
+/// How long a node may take to accept. The proxy at the other end gives up sooner.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The time between two checks of the other hosts.
+/// How often we check the other hosts.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The limit on callers that have not sent the secret yet, each of which holds a file descriptor.
 const UNAUTHENTICATED_MAX: usize = 128;
 
-/// How often a proxy connects if the host closes the connection without an answer.
+/// How many times a proxy tries to connect if the host closes the connection without responding.
 const ATTEMPTS: usize = 8;
 
-/// The answer if the node has accepted. Any other byte is a refusal.
+/// The response if the node accepted. Any other byte is a refusal.
 const ACCEPTED: u8 = 1;
 const REFUSED: u8 = 0;
 
-/// A machine with nodes of the run, as another machine sees it.
+/// A machine that runs some nodes, as seen from another machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OtherHost {
-    /// Its name, for messages.
+    /// The host's name, for messages.
     pub name: String,
-    /// The address that accepts tunnels to it.
+    /// The address where the host accepts tunnels.
     pub tunnel: SocketAddr,
-    /// The addresses of its interfaces. A node that connects to one bypasses the proxies.
+    /// The host's interface addresses. A node that connects to one of them bypasses the proxies.
     pub addresses: Vec<IpAddr>,
-    /// The addresses at which its processes listen, each with the node whose links they use.
+    /// The addresses that the host's processes listen on, each paired with the node whose links
+    /// they use.
     pub ports: Vec<(NodeId, SocketAddr)>,
 }
 
@@ -70,23 +73,24 @@ pub struct ProxyRoute {
     upstream: SocketAddr,
 }
 
-/// What follows the secret: one byte of length, and this as JSON.
+/// The request that follows the secret. It is sent as one length byte followed by JSON.
 #[derive(Serialize, Deserialize)]
 enum TunnelRequest {
     /// Connect to a port. `dialler` is `None` if no fault affects the connection.
     Connect { dialler: Option<Party>, to: SocketAddr },
-    /// Send one byte now and after each change: whether a node listens at this port.
+    /// Send one byte that says whether a node is listening on this port, now and after each change.
     Follow(SocketAddr),
 }
 
-/// The way to the nodes on other machines.
+/// How to reach the nodes on other machines.
 pub(super) struct Tunnels {
     secret: String,
     pub(super) hosts: Vec<OtherHost>,
 }
 
 impl Tunnels {
-    /// Connects to an address on a host; `None` if nothing accepts there. An error is one of the tunnel.
+    /// Connects to an address on a host. Returns `None` if nothing accepts there. An error means
+    /// that the tunnel itself failed.
     pub(super) async fn dial(
         &self,
         host: &OtherHost,
@@ -97,7 +101,7 @@ impl Tunnels {
         Ok((answer == ACCEPTED).then_some(stream))
     }
 
-    /// Returns the connection, and the first byte of the answer.
+    /// Sends a request, and returns the connection and the response's first byte.
     async fn request(
         &self,
         host: &OtherHost,
@@ -120,7 +124,8 @@ impl Tunnels {
         }
     }
 
-    /// Returns the addresses of the other hosts that this one does not have too, each with a node there.
+    /// Returns the other hosts' addresses, each paired with a node on that host. Skips addresses
+    /// that this machine also has.
     pub(super) fn bypass_addresses(&self) -> io::Result<BTreeSet<(IpAddr, NodeId)>> {
         let own = own_addresses()?;
         let mut addresses = BTreeSet::new();
@@ -132,7 +137,7 @@ impl Tunnels {
         Ok(addresses)
     }
 
-    /// Checks that all hosts answer, by asking each for an address that it refuses.
+    /// Checks that every host responds, by asking it for an address that it will refuse.
     async fn check(&self) -> anyhow::Result<()> {
         let refused = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         for host in &self.hosts {
@@ -159,7 +164,7 @@ impl Proxies {
         routes
     }
 
-    /// Opens the proxies that the network of another machine has.
+    /// Opens the same proxies that another machine has.
     pub fn open_proxies(&self, routes: Vec<ProxyRoute>) -> Result<(), NetworkError> {
         for ProxyRoute { address, dialler, acceptor, upstream } in routes {
             let dialler = dialler.map(Party::Node);
@@ -169,11 +174,11 @@ impl Proxies {
         Ok(())
     }
 
-    /// Makes the nodes of other hosts reachable at their own addresses. Call it once.
+    /// Makes the nodes on other hosts reachable at their own addresses. Only call this once.
     ///
     /// # Errors
     ///
-    /// If a host does not answer, or one of the addresses is in use here.
+    /// If a host doesn't respond, or one of the addresses is in use here.
     pub async fn join_hosts(&self, secret: String, hosts: Vec<OtherHost>) -> anyhow::Result<()> {
         let tunnels = self.shared.tunnels.get_or_init(|| Tunnels { secret, hosts });
         tunnels.check().await?;
@@ -202,8 +207,8 @@ impl Proxies {
         }
     }
 
-    /// Accepts tunnels to `ports` from callers that know the secret, for as long as the runtime exists.
-    /// Returns the address at which it listens.
+    /// Accepts tunnels to `ports` from callers that know the secret, for as long as the runtime
+    /// exists. Returns the listening address.
     pub async fn accept_tunnels(
         &self,
         address: SocketAddr,
@@ -245,7 +250,7 @@ impl Proxies {
     }
 }
 
-/// Reads the answers to [`TunnelRequest::Follow`] until the host is gone.
+/// Reads the responses to [`TunnelRequest::Follow`] until the host is gone.
 async fn follow(shared: Arc<SharedState>, port: SocketAddr, mut stream: TcpStream) {
     while let Ok(answer) = stream.read_u8().await {
         shared.upstreams.set_open(port, answer == ACCEPTED);
@@ -261,10 +266,10 @@ struct TunnelServer {
 }
 
 impl TunnelServer {
-    /// Serves each caller in a task of its own. Never returns.
+    /// Serves each caller in its own task. Never returns.
     async fn accept_callers(self: Arc<Self>, listener: TcpListener) {
-        // The callers that have not sent the secret yet, oldest first. Dropping one of these closes its
-        // connection.
+        // The callers that haven't sent the secret yet, oldest first. Dropping an entry closes that
+        // caller's connection.
         let mut unauthenticated: VecDeque<oneshot::Sender<()>> = VecDeque::new();
         loop {
             let (stream, caller) = match listener.accept().await {
@@ -279,7 +284,7 @@ impl TunnelServer {
             unauthenticated.retain(|waiting| !waiting.is_closed());
             if unauthenticated.len() == UNAUTHENTICATED_MAX {
                 unauthenticated.pop_front();
-                // Let the task of that caller close its connection before more are accepted.
+                // Let the displaced caller's task close its connection before we accept more.
                 tokio::task::yield_now().await;
             }
 
@@ -289,8 +294,8 @@ impl TunnelServer {
         }
     }
 
-    /// Checks the secret of a caller, and executes its request. `displaced` ends the wait for the secret
-    /// when too many newer callers are waiting too.
+    /// Checks a caller's secret, and executes its request. `displaced` cancels the wait for the
+    /// secret if too many newer callers are waiting.
     async fn serve(
         self: Arc<Self>,
         mut stream: TcpStream,
@@ -298,7 +303,7 @@ impl TunnelServer {
         displaced: oneshot::Receiver<()>,
     ) -> io::Result<()> {
         let mut secret = vec![0; self.secret.len()];
-        // A caller that sends nothing is not reported: it may be a proxy whose connection has been reset.
+        // Don't report a caller that sends nothing. It may be a proxy whose connection was reset.
         tokio::select! {
             biased;
             read = timeout(TIMEOUT, stream.read_exact(&mut secret)) => read??,
@@ -321,15 +326,15 @@ impl TunnelServer {
         }
     }
 
-    /// Compares bytes of the secret's length with it. The time of the comparison must not tell how many
-    /// bytes match.
+    /// Compares `received` with the secret, which must have the same length. We compare in constant
+    /// time, so that timing doesn't reveal how many bytes match.
     fn is_secret(&self, received: &[u8]) -> bool {
         let pairs = received.iter().zip(self.secret.bytes());
         let differing_bits = pairs.fold(0, |bits, (a, b)| bits | (a ^ b));
         differing_bits == 0
     }
 
-    /// Answers [`TunnelRequest::Follow`].
+    /// Handles [`TunnelRequest::Follow`].
     async fn report_listening(&self, mut stream: TcpStream, port: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let mut listens = self.shared.upstreams.watch(port);
@@ -340,8 +345,9 @@ impl TunnelServer {
         }
     }
 
-    /// Answers a [`TunnelRequest::Connect`] that a proxy on another machine has sent over `stream`, on
-    /// behalf of `dialler`. If `to` is a port of a node here, connects to it and copies bytes both ways.
+    /// Handles a [`TunnelRequest::Connect`] that a proxy on another machine sent over `stream` on
+    /// behalf of `dialler`. If `to` is a local node's port, we connect to it and copy bytes both
+    /// ways.
     async fn relay(
         &self,
         mut stream: TcpStream,
@@ -359,22 +365,24 @@ impl TunnelServer {
             }
         };
 
-        // During a cut, the proxy on the other machine stops the bytes. But our socket to the node would
-        // still acknowledge its packets, so the link's filter must drop them, while `_filtered` lives.
+        // During a cut, the proxy on the other machine stops the bytes. But our socket to the node
+        // would still acknowledge the node's packets, so we put it under the link's filter for as
+        // long as `_filtered` lives.
         let socket = Arc::new(node.as_fd().try_clone_to_owned()?);
         let links = dialler.and_then(|dialler| self.shared.link_pair(dialler, acceptor));
         let _filtered = links.map(|links| links.inbound.filter.add(socket));
 
         for end in [&stream, &node] {
             end.set_nodelay(true)?;
-            // With a linger time of zero, closing a socket resets it. So a failure of one end resets both.
+            // With a linger time of zero, closing a socket resets it. So if one end fails, both are
+            // reset.
             end.set_zero_linger()?;
         }
 
         stream.write_u8(ACCEPTED).await?;
         copy_bidirectional(&mut stream, &mut node).await?;
 
-        // Both directions have closed in order, so no reset is needed.
+        // Both directions closed gracefully, so there is no need for a reset.
         for end in [&stream, &node] {
             setsockopt(end, sockopt::Linger, &nix::libc::linger { l_onoff: 0, l_linger: 0 })?;
         }

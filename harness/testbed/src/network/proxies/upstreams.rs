@@ -1,7 +1,9 @@
-//! Follows whether the nodes listen at their ports, so that a proxy refuses connections when its node would.
+//! Tracks whether the nodes are listening on their ports, so that a proxy refuses connections
+//! whenever its node would.
 //!
-//! The kernel has no event for that, and a probing connection would show in the store's logs. So each port
-//! is looked up in the socket table, which takes microseconds.
+//! The kernel has no event for this, and a probing connection would show up in the store's logs. So
+//! we poll each port in the socket table, which takes microseconds. For example, when a restarted
+//! n1 opens its port, we notice within about 10 ms, and its proxies start accepting again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,19 +17,20 @@ use tokio::sync::watch;
 use super::SharedState;
 use crate::network::diag::SockDiag;
 
-/// The time between two looks at a closed port.
+/// How often we check a closed port.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// An open port is looked at this many times less often. A kill and a refused connection also cause a look.
+/// We only check an open port once in this many rounds. A kill or a refused connection also
+/// triggers a check.
 const OPEN_PORT_ROUNDS: u64 = 10;
 
-/// The real ports of the nodes. One that is not followed counts as open.
+/// The nodes' real ports. A port that we don't track counts as open.
 #[derive(Default)]
 pub(super) struct Upstreams(Mutex<BTreeMap<SocketAddr, Port>>);
 
 struct Port {
     is_open: watch::Sender<bool>,
-    /// The socket table that has its listener, if that is on this machine.
+    /// The socket table to look for the listener in, if the port is on this machine.
     table: Option<SockDiag>,
 }
 
@@ -44,7 +47,7 @@ impl Port {
 }
 
 impl Upstreams {
-    /// Subscribes to whether a node listens at this address.
+    /// Subscribes to whether a node is listening on this address.
     pub(super) fn watch(&self, address: SocketAddr) -> watch::Receiver<bool> {
         self.0.lock().entry(address).or_default().is_open.subscribe()
     }
@@ -53,7 +56,7 @@ impl Upstreams {
         self.0.lock().entry(address).or_default().table = Some(table);
     }
 
-    /// Records the state of a port on another machine.
+    /// Records whether a port on another machine is open.
     pub(super) fn set_open(&self, address: SocketAddr, is_open: bool) {
         self.0.lock().entry(address).or_default().set_open(is_open);
     }
@@ -62,7 +65,7 @@ impl Upstreams {
         self.0.lock().keys().copied().collect()
     }
 
-    /// Looks at all followed ports now.
+    /// Checks all tracked ports now.
     pub(super) fn refresh(&self) -> io::Result<()> {
         self.look_up(true)
     }
@@ -81,7 +84,7 @@ impl Upstreams {
     }
 }
 
-/// Looks at the followed ports regularly, for as long as the proxies exist.
+/// Checks the tracked ports regularly, for as long as the proxies exist.
 pub(super) async fn poll(shared: Weak<SharedState>) {
     for round in 1_u64.. {
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,8 +1,9 @@
-//! Finds nodes that talk to each other over abstract Unix sockets (unix(7)).
+//! Detects nodes that try to talk to each other over abstract Unix sockets (unix(7)).
 //!
-//! Each network namespace has its own abstract names, so such nodes cannot replicate, and must not be blamed
-//! for that. A refused connection leaves no trace. So a name that only one node has bound gets a *decoy* in
-//! the other namespaces, which shows whether anything tries to reach it.
+//! Each network namespace has its own abstract names, so these nodes can't replicate, and we must
+//! not blame the store for that. A refused connection leaves no trace, so we use *decoys*. For
+//! example, if only n1 has bound `@db-n1`, we bind that name in n2's and n3's namespaces. If
+//! anything connects to a decoy, we know that a node tried to reach n1.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,13 +20,14 @@ use crate::linux::namespace::{Namespace, SocketKind};
 /// A bound socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Listener {
-    /// As the kernel prints it, with `@` for each null byte.
+    /// The name as the kernel prints it, with `@` for each null byte.
     name: String,
     kind: SocketKind,
 }
 
 impl Listener {
-    /// Parses a line of `/proc/net/unix`. Returns `None` unless others could reach that socket by an abstract name.
+    /// Parses a line from `/proc/net/unix`. Returns `None` unless other processes could reach the
+    /// socket by an abstract name.
     fn parse(line: &str) -> Option<Listener> {
         const LISTENING: &str = "00010000";
         let (fields, name) = line.split_once(" @")?;
@@ -55,7 +57,7 @@ impl Listener {
     }
 }
 
-/// A socket in the namespace of `caller`, with the name of a socket of `owner`.
+/// A socket in `caller`'s namespace, with the same name as one of `owner`'s sockets.
 struct Decoy {
     socket: OwnedFd,
     caller: NodeId,
@@ -67,7 +69,8 @@ struct Decoy {
 pub(super) struct Decoys(Vec<Decoy>);
 
 impl Decoys {
-    /// Places the decoys. The nodes must have started, or a decoy could take a name that each of them binds.
+    /// Places the decoys. The nodes must have started already, or a decoy could take a name that
+    /// every node binds.
     pub(super) fn place(namespaces: &BTreeMap<NodeId, Namespace>) -> io::Result<Decoys> {
         let mut listeners = Vec::new();
         for (&node, namespace) in namespaces {
@@ -104,7 +107,7 @@ impl Decoys {
         Ok(())
     }
 
-    /// Names a socket that the nodes may have tried before the decoys were placed.
+    /// Names a socket that the nodes may have tried to reach before we placed the decoys.
     pub(super) fn suspect(&self) -> Option<Diagnostic> {
         let Decoy { owner, name, .. } = self.0.first()?;
         Some(separated(

@@ -1,7 +1,11 @@
-//! One TCP connection as the switch sees it, without I/O.
+//! One TCP connection as the switch sees it. This module does no I/O.
 //!
-//! Dropping and delaying frames needs no such state. To reset or stall a connection, the switch sends
-//! segments in the name of its ends, and must know their sequence numbers.
+//! We don't need any state to drop or delay frames. But to reset or stall a connection, the switch
+//! must forge segments from its ends, and so must know their sequence numbers.
+//!
+//! For example, suppose n1 sends 100 bytes while `n1->n2` is stalled. We hold the bytes and
+//! acknowledge them on n2's behalf, so n1 notices nothing. After the heal we deliver them, and keep
+//! them until n2 has really acknowledged them.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -10,55 +14,56 @@ use super::held::{HELD_MAX, Held};
 use super::packet::{Control, Segment, is_before};
 use super::ports::Route;
 
-/// The payload of a segment that fits every network (RFC 8200, section 5).
+/// A payload size that fits in one segment on every network (RFC 8200, section 5).
 const PAYLOAD_MAX: usize = 1220;
 
 /// The frames that the switch must send.
 pub(super) type Outbox = Vec<(Route, Vec<u8>)>;
 
-/// What becomes of a segment.
+/// What happens to a segment.
 pub(super) enum Outcome {
     Forward,
-    /// It is not forwarded, and this many of its bytes wait for the heal.
+    /// The segment isn't forwarded, and we hold this many of its bytes until the heal.
     Held(usize),
-    /// It is lost in a half-open connection.
+    /// The segment is dropped because the connection is half open.
     Dropped,
-    /// Its sender was told that the connection is gone.
+    /// We told the sender that the connection is gone.
     Reset,
 }
 
 pub(super) struct Connection {
-    /// The end that opened the connection, and the one that accepted it.
+    /// The end that opened the connection, followed by the end that accepted it.
     ends: [End; 2],
-    /// The sequence number of the first segment, which tells a repetition from a new connection.
+    /// The SYN's sequence number, which lets us tell a retransmitted SYN from a new connection.
     pub(super) initial_sequence: u32,
     pub(super) last_used: Instant,
 }
 
 struct End {
     address: SocketAddr,
-    /// The route of what it sends.
+    /// The route for segments that this end sends.
     route: Route,
     state: EndState,
-    /// The sequence number that follows all that it has sent and the switch has forwarded without a gap.
+    /// The next sequence number from this end, after everything that we have forwarded without a
+    /// gap.
     next: u32,
-    /// Its highest acknowledgement; `None` until it has got the other end's SYN.
+    /// This end's highest acknowledgement; `None` until it has received the other end's SYN.
     ack: Option<u32>,
-    /// The number of bytes that it accepts after `ack`.
+    /// How many bytes this end will accept after `ack`.
     window: u32,
     window_scale: u8,
-    /// What it has sent into a stall.
+    /// The bytes that this end sent during a stall.
     held: Option<Held>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EndState {
     Open,
-    /// It sends no more bytes.
+    /// This end won't send any more bytes.
     Closed,
-    /// A fault has reset it.
+    /// A fault reset this end.
     Reset,
-    /// A fault has reset only the other end.
+    /// A fault reset only the other end.
     HalfOpen,
 }
 
@@ -69,7 +74,7 @@ pub(super) struct Direction<'a> {
 }
 
 impl Connection {
-    /// Begins to track the connection that a SYN opens.
+    /// Starts tracking the connection that a SYN opens.
     pub(super) fn new(route: Route, syn: &Segment<'_>) -> Connection {
         let ends = [End::new(syn.source, route), End::new(syn.destination, route.reverse())];
         Connection { ends, initial_sequence: syn.sequence, last_used: Instant::now() }
@@ -131,10 +136,11 @@ impl End {
         }
     }
 
-    /// Acknowledges this end's held bytes in the name of their receiver. The window never reaches beyond
-    /// the receiver's own, so all of them can be delivered at once.
+    /// Acknowledges this end's held bytes on the receiver's behalf. The window we advertise never
+    /// goes beyond the receiver's own, so that we can later deliver all the bytes at once.
     fn acknowledge_held(&self, receiver: &End, outbox: &mut Outbox) {
-        // An acknowledgement also covers all earlier bytes, which the switch could not send again.
+        // Wait until the receiver has everything before the held bytes. Our acknowledgement would
+        // cover those earlier bytes too, and we couldn't retransmit them.
         let Some(held) = self.held.as_ref().filter(|held| receiver.ack == Some(held.start)) else {
             return;
         };
@@ -154,11 +160,11 @@ impl End {
 }
 
 impl Direction<'_> {
-    /// Decides whether a TCP segment of the sender is forwarded, held until the heal, or discarded.
-    /// Segments that the switch makes up in response go to `outbox`.
+    /// Decides whether to forward a TCP segment from the sender, hold it until the heal, or discard
+    /// it. Any segments that we forge in response go to `outbox`.
     ///
-    /// On a stalled link, the switch holds the sender's bytes, and acknowledges them in the name of the
-    /// receiver, so that the sender's TCP notices nothing.
+    /// On a stalled link, we hold the sender's bytes and acknowledge them on the receiver's behalf,
+    /// so that the sender's TCP notices nothing.
     pub(super) fn receive(
         &mut self,
         segment: &Segment<'_>,
@@ -169,8 +175,9 @@ impl Direction<'_> {
         match self.sender.state {
             EndState::HalfOpen => return Outcome::Dropped,
             EndState::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
-            // The sender still talks: TCP ignores a reset unless its sequence number is exact (RFC 5961).
-            // This segment tells the exact number, so reset the sender again.
+            // The sender is still talking, because TCP ignores a reset unless its sequence number
+            // is exact (RFC 5961). This segment gives us the exact number, so reset the sender
+            // again.
             EndState::Reset => {
                 outbox.push((self.receiver.route, segment.reset().frame()));
                 return Outcome::Reset;
@@ -178,16 +185,17 @@ impl Direction<'_> {
             EndState::Open | EndState::Closed => {}
         }
 
-        // A reset from an end that has acknowledged nothing yet answers a SYN. It refuses the connection,
-        // and passes even a stalled link.
+        // A reset from an end that hasn't acknowledged anything yet is a response to a SYN. It
+        // refuses the connection, and gets through even on a stalled link.
         let is_refusal = self.sender.ack.is_none() && segment.control == Some(Control::Rst);
         self.note_acknowledgement(segment, outbox);
         if is_stalled && segment.has_content() && !is_refusal {
             return self.hold(segment, outbox);
         }
 
-        // Keepalives and window probes repeat an old sequence number, and expect an acknowledgement. While
-        // bytes are held, only the switch can give one that covers them.
+        // Keepalives and window probes repeat an old sequence number, and expect an
+        // acknowledgement. While we hold bytes, only we can send an acknowledgement that covers
+        // them.
         if let Some(held) = &self.sender.held
             && is_before(segment.sequence, held.end())
         {
@@ -198,12 +206,13 @@ impl Direction<'_> {
         Outcome::Forward
     }
 
-    /// Records what a TCP segment acknowledges, and the window of its sender. The switch needs both to make
-    /// up segments in the name of that end. `next` is the sequence number that an end will send next.
+    /// Records a TCP segment's acknowledgement and its sender's window. We need both to forge
+    /// segments from that end. `next` is the sequence number that an end will send next.
     fn note_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
         let previous_ack = self.sender.ack;
         if let Some(Control::Syn { window_scale }) = segment.control {
-            // A late repetition of a SYN must not undo what is known. The window in a SYN is never scaled.
+            // A late retransmission of the SYN must not overwrite what we know. The window in a SYN
+            // is never scaled.
             if previous_ack.is_none() {
                 self.sender.next = segment.end();
                 self.sender.ack = segment.ack;
@@ -221,7 +230,7 @@ impl Direction<'_> {
 
         self.sender.ack = Some(ack);
         self.sender.window = u32::from(segment.window) << self.sender.window_scale;
-        // The other end must have sent all that is acknowledged.
+        // The other end must have sent everything that is being acknowledged.
         if is_before(self.receiver.next, ack) {
             self.receiver.next = ack;
         }
@@ -232,8 +241,8 @@ impl Direction<'_> {
         }
     }
 
-    /// Handles a new acknowledgement `ack` for the bytes that the switch holds in the other direction. It
-    /// forgets those that have now arrived, and may acknowledge the rest to the end that has sent them.
+    /// Applies a new acknowledgement `ack` to the bytes that we hold in the other direction. We
+    /// forget the bytes that have now arrived, and may acknowledge the rest to their sender.
     fn trim_held_of_receiver(&mut self, ack: u32, outbox: &mut Outbox) {
         if let Some(held) = &mut self.receiver.held {
             let is_anything_left = held.acknowledge(ack);
@@ -263,19 +272,20 @@ impl Direction<'_> {
         }
     }
 
-    /// Keeps the bytes of a segment for the heal, and acknowledges them in the name of the receiver.
+    /// Holds a segment's bytes until the heal, and acknowledges them on the receiver's behalf.
     fn hold(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) -> Outcome {
         let added = self.sender.held.get_or_insert(Held::new(self.sender.next)).append(segment);
 
         if segment.control != Some(Control::Rst) {
             self.sender.acknowledge_held(self.receiver, outbox);
-            // The other direction would stop without the acknowledgement in this segment.
+            // Pass on this segment's acknowledgement, or the other direction would stall too.
             outbox.push((self.sender.route, self.sender.acknowledgement(self.receiver).frame()));
         }
         Outcome::Held(added)
     }
 
-    /// Sends the held bytes to the receiver. Returns their number, or `None` if nothing is held.
+    /// Sends the held bytes to the receiver. Returns how many there are, or `None` if nothing is
+    /// held.
     pub(super) fn release(&mut self, outbox: &mut Outbox) -> Option<usize> {
         self.sender.held.take_if(|held| held.bytes.is_empty() && held.close.is_none());
         let held = self.sender.held.as_ref()?;
@@ -312,7 +322,7 @@ impl Direction<'_> {
         self.receiver.held = None;
     }
 
-    /// Resets the receiver if it has survived [`Direction::leave_half_open`].
+    /// Resets the receiver if it survived [`Direction::leave_half_open`].
     pub(super) fn end_half_open(&mut self, outbox: &mut Outbox) {
         if self.receiver.state == EndState::HalfOpen {
             self.receiver.reset(self.sender, outbox);

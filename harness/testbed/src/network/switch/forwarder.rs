@@ -1,8 +1,12 @@
-//! Passes, delays or drops each frame according to its link.
+//! Passes, delays or drops each frame, depending on its link's faults.
 //!
 //! ```text
 //! port -> cut? -> packet faults -> queue -> cut? -> stall, reset -> port
 //! ```
+//!
+//! For example, with a 100 ms delay on `n1->n2`, a frame from n1 waits in that link's queue for 100
+//! ms. We check for a cut again when it leaves the queue, since one may have started in the
+//! meantime.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,16 +20,17 @@ use super::packet::{Kind, Packet, Segment};
 use super::ports::{Ports, Route, SWITCH_MAC};
 use crate::network::{CutAction, LinkChange, LinkEvidence};
 
-/// The limit on tracked connections. Those that end without a segment, as during a cut, add up.
+/// The most connections we track. Connections that die without a final segment, as during a cut,
+/// would otherwise pile up.
 const CONNECTIONS_MAX: usize = 1 << 16;
 
-/// The time after which released bytes are sent again, unless they were acknowledged.
+/// How long we wait for released bytes to be acknowledged before we send them again.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(super) struct Forwarder {
     ports: Ports,
     links: BTreeMap<Link, SwitchLink>,
-    /// The TCP connections, by their lower and their higher address.
+    /// The TCP connections, keyed by their two addresses in sorted order.
     connections: BTreeMap<(SocketAddr, SocketAddr), Connection>,
     outbox: Outbox,
     next_retransmission: Option<Instant>,
@@ -51,7 +56,7 @@ impl Forwarder {
         Ok(self.ports.lost()? + self.links.values().map(|link| link.lost).sum::<u64>())
     }
 
-    /// Handles a frame that has arrived at a port.
+    /// Handles a frame that arrived at a port.
     pub(super) fn receive(&mut self, port: usize, frame: &[u8]) {
         let Some(packet) = Packet::parse(frame) else { return };
 
@@ -59,7 +64,8 @@ impl Forwarder {
             let has_arrived = self.ports.is_bridged(route) && packet.destination_mac != SWITCH_MAC;
             let link = self.link(route);
             if has_arrived {
-                // A multicast between containers cannot be stopped, so it must disprove a cut.
+                // We can't stop a multicast between containers, so count it as passed, even if that
+                // disproves a cut.
                 link.counters.count_passed(packet.payload());
             } else if let Kind::Discovery = packet.kind {
                 self.ports.send(route, frame);
@@ -71,7 +77,7 @@ impl Forwarder {
         }
     }
 
-    /// Sends what is due, and returns when more will be.
+    /// Sends the frames that are due, and returns when the next ones will be.
     pub(super) fn tick(&mut self) -> Option<Instant> {
         let now = Instant::now();
         while let Some(queued) = self.links.values_mut().find_map(|link| link.dequeue(now)) {
@@ -133,7 +139,7 @@ impl Forwarder {
         self.flush();
     }
 
-    /// Answers a packet as a closed port would.
+    /// Responds to a packet as a closed port would.
     fn reject(&mut self, route: Route, packet: &Packet<'_>) -> Outcome {
         let Some(refusal) = packet.refusal() else { return Outcome::Dropped };
         self.outbox.push((route.reverse(), refusal));
@@ -143,7 +149,7 @@ impl Forwarder {
         Outcome::Reset
     }
 
-    /// Lets the connection of a segment decide about it. A SYN begins a new connection.
+    /// Lets a segment's connection decide what to do with it. A SYN starts a new connection.
     fn track(&mut self, route: Route, segment: &Segment<'_>, is_stalled: bool) -> Outcome {
         let Segment { source, destination, sequence, .. } = *segment;
         let key = (source.min(destination), source.max(destination));
@@ -155,7 +161,7 @@ impl Forwarder {
         }
 
         let Some(connection) = self.connections.get_mut(&key) else {
-            // Without the state of the connection, its bytes cannot be held.
+            // We can't hold bytes for a connection that we aren't tracking.
             let must_wait = is_stalled && segment.has_content();
             return if must_wait { Outcome::Dropped } else { Outcome::Forward };
         };
@@ -168,7 +174,7 @@ impl Forwarder {
         outcome
     }
 
-    /// Forgets the less recently used half of the connections if there are too many.
+    /// If there are too many connections, forgets the least recently used half.
     fn make_room(&mut self) {
         if self.connections.len() < CONNECTIONS_MAX {
             return;
@@ -181,7 +187,7 @@ impl Forwarder {
             .retain(|_, connection| connection.last_used > *median || connection.awaits_heal());
     }
 
-    /// Sends the held bytes of all links that are open.
+    /// Sends the held bytes on all links that are open.
     fn release_held(&mut self) {
         self.next_retransmission = None;
 
@@ -200,8 +206,8 @@ impl Forwarder {
         self.flush();
     }
 
-    /// Applies a change to the TCP connections that use a link. `Reset` resets both ends. `HalfOpen` resets
-    /// only the end at `link.from`, and `EndHalfOpen` later the one that was left.
+    /// Applies a change to the TCP connections that use a link. `Reset` resets both ends.
+    /// `HalfOpen` only resets the end at `link.from`, and `EndHalfOpen` later resets the other end.
     fn disconnect(&mut self, link: Link, change: LinkChange) {
         let mut counted = LinkEvidence::default();
         for connection in self.connections.values_mut() {

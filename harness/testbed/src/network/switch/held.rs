@@ -1,19 +1,21 @@
-//! The bytes that a stall keeps from their receiver.
+//! The bytes that a stall holds back from their receiver.
 //!
-//! The switch acknowledges them, so that the sender's TCP notices nothing. The sender then forgets them,
-//! and they must stay here until the receiver has acknowledged them too.
+//! The switch acknowledges these bytes, so that the sender's TCP notices nothing. The sender then
+//! forgets them, so we must keep them until the receiver has acknowledged them too. For example, if
+//! we hold bytes 100 to 199 and the receiver acknowledges 150 after the heal, we drop the first 50
+//! and keep the rest.
 
 use super::packet::{Control, Segment, is_before};
 
-/// The limit on the held bytes of one direction of a connection. Beyond it, the sender must wait.
+/// The most bytes we hold per connection and direction. Beyond this, the sender must wait.
 pub(super) const HELD_MAX: usize = 1 << 20;
 
-/// A contiguous part of a TCP stream.
+/// A contiguous range of bytes from a TCP stream.
 pub(super) struct Held {
-    /// The sequence number of the first byte.
+    /// The first byte's sequence number.
     pub(super) start: u32,
     pub(super) bytes: Vec<u8>,
-    /// The flag that ends the connection at the heal, if the sender has closed it.
+    /// If the sender has closed the connection, the flag that we send at the heal.
     pub(super) close: Option<Control>,
 }
 
@@ -27,13 +29,13 @@ impl Held {
         self.start.wrapping_add(self.bytes.len() as u32)
     }
 
-    /// Takes what a segment adds to the stream, and returns the number of new bytes.
+    /// Appends any new bytes from a segment, and returns how many there were.
     pub(super) fn append(&mut self, segment: &Segment<'_>) -> usize {
         if segment.control == Some(Control::Rst) {
             self.close = Some(Control::Rst);
         }
 
-        // A segment after a gap is not acknowledged, so the sender repeats it.
+        // We don't acknowledge a segment that comes after a gap, so the sender will retransmit it.
         let known = self.end().wrapping_sub(segment.sequence) as usize;
         let Some(new) = segment.payload.get(known..) else { return 0 };
         if self.close.is_some() || self.bytes.len() >= HELD_MAX {
@@ -41,7 +43,7 @@ impl Held {
         }
         self.bytes.extend_from_slice(new);
 
-        // As at the proxies, the held bytes of a sender that closes or dies never arrive.
+        // As with the proxies, held bytes never arrive if their sender closes or dies.
         if segment.control == Some(Control::Fin) {
             self.close = Some(if self.bytes.is_empty() { Control::Fin } else { Control::Rst });
         }

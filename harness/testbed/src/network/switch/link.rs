@@ -1,4 +1,4 @@
-//! One directed link of the switch: its faults, its counters, and the frames that it delays.
+//! One directed link in the switch: its faults, its counters, and the frames that it is delaying.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use crate::network::cuts::Cuts;
 use crate::network::link_profile::{DueTime, Shaper};
 use crate::network::{LinkEvidence, LinkProfile, PacketStats};
 
-/// The limit on the queue of a link, in bytes. Further frames are lost, as at a router.
+/// The maximum queue size per link, in bytes. Any further frames are lost, as in a router.
 const QUEUE_MAX: usize = 16 << 20;
 
 #[derive(Default)]
@@ -19,14 +19,15 @@ pub(super) struct SwitchLink {
     pub(super) shaper: Shaper,
     pub(super) packet_faults: PacketFaults,
     pub(super) counters: LinkEvidence,
-    /// The frames for which the queue had no room.
+    /// How many frames didn't fit in the queue.
     pub(super) lost: u64,
-    /// The delayed frames, by the time at which they leave and the order in which they came.
+    /// The delayed frames, keyed by departure time and arrival order.
     queue: BTreeMap<(Instant, u64), Queued>,
     queued_bytes: usize,
-    /// The due time of the latest frame. Jitter must not let the next one overtake it.
+    /// The latest frame's due time. Jitter must not let the next frame overtake it.
     last_due: Option<Instant>,
-    /// The number of the latest frame that entered the queue, and the highest that left it.
+    /// The number given to the latest frame that entered the queue, and the highest number that has
+    /// left it.
     entered: u64,
     left: u64,
 }
@@ -80,7 +81,8 @@ impl SwitchLink {
         due
     }
 
-    /// Removes a profile, also from the queued frames. Otherwise they would block the healed link.
+    /// Removes a profile, and reschedules the queued frames without it. Otherwise they would block
+    /// the healed link.
     pub(super) fn remove_profile(&mut self, profile: LinkProfile) {
         self.shaper.remove(profile);
         self.shaper.clear_backlog();

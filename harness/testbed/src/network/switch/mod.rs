@@ -1,8 +1,12 @@
-//! A packet switch: one thread that reads the Ethernet frames of all nodes, and forwards them.
+//! A packet switch: one thread that reads every node's Ethernet frames, and forwards them.
 //!
-//! It needs no firewall and no queueing discipline. The nodes' own TCP stacks talk to each other, so they
-//! react to a fault as they would on a real network. A port leads to the namespace of one node
-//! ([`NamespaceSwitch`]), or to a bridge that containers share.
+//! It needs no firewall or queueing discipline. The nodes' own TCP stacks talk to each other, so
+//! they react to a fault as they would on a real network. For example, to cut `n1->n2` we simply
+//! drop n1's frames to n2. n1's kernel retransmits with backoff, and eventually times out unless we
+//! heal the link first.
+//!
+//! Each port leads either to one node's namespace ([`NamespaceSwitch`]), or to a bridge that
+//! containers share.
 
 mod abstract_sockets;
 mod connection;
@@ -35,28 +39,28 @@ pub use namespaces::NamespaceSwitch;
 use ports::Ports;
 pub(crate) use ports::{SWITCH_MAC, Station};
 
-/// More than the largest frame with segmentation offload.
+/// Large enough for any frame, even with segmentation offload.
 const FRAME_MAX: usize = 128 << 10;
 
-/// The most frames that are read from one port before the others get their turn.
+/// The most frames we read from one port before giving the others a turn.
 const BATCH: usize = 32;
 
-/// A running switch. Its thread ends when this is dropped.
+/// A running switch. Dropping it stops the thread.
 pub(crate) struct Switch {
     shared: Arc<Shared>,
-    /// A byte makes the thread look at its timers again.
+    /// Writing a byte here makes the thread recheck its timers.
     waker: UnixStream,
     thread: std::thread::JoinHandle<()>,
 }
 
 struct Shared {
     forwarder: Mutex<Forwarder>,
-    /// The error that ended the thread.
+    /// The error that stopped the thread.
     failure: OnceLock<Errno>,
 }
 
 impl Switch {
-    /// Starts to forward frames between stations. `ports` are packet sockets.
+    /// Starts forwarding frames between stations. `ports` are packet sockets.
     pub(crate) fn start(ports: Vec<OwnedFd>, stations: Vec<Station>) -> io::Result<Switch> {
         let ports: Arc<[OwnedFd]> = ports.into();
         let forwarder = Forwarder::new(Ports::new(ports.clone(), stations));
@@ -85,7 +89,8 @@ impl Links for Switch {
         Some(self.shared.forwarder.lock().traffic(link))
     }
 
-    /// The timers are in the kernels of the nodes, which the creator of the switch must ask.
+    /// Always zero. The retransmission timers are in the nodes' kernels, so whoever created the
+    /// switch must ask them.
     fn backoff(&self) -> anyhow::Result<Duration> {
         Ok(Duration::ZERO)
     }
@@ -135,7 +140,7 @@ fn forward(forwarder: &Mutex<Forwarder>, ports: &[OwnedFd], woken: &UnixStream) 
     }
 }
 
-/// Passes the waiting frames of a port to the forwarder, at most [`BATCH`].
+/// Passes up to [`BATCH`] waiting frames from a port to the forwarder.
 fn receive_batch(
     forwarder: &mut Forwarder,
     port: usize,
@@ -146,7 +151,7 @@ fn receive_batch(
         match read(socket, buffer) {
             Ok(length) => forwarder.receive(port, &buffer[..length]),
             Err(Errno::EAGAIN) => break,
-            // The kernel has discarded a frame that the offload header cannot describe.
+            // The kernel discarded a frame that the offload header can't describe.
             Err(Errno::EINVAL) => {}
             Err(error) => return Err(error),
         }

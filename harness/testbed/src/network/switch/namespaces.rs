@@ -1,4 +1,4 @@
-//! The switch between the network namespaces of one machine.
+//! The switch between the network namespaces on one machine.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +17,7 @@ use crate::linux::namespace::Namespace;
 use crate::network::diag::SockDiag;
 use crate::network::{LinkChange, LinkEvidence, Links};
 
-/// The time between two looks at the refused connections.
+/// How often we check for refused connections.
 const REFUSALS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A switch with one port for each namespace.
@@ -61,7 +61,7 @@ impl NamespaceSwitch {
 }
 
 async fn watch(refusals: Weak<Mutex<Refusals>>) {
-    // A lasting error is reported by the last update, in `findings`.
+    // We can ignore errors here. If one persists, the final update in `findings` reports it.
     while refusals.upgrade().is_some_and(|refusals| refusals.lock().update().is_ok()) {
         tokio::time::sleep(REFUSALS_INTERVAL).await;
     }

@@ -1,4 +1,4 @@
-//! Reads and builds frames in the format of a packet socket: an offload header, then Ethernet.
+//! Parses and builds frames in packet socket format: an offload header, followed by Ethernet.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,7 +10,7 @@ use etherparse::{
 use crate::linux::interfaces::Mac;
 use crate::linux::packet_socket::OFFLOAD_HEADER;
 
-/// The offset of the IP header in a frame.
+/// The IP header's offset in a frame.
 const IP_OFFSET: usize = OFFLOAD_HEADER + 14;
 
 /// How much of a packet an ICMP error quotes: enough for the IP header and the ports.
@@ -37,12 +37,12 @@ pub(super) struct Ips {
 /// The kinds of packet that faults treat differently.
 pub(super) enum Kind<'a> {
     Tcp(Segment<'a>),
-    /// A UDP datagram or a fragment of one, with the length of its payload.
+    /// A UDP datagram or fragment, with its payload length.
     Udp(usize),
-    /// ARP, neighbour discovery and multicast membership. Faults spare them, as a filter on IP addresses
-    /// does; otherwise a cut would end in "no route to host" instead of a timeout.
+    /// ARP, neighbour discovery and multicast membership. Faults let these through, as an IP
+    /// address filter would. Otherwise a cut would cause "no route to host" instead of a timeout.
     Discovery,
-    /// ICMP or any other protocol, with the length of its payload.
+    /// ICMP or any other protocol, with its payload length.
     Other(usize),
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Segment<'a> {
 /// The flags that open and close a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Control {
-    /// With the shift count for the sender's later windows (RFC 7323, section 2).
+    /// A SYN, with the shift count for the sender's later windows (RFC 7323, section 2).
     Syn {
         window_scale: u8,
     },
@@ -86,7 +86,7 @@ impl Ips {
 }
 
 impl<'a> Kind<'a> {
-    /// Returns the kind of an Ethernet frame of `length` bytes; `None` for TCP without IP.
+    /// Classifies an Ethernet frame of `length` bytes. Returns `None` for TCP without IP.
     fn classify(sliced: &SlicedPacket<'a>, ips: Option<Ips>, length: usize) -> Option<Kind<'a>> {
         Some(match (&sliced.transport, sliced.ip_payload()) {
             (Some(TransportSlice::Tcp(tcp)), _) => Kind::Tcp(Segment::parse(ips?, tcp)),
@@ -138,7 +138,8 @@ impl<'a> Packet<'a> {
         self.destination_mac[0] & 1 == 1
     }
 
-    /// Returns the answer of a closed port, if this is a connection attempt or a datagram.
+    /// If this is a connection attempt or a datagram, returns the response that a closed port would
+    /// send.
     pub(super) fn refusal(&self) -> Option<Vec<u8>> {
         match self.kind {
             Kind::Tcp(segment) if segment.opens() => Some(segment.reset().frame()),
@@ -187,12 +188,12 @@ impl<'a> Segment<'a> {
         }
     }
 
-    /// Returns whether this is the first segment of a connection.
+    /// Returns whether this is a connection's first segment.
     pub(super) fn opens(&self) -> bool {
         matches!(self.control, Some(Control::Syn { .. })) && self.ack.is_none()
     }
 
-    /// Returns whether the receiving application would notice this segment of an open connection.
+    /// Returns whether the receiving application would notice this segment on an open connection.
     pub(super) fn has_content(&self) -> bool {
         !self.payload.is_empty() || matches!(self.control, Some(Control::Fin | Control::Rst))
     }
@@ -203,7 +204,8 @@ impl<'a> Segment<'a> {
         self.sequence.wrapping_add(self.payload.len() as u32 + u32::from(flag))
     }
 
-    /// Returns the answer of a host that does not have the connection (RFC 9293, section 3.10.7.1).
+    /// Returns the reset that a host sends if it doesn't know the connection (RFC 9293, section
+    /// 3.10.7.1).
     pub(super) fn reset(&self) -> Segment<'static> {
         Segment {
             source: self.destination,

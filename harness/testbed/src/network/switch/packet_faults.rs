@@ -1,4 +1,4 @@
-//! Decides which packets of a link are dropped, duplicated or reordered.
+//! Decides which packets on a link are dropped, duplicated or reordered.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use splitbrain_record::Link;
 
 use crate::network::PacketProfile;
 
-/// The packet faults of one link.
+/// The packet faults on one link.
 #[derive(Default)]
 pub(super) struct PacketFaults(Vec<(PacketProfile, Stream)>);
 
@@ -17,13 +17,13 @@ pub(super) struct PacketFaults(Vec<(PacketProfile, Stream)>);
 pub(super) struct Decision {
     pub(super) is_dropped: bool,
     pub(super) is_duplicated: bool,
-    /// The time for which later packets can overtake it.
+    /// How long we hold the packet back, so that later packets can overtake it.
     pub(super) hold: Duration,
 }
 
 impl PacketFaults {
     pub(super) fn add(&mut self, link: Link, profile: PacketProfile) {
-        // With one stream for all links of a fault, they would all lose the same packets.
+        // Give each link its own random stream. Otherwise all links would lose the same packets.
         self.0.push((profile, Seed(profile.seed).stream(&link.to_string())));
     }
 

@@ -1,4 +1,4 @@
-//! The ports of the switch, and the nodes behind them.
+//! The switch's ports, and the nodes behind them.
 
 use std::io::IoSlice;
 use std::net::IpAddr;
@@ -14,12 +14,13 @@ use super::packet::Packet;
 use crate::linux::interfaces::Mac;
 use crate::linux::packet_socket::OFFLOAD_HEADER;
 
-/// The Ethernet address of a switch whose nodes share a bridge. Their neighbour tables lead all packets
-/// for other nodes to it. No interface has it, so no kernel routes those packets by itself.
+/// The switch's Ethernet address when the nodes share a bridge. Their neighbour tables send all
+/// packets for other nodes to this address. No interface actually has it, so no kernel routes those
+/// packets on its own.
 pub(crate) const SWITCH_MAC: Mac = [2, b's', b'b', 0, 0, 1];
 
 sockopt_impl!(
-    /// The counters of a packet socket since they were last read.
+    /// A packet socket's counters since they were last read.
     Statistics,
     GetOnly,
     libc::SOL_PACKET,
@@ -27,18 +28,18 @@ sockopt_impl!(
     libc::tpacket_stats
 );
 
-/// A network interface of a node.
+/// A node's network interface.
 #[derive(Clone, Debug)]
 pub(crate) struct Station {
     pub(crate) node: NodeId,
-    /// The index of the port that leads to it.
+    /// The index of the port that this interface is behind.
     pub(crate) port: usize,
     pub(crate) mac: Mac,
     /// The addresses whose packets are sent to [`SWITCH_MAC`].
     pub(crate) diverted: Vec<IpAddr>,
 }
 
-/// The sender and the receiver of a frame, as indices of stations.
+/// A frame's sender and receiver, as station indices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     pub(super) from: usize,
@@ -54,7 +55,7 @@ impl Route {
 pub(super) struct Ports {
     sockets: Arc<[OwnedFd]>,
     stations: Vec<Station>,
-    /// The frames for which a socket had no room.
+    /// How many frames didn't fit in a socket's buffer.
     lost: u64,
 }
 
@@ -63,7 +64,8 @@ impl Ports {
         Ports { sockets, stations, lost: 0 }
     }
 
-    /// Returns one route for each node to which a frame is addressed; none if no node has sent it.
+    /// Returns one route for each node that a frame is addressed to. Returns nothing if the frame
+    /// didn't come from a node.
     pub(super) fn routes(&self, port: usize, packet: &Packet<'_>) -> Vec<Route> {
         let is_sender =
             |station: &Station| station.port == port && station.mac == packet.source_mac;
@@ -77,7 +79,7 @@ impl Ports {
                 }
                 _ => packet.is_multicast() || packet.destination_mac == station.mac,
             };
-            // The bridges of containers are separate networks.
+            // Each container bridge is a separate network.
             let is_reachable = station.diverted.is_empty() || station.port == port;
             if is_addressed && is_reachable && to != from {
                 routes.push(Route { from, to });
@@ -90,19 +92,20 @@ impl Ports {
         Link::peers(self.stations[route.from].node, self.stations[route.to].node)
     }
 
-    /// Returns whether both ends are on one bridge, which itself delivers all frames that are not for
-    /// [`SWITCH_MAC`].
+    /// Returns whether both ends are on the same bridge. The bridge delivers frames directly unless
+    /// they are addressed to [`SWITCH_MAC`].
     pub(super) fn is_bridged(&self, route: Route) -> bool {
         self.stations[route.from].port == self.stations[route.to].port
     }
 
-    /// Sends a frame, with the Ethernet addresses of the route.
+    /// Sends a frame, using the route's Ethernet addresses.
     pub(super) fn send(&mut self, route: Route, frame: &[u8]) {
         let receiver = &self.stations[route.to];
         let (offload, ethernet) = frame.split_at(OFFLOAD_HEADER);
         let is_multicast = ethernet[0] & 1 == 1;
         let destination = if is_multicast { &ethernet[..6] } else { &receiver.mac };
-        // A bridge that saw the sender's address here would send its frames to the switch from then on.
+        // If a bridge saw the sender's address on our port, it would send that node's frames to the
+        // switch from then on.
         let source =
             if self.is_bridged(route) { SWITCH_MAC } else { self.stations[route.from].mac };
 

@@ -1,8 +1,10 @@
-//! Finds nodes that look for another node, or for a service of the machine, in their own namespace.
+//! Detects nodes that look in their own namespace for another node, or for a service on the
+//! machine.
 //!
-//! Each namespace has its own `localhost`. A store that expects its peers there cannot replicate, and must
-//! not be blamed for that. The kernel answers each such attempt on the loopback interface, with a TCP reset
-//! or an ICMP error.
+//! Each namespace has its own `localhost`. A store that expects its peers there can't replicate,
+//! and we must not blame it for that. For example, if n1 tries to reach n2 at `127.0.0.1:7002`, the
+//! kernel responds on n1's loopback interface with a TCP reset (or an ICMP error for UDP). We
+//! capture that, see that it is n2 that listens on port 7002, and report a finding.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,11 +22,11 @@ use crate::linux::namespace::{Namespace, SocketKind};
 use crate::linux::packet_socket::OFFLOAD_HEADER;
 use crate::network::diag::{LISTENING, SockDiag};
 
-/// The limit on the refused addresses that are remembered.
+/// The most refused addresses that we remember.
 const ATTEMPTS_MAX: usize = 256;
 
-/// Accepts ICMP, and TCP segments with the sequence number 0, which a refusal has. Without it, the socket
-/// would copy all traffic of the clients.
+/// Accepts ICMP, and TCP segments with sequence number 0, which is what a refusal has. Without this
+/// filter, the socket would copy all client traffic.
 const FILTER: [SockFilter; 12] = [
     load(BPF_H, 12), // The EtherType.
     skip_if(0x86dd, 4, 0),
@@ -54,7 +56,7 @@ enum Protocol {
     Udp,
 }
 
-/// A local address at which a node was refused.
+/// A local address that refused a node's connection or datagram.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Attempt {
     from: NodeId,
@@ -62,13 +64,13 @@ struct Attempt {
     address: SocketAddr,
 }
 
-/// Who has been seen to listen on a refused port. A later variant replaces an earlier one.
+/// Who we have seen listening on a refused port. A later variant replaces an earlier one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Listener {
     Unknown,
     Machine,
     Other(NodeId),
-    /// The node itself, so it only came too early.
+    /// The node itself, so it just connected too early.
     Own,
 }
 
@@ -91,7 +93,7 @@ impl Refusals {
         Ok(Refusals { loopbacks, socket_tables, attempts: BTreeMap::new() })
     }
 
-    /// Reads the new refusals, and looks for the listeners that were meant.
+    /// Reads the new refusals, and looks for the listeners that the nodes were trying to reach.
     pub(super) fn update(&mut self) -> io::Result<()> {
         let mut buffer = [0; 2048];
         for (&from, loopback) in &self.loopbacks {
@@ -126,7 +128,7 @@ impl Refusals {
 }
 
 impl Attempt {
-    /// Returns who listens on the refused port now.
+    /// Returns who is listening on the refused port now.
     fn listener(&self, socket_tables: &mut BTreeMap<NodeId, SockDiag>) -> io::Result<Listener> {
         let mut found = Listener::Unknown;
         for (&node, table) in socket_tables {
@@ -148,8 +150,8 @@ impl Attempt {
     }
 
     fn is_served_by_machine(&self) -> io::Result<bool> {
-        // Datagrams to the machine are name lookups and metrics, without which a store works. At the
-        // addresses of the nodes, which are outside 127.0.0.0/16, only our own proxies listen.
+        // Datagrams to the machine are name lookups and metrics, which a store can do without. On
+        // the nodes' addresses, which are outside 127.0.0.0/16, only our own proxies listen.
         let is_of_node =
             matches!(self.address, SocketAddr::V4(address) if address.ip().octets()[1] != 0);
         if self.protocol == Protocol::Udp || is_of_node {
@@ -160,7 +162,7 @@ impl Attempt {
         Ok(listeners.iter().any(|socket| self.would_reach(socket.local)))
     }
 
-    /// Returns whether a listener that is bound to this address would have got the attempt.
+    /// Returns whether a listener bound to this address would have received the attempt.
     fn would_reach(&self, bound: SocketAddr) -> bool {
         bound == self.address || bound.ip().is_unspecified() && bound.port() == self.address.port()
     }
@@ -176,7 +178,7 @@ fn refused(from: NodeId, frame: &[u8]) -> Option<Attempt> {
         return Some(Attempt { from, protocol: Protocol::Tcp, address: segment.source });
     }
 
-    // An ICMP error quotes the beginning of the datagram that was refused.
+    // An ICMP error quotes the beginning of the refused datagram.
     let quoted = match SlicedPacket::from_ethernet(&frame[OFFLOAD_HEADER..]).ok()?.transport? {
         TransportSlice::Icmpv4(icmp) => icmp.payload(),
         TransportSlice::Icmpv6(icmp) => icmp.payload(),

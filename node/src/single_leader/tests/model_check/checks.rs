@@ -1,4 +1,4 @@
-//! The clusters that are model checked, and the seeded bugs that this finds.
+//! The clusters that we model check, and the seeded bugs that model checking finds.
 
 use std::fmt::{self, Write as _};
 
@@ -9,11 +9,11 @@ use crate::settings::Settings;
 use crate::single_leader::tests::*;
 
 struct StateCounts {
-    /// Distinct states of the cluster.
+    /// Distinct cluster states.
     states: usize,
-    /// Distinct states of single nodes.
+    /// Distinct single-node states.
     node_states: usize,
-    /// The depth of the search.
+    /// The search depth.
     depth: usize,
     /// The first violated property, and the shortest trace to it.
     violation: Option<(Promise, String)>,
@@ -162,8 +162,8 @@ fn following_an_earlier_epoch_is_found() {
     is_found(Bug::AcceptLowerEpoch, TWO, Promise::LeaderCompleteness);
 }
 
-/// Run by hand. `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"` gives the number of
-/// nodes, `prompt` or `slow` disks, and the budget.
+/// Run this by hand. `SPLITBRAIN_MODEL="3 prompt suspicions=2 writes=1"` gives the number of nodes,
+/// `prompt` or `slow` disks, and the budget.
 #[test]
 #[ignore = "its cluster comes from the environment"]
 fn a_check_of_a_given_cluster() {

@@ -1,11 +1,14 @@
-//! Model checking with `stateright`: every order of events in clusters of up to three nodes.
+//! Model checking with `stateright`: tries every order of events in clusters of up to three nodes.
 //!
-//! The real cores get every interleaving of messages, timers, flushes, crashes and changes of
-//! members, up to a budget for each. The properties are those of figure 3 of the Raft paper,
-//! written independently of the simulation's referee.
+//! We feed the real cores every interleaving of messages, timers, flushes, crashes and membership
+//! changes, up to a budget for each. For example, with a budget of two election timeouts and one
+//! crash, we try each pair of timeouts, with the crash on any node at any step. The properties come
+//! from figure 3 in the Raft paper, and are written independently of the simulation's safety
+//! checker.
 //!
-//! A link is FIFO, except for budgeted overtakes and losses, and can delay a message indefinitely.
-//! A node's clock advances only to its next timer, so timers of different nodes fire in any order.
+//! A link is FIFO, except for budgeted reorderings and losses, and can delay a message
+//! indefinitely. A node's clock advances only to its next timer, so timers on different nodes fire
+//! in any order.
 
 mod checks;
 mod node_states;
@@ -19,16 +22,16 @@ use crate::single_leader::tests::*;
 use crate::state::Configuration;
 use node_states::{Envelope, NodeInput, NodeStateId, NodeStates, Observation};
 
-/// How often each kind of event may happen.
+/// How many times each kind of event may happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Budget {
     /// Election timeouts.
     suspicions: u8,
-    /// Timers of leaders.
+    /// Leader timer ticks.
     heartbeats: u8,
-    /// Writes and changes of members go to any node that believes it leads.
+    /// Client writes. Like membership changes, they go to any node that believes it is the leader.
     writes: u8,
-    /// There is one spare node for each. A removed node can be added again.
+    /// Added members, with one spare node for each. A removed node can be added again.
     adds: u8,
     removals: u8,
     crashes: u8,
@@ -44,7 +47,7 @@ struct Cluster {
     node_states: Mutex<NodeStates>,
 }
 
-/// The state of the cluster, with the history that the properties need.
+/// The cluster's state, with the history that the properties need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     nodes: Vec<NodeStateId>,
@@ -53,20 +56,20 @@ struct State {
     left: Budget,
     /// All leaders so far, sorted.
     led: Vec<LeaderId>,
-    /// The committed entries, each with the epoch of its first commit.
+    /// The committed entries, each with the epoch in which it was first committed.
     committed: Vec<(EntryId, u64)>,
     broken: Option<Promise>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
-    /// The first message of a link arrives, or a later one overtakes it.
+    /// Delivers a link's first message, or a later one that overtakes it.
     Deliver(Envelope),
     Lose(u16),
     Feed(usize, NodeInput),
 }
 
-/// Raft, figure 3.
+/// The safety properties from figure 3 in the Raft paper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Promise {
     /// An epoch has at most one leader.
@@ -80,7 +83,7 @@ enum Promise {
 }
 
 impl Cluster {
-    /// With `prompt`, writes are durable at once; otherwise each flush is an event.
+    /// With `prompt`, writes are durable immediately; otherwise each flush is a separate event.
     fn new(founders: u16, settings: Settings, prompt: bool, budget: Budget) -> Self {
         Cluster {
             founders,
@@ -94,7 +97,7 @@ impl Cluster {
         (1..=self.founders + u16::from(self.budget.adds)).map(NodeId)
     }
 
-    /// Whether some leader was elected under a changed configuration with these members.
+    /// Whether some leader was elected under a changed configuration that satisfies `these`.
     fn is_led_among(&self, state: &State, these: fn(&Cluster, &Configuration) -> bool) -> bool {
         let node_states = self.node_states();
         state.nodes.iter().map(|node_state| node_states.seen(*node_state)).any(|seen| {
@@ -211,7 +214,7 @@ impl Model for Cluster {
                 actions.push(Action::Feed(node, NodeInput::Flushed));
             }
             if state.left.crashes > 0 {
-                // Keeping all records would equal a crash after the flush.
+                // Keeping all records would be the same as crashing after the flush.
                 let kept = 0..seen.unflushed.max(1);
                 actions.extend(kept.map(|kept| Action::Feed(node, NodeInput::Crash(kept))));
             }

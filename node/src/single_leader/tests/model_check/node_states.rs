@@ -1,8 +1,8 @@
-//! Interns the states of single nodes.
+//! Interns single-node states.
 //!
-//! A core cannot be cloned or compared, but it is deterministic. So a state is stored as a list of
-//! inputs that leads to it, and rebuilt by feeding them to a new core. Lists with the same
-//! resulting fingerprint get the same number.
+//! A core can't be cloned or compared, but it is deterministic. So we store a state as the list of
+//! inputs that leads to it, and rebuild it by feeding them to a new core. If two lists result in
+//! the same fingerprint, they get the same state number.
 
 use std::collections::hash_map::{DefaultHasher, Entry};
 use std::collections::{HashMap, VecDeque};
@@ -25,7 +25,7 @@ pub(super) struct Envelope {
     message: u32,
 }
 
-/// More than there are nodes in a model.
+/// An upper bound on the number of nodes in a model.
 const LINKS: u16 = 16;
 
 impl Envelope {
@@ -39,18 +39,18 @@ impl Envelope {
     }
 }
 
-/// An input of a node.
+/// An input to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum NodeInput {
     Envelope(Envelope),
-    /// Its next timer fires. This is the only way in which its clock advances.
+    /// The node's next timer fires. This is the only way that its clock advances.
     Timer,
     Write,
     Add(NodeId),
     Remove(NodeId),
     /// The oldest pending batch reaches the disk.
     Flushed,
-    /// The node restarts. This many of its pending records have reached the disk.
+    /// The node restarts, after this many of its pending records reached the disk.
     Crash(usize),
 }
 
@@ -64,11 +64,11 @@ pub(super) struct Observation {
     pub(super) committed: usize,
     /// The number of pending records.
     pub(super) unflushed: usize,
-    /// Its configuration, and the leader that appended it.
+    /// The node's configuration, and the leader that appended it.
     pub(super) members: (Arc<Configuration>, LeaderId),
 }
 
-/// The next state of a node, and the messages that it sent.
+/// A node's next state, and the messages that it sent.
 #[derive(Clone, Debug)]
 pub(super) struct Transition {
     pub(super) node_state: NodeStateId,
@@ -87,7 +87,7 @@ struct NodeState {
 pub(super) struct NodeStates {
     settings: Settings,
     founders: u16,
-    /// Whether writes are durable at once.
+    /// Whether writes are durable immediately.
     prompt: bool,
     node_states: Vec<NodeState>,
     numbers: HashMap<(NodeId, u64), NodeStateId>,
@@ -110,7 +110,7 @@ impl NodeStates {
         }
     }
 
-    /// The initial state of a member, or of an empty node that waits to be added.
+    /// The initial state for a member, or for an empty node that is waiting to be added.
     pub(super) fn newborn(&mut self, node: NodeId) -> NodeStateId {
         let machine = Machine::new(node, self.founders, &self.settings, self.prompt);
         self.number(node, Vec::new(), &machine)
@@ -179,7 +179,7 @@ impl NodeStates {
 struct Machine {
     settings: Settings,
     prompt: bool,
-    /// The other initial members; `None` if it waits to be added.
+    /// The other initial members; `None` if this node is waiting to be added.
     founding: Option<Vec<NodeId>>,
     core: Core,
     now: Now,
@@ -284,8 +284,8 @@ impl Machine {
         }
     }
 
-    /// A hash of all that determines the node's future. The pattern is exhaustive, so that no new
-    /// field is forgotten.
+    /// Hashes everything that determines the node's future behavior. The pattern is exhaustive, so
+    /// that we can't forget a new field.
     fn fingerprint(&self) -> u64 {
         let Core { role, cx, timer, ring, lock, requests } = &self.core;
         #[rustfmt::skip]
@@ -295,7 +295,7 @@ impl Machine {
             barrier,
             // These are constant, follow from the configuration, or are empty between batches.
             me: _, settings: _, invariants: _, limits: _, actions: _, jobs: _, listed: _,
-            // These decide nothing.
+            // These don't affect behavior.
             counters: _,
         } = cx;
         let time = (rng, statement_rng, now, wall, started_at, boot_id, timer, freshness);
@@ -324,7 +324,7 @@ impl Machine {
     }
 }
 
-/// No client times out in a model.
+/// A timeout long enough that no client in a model hits it.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// Starts a node from this disk, for the `starts`th time.

@@ -1,11 +1,12 @@
-//! Compares commits, elections and changes of members with raft-rs.
+//! Compares our commits, elections and membership changes with raft-rs.
 //!
-//! raft-rs applies a single-node change when its entry is committed, and this core when it is
-//! appended (Raft thesis, section 4.1). Both are correct. So all nodes confirm each change before
-//! anything else happens, and from then on both must count confirmations and votes alike.
+//! raft-rs applies a single-node change when its entry is committed, while our core does so when
+//! the entry is appended (Raft thesis, section 4.1). Both are correct. So we let all nodes confirm
+//! each change before anything else happens. From then on, both must count confirmations and votes
+//! alike.
 //!
-//! Two further safe differences are avoided: a new leader of raft-rs may start a change before it
-//! has committed an entry of its own, and a removed leader of raft-rs keeps leading.
+//! We also avoid two other safe differences: in raft-rs, a new leader may start a change before it
+//! has committed an entry of its own, and a removed leader keeps leading.
 
 use std::net::SocketAddr;
 
@@ -16,7 +17,7 @@ use super::*;
 use crate::long_tests::cases;
 use crate::settings::Settings;
 
-/// Members and non-members.
+/// The number of nodes, both members and non-members.
 const NODES: u16 = 6;
 
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +35,7 @@ enum Step {
     Vote(NodeId),
 }
 
-/// The state that must be equal in both.
+/// The state that must be equal in both implementations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ComparedState {
     leads: bool,
@@ -48,7 +49,7 @@ struct OurNode {
     core: Core,
     now: Now,
     requests: RequestId,
-    /// The outcome of the last request.
+    /// The last request's outcome.
     outcome: Option<Outcome>,
 }
 
@@ -140,7 +141,7 @@ impl OurNode {
     }
 }
 
-/// raft-rs, with an application that persists and applies at once.
+/// raft-rs, with an application that persists and applies immediately.
 struct RaftRsNode {
     node: RawNode<MemStorage>,
     /// The proposed changes, by index.
@@ -251,7 +252,7 @@ struct Tally {
     added: u32,
     removed: u32,
     put_off: u32,
-    /// Confirmations and votes of non-voters.
+    /// Confirmations and votes from non-voters.
     strangers: u32,
 }
 
@@ -273,23 +274,22 @@ impl Pair {
         }
     }
 
-    /// Adds or removes a node. Both must refuse a second change meanwhile; it is an error if only
-    /// one does.
+    /// Adds or removes a node. Both implementations must refuse a second change in the meantime; it
+    /// is an error if only one does.
     fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> Result<(), String> {
         self.confirm_all();
         let before = self.ours.core.membership.voters();
         let adds = self.ours.core.membership.configuration().member(node).is_none();
         self.ours.change(node);
         if self.ours.look().last == self.theirs.look().last {
-            // This core refuses the change permanently, for example because no member would be
-            // left.
+            // Our core refuses the change permanently, for example because no member would be left.
             return Ok(());
         }
         let kind = if adds { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
         if self.theirs.propose(node, kind) {
             return Err(format!("raft-rs puts the change of {node} off"));
         }
-        // A sole remaining voter commits the removal at once.
+        // A sole remaining voter commits the removal immediately.
         if adds && before > 1 || before > 2 {
             self.ours.change(other);
             let put_off = self.theirs.propose(other, ConfChangeType::AddLearnerNode);
@@ -301,7 +301,7 @@ impl Pair {
         }
         self.confirm_all();
         if adds {
-            // This core has promoted the learner by itself; in raft-rs the application does that.
+            // Our core promoted the learner by itself; in raft-rs, the application does that.
             if self.theirs.propose(node, ConfChangeType::AddNode) {
                 return Err(format!("raft-rs puts the seat of {node} off"));
             }

@@ -1,12 +1,14 @@
-//! Differential testing against raft-rs, the Raft library of TiKV.
+//! Differential testing against raft-rs, TiKV's Raft library.
 //!
-//! A seed determines a follower's state and a leader's log with a common prefix. Both
-//! implementations then get the same vote requests and appends, and must give the same responses
-//! and end with the same epoch, vote, log and commit index.
+//! A seed determines a follower's state and a leader's log, with a common prefix. Both
+//! implementations then get the same vote requests and appends. They must give the same responses,
+//! and end with the same epoch, vote, log and commit index. For example, if the follower's entries
+//! have epochs 1, 1, 2 and the leader's 1, 1, 3, both must replace the third entry when the leader
+//! sends it.
 //!
-//! raft-rs has two safe differences. It ignores entries below its commit index, so none are sent.
-//! And it refuses to vote in an epoch whose leader it knows, while figure 2 of the Raft paper
-//! allows that; the scenario then ends.
+//! raft-rs differs in two safe ways. It ignores entries below its commit index, so we send none.
+//! And it refuses to vote in an epoch whose leader it knows, although figure 2 in the Raft paper
+//! allows that; we end the scenario if that happens.
 
 mod members;
 
@@ -39,7 +41,7 @@ fn claim_of(epoch: u64) -> LeaderId {
     }
 }
 
-/// A log is given as the epochs of its entries.
+/// Returns the entry ID at `index`. We represent a log as a list of its entries' epochs.
 fn id_at(log: &[u64], index: usize) -> EntryId {
     let epoch = index.checked_sub(1).map_or(0, |at| log[at]);
     EntryId { leader_id: claim_of(epoch), index: index as u64 }
@@ -67,7 +69,7 @@ enum TestRequest {
         epoch: u64,
         last: EntryId,
     },
-    /// `count` entries of the leader after the index `prev`.
+    /// Sends `count` entries from the leader's log, starting after index `prev`.
     Append {
         prev: usize,
         count: usize,
@@ -75,7 +77,7 @@ enum TestRequest {
     },
 }
 
-/// The response and the state that must be equal in both.
+/// The response and state that must be equal in both implementations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ComparedResponse {
     granted: bool,
@@ -118,7 +120,7 @@ impl InitialState {
         }
     }
 
-    /// Draws a message that could arrive now.
+    /// Generates a random message that could arrive now.
     fn told(&self, random: &mut Xoshiro256PlusPlus, now: &ComparedResponse) -> TestRequest {
         if random.random_range(0..2) == 0 {
             let logs = [&now.log, &self.leaders_log];

@@ -80,7 +80,7 @@ fn a_repeatedly_paused_semi_synchronous_leader_still_times_out() {
         cluster.wires.clear();
         cluster.is_done(1)
     });
-    // Each time it runs for one 50 ms heartbeat interval.
+    // Each time, the leader runs for one 50 ms heartbeat interval.
     assert_eq!(slept, Some(4));
     assert_eq!(acknowledgement(&cluster, 1), Some(Acknowledgement::AsyncFallback));
 }

@@ -133,9 +133,9 @@ fn a_second_change_waits_for_the_first_and_an_addition_can_be_cancelled() {
     assert_eq!(cluster.refusal(8), expected);
 }
 
-/// A disk lost while there is no leader goes unnoticed. If the new leader assumed that node
-/// healthy, a removal could leave two nodes, one of which needs a majority without itself to
-/// recover.
+/// A disk that is lost while there is no leader goes unnoticed. If the new leader assumed that the
+/// node was healthy, a removal could leave just two nodes. The wiped one could then never recover,
+/// since that takes a majority without it.
 #[test]
 fn a_new_leader_removes_no_node_before_the_others_have_responded() {
     let mut cluster = TestCluster::led(3, &[]);
@@ -290,9 +290,9 @@ fn a_change_is_refused_under_settings_that_it_would_make_unsafe() {
     assert!(refusal.to_string().starts_with(begin), "{refusal}");
 }
 
-/// Four nodes. Leader n1 appends the removal of n2 but does not replicate it. The others elect n2,
-/// which removes n1 before committing an entry of its own epoch, and replicates that to n4. Now
-/// {n2, n4} and {n1, n3} are disjoint majorities of different configurations.
+/// Four nodes. Leader n1 appends n2's removal but does not replicate it. The others elect n2, which
+/// removes n1 before committing an entry from its own epoch, and replicates that to n4. Now {n2,
+/// n4} and {n1, n3} are disjoint majorities in different configurations.
 fn two_leaders_change_the_same_configuration(bugs: &[Bug]) -> TestCluster {
     let mut settings = Settings::resolve("raft", &[]).expect("a profile");
     settings.bugs = bugs.iter().copied().fold(Bugs::NONE, Bugs::with);

@@ -1,4 +1,4 @@
-//! Elections: message counts per method and the return of a bully.
+//! Elections: how many messages each method needs, and what happens when a bully comes back.
 
 use super::*;
 
@@ -92,7 +92,7 @@ fn a_returning_bully_erases_the_writes_it_missed_unless_logs_are_compared() {
     }
 }
 
-/// The reply of n3's successor to a message that n3 sends as leader.
+/// The reply that n3's successor sends when n3 still acts as leader.
 fn bench_refusal(cluster: &TestCluster) -> Message {
     let leader_id = cluster.cores[&N2].hard.leader_id();
     Message::Refused { epoch: leader_id.epoch, leader_id }

@@ -62,7 +62,7 @@ fn invalid_frames_are_rejected_and_change_nothing() {
     ];
     let mut frames =
         messages.map(|(from, to, message)| (from, to, codec::encode(&message))).to_vec();
-    // A response whose answer is `Repeated` a million times over would overflow the stack.
+    // Decoding a response with a million nested `Repeated` levels would overflow the stack.
     let answer = Answer::Repeated { first: 0, answer: Box::new(Answer::Written) };
     let level = codec::encode(&answer)[..2].to_vec();
     let outcome = Outcome::Done { answer, source: cluster.cores[&N1].source(1) };
@@ -141,8 +141,8 @@ fn a_cluster_elects_a_leader_again_after_forged_epochs_and_ballots() {
     }
 }
 
-/// n2 claims to lead and has another entry in place of one that n3 has committed. Returns how many
-/// messages n3 rejected and how many entries it truncated.
+/// n2 claims to lead, and sends a different entry in place of one that n3 has committed. Returns
+/// how many messages n3 rejected and how many entries it truncated.
 fn overwrite_a_committed_entry(overrides: &[&str], epoch: u64) -> (u64, u64) {
     let mut cluster = working_cluster(overrides);
     let prev = cluster.cores[&N3].log.id_at(1).expect("it is there");

@@ -10,7 +10,7 @@ impl TestCluster {
         self.locks.iter().rev().find(|(asker, ..)| *asker == node).map(|(_, n, ask)| (*n, *ask))
     }
 
-    /// Answers a node's latest lock request.
+    /// Grants a node's latest lock request.
     fn grant(&mut self, node: NodeId, token: u64) {
         let (number, _) = self.asked(node).expect("it asked");
         self.step(node, Input::Lock { number, response: LockResponse::Held { token } });
@@ -47,7 +47,7 @@ fn a_lease_starts_at_the_request_and_ends_one_margin_early() {
     let mut cluster = cluster(&["lock-margin=500ms"]);
     cluster.elect(N1, &[N1, N2, N3]);
     let asked = cluster.now;
-    // The answer was slow.
+    // The response is slow.
     cluster.now += Duration::from_millis(100);
     cluster.grant(N1, 5);
     cluster.settle(&[N1, N2, N3]);

@@ -1,4 +1,4 @@
-//! The memory of a node stays bounded when a disk hangs or followers are missing.
+//! A node's memory stays bounded when a disk hangs or followers are missing.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn large() -> Command {
 }
 
 impl TestCluster {
-    /// Sends a command to n1 until it is refused as overload. Returns how many were accepted.
+    /// Sends a command to n1 until n1 refuses it as overloaded. Returns how many were accepted.
     fn fill(
         &mut self,
         command: &Command,
@@ -42,7 +42,7 @@ impl TestCluster {
         panic!("no write was refused");
     }
 
-    /// Delivers all messages, while only some disks work.
+    /// Delivers all messages, but flushes only the given disks.
     fn deliver_all(&mut self, disks: &[NodeId]) {
         while let Some((from, to, message)) = self.wires.pop_front() {
             self.step(to, frame(from, message));
@@ -81,7 +81,7 @@ fn answers_that_wait_for_a_standby_are_limited_in_bytes_and_expire() {
     let mut cluster = led_by_n1(&raft(&["replication=sync", "wait-point=after-commit"]));
     cluster.request(N1, 2, Request::Write(large().into()));
     cluster.settle(&ALL);
-    // The command is small, but its answer holds the large value.
+    // The command is small, but its response holds the large value.
     let compare = Command::CompareAndSet { key: "k".into(), expect: None, value: "".into() };
     let accepted = cluster.fill(&compare, "other nodes", |cluster| cluster.settle(&[N1, N2]));
     assert_eq!(accepted, LIMIT / VALUE_BYTES_MAX as u64);

@@ -1,5 +1,5 @@
-//! Followers that restart without the end of their log, after a power failure without
-//! `fsync=always` or a corrupt last frame.
+//! Followers that restart with their log's tail missing, because of a power failure without
+//! `fsync=always`, or a corrupt last frame.
 
 use super::*;
 
@@ -104,7 +104,7 @@ fn a_node_whose_snapshot_is_ahead_of_its_log_survives_repeated_restarts() {
     }
 }
 
-/// Two replies of the same round are reordered; no entry was lost.
+/// Two replies from the same round are reordered; no entry was lost.
 #[test]
 fn a_delayed_mismatch_does_not_undo_later_confirmations() {
     let mut cluster = TestCluster::new(3, &[]);

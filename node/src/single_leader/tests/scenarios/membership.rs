@@ -10,7 +10,7 @@ impl TestCluster {
         let old = &self.cores[&node];
         let (peers, settings) = (old.membership.peers().to_vec(), old.settings.clone());
         let fresh = RecoveredState::default();
-        // Every disk of a node gets a different id.
+        // Each new disk gets a different ID.
         let seed = 1000 * (1 + self.now.as_millis() as u64) + u64::from(node.0);
         self.cores.insert(node, Core::new(node, Some(peers), settings, fresh, seed, self.now));
         self.unflushed.retain(|(owner, _)| *owner != node);

@@ -1,6 +1,9 @@
-//! Hand-written schedules for the known pitfalls of replication, including those that the random
-//! simulation rarely reaches. Schedules that need no access to a core's internals are text files;
-//! see [`script`].
+//! Hand-written schedules for known replication pitfalls, including some that the random simulation
+//! rarely reaches.
+//!
+//! The test controls every message and flush. For example, `put(N1, 1)` followed by `settle(&[N1,
+//! N2])` replicates a write to n2, while the messages to n3 stay in flight. Schedules that don't
+//! need access to a core's internals are text files; see [`script`].
 
 mod acknowledge;
 mod carried;
@@ -196,7 +199,7 @@ impl TestCluster {
     }
 }
 
-/// Figure 8 of the Raft paper. n1 leads epoch 1 and replicates an entry to n2 only. n5 leads epoch
+/// Figure 8 in the Raft paper. n1 leads epoch 1 and replicates an entry to n2 only. n5 leads epoch
 /// 2 and appends an entry that it never replicates. n1 leads again and copies its old entry to n3,
 /// so a majority holds it. n5 can still win, because its last entry has a higher epoch.
 fn figure_8(settings: &Settings) -> TestCluster {

@@ -36,8 +36,8 @@ impl TestCluster {
     }
 }
 
-/// n2 accepts n1 as the leader of an epoch, but n1 never learns that. Then n3 proposes to n2 in the
-/// same epoch.
+/// n2 accepts n1 as an epoch's leader, but n1 never learns that. Then n3 proposes to n2 in the same
+/// epoch.
 fn a_value_is_chosen_and_its_proposer_does_not_know(
     overrides: &[&str],
     crash: bool,

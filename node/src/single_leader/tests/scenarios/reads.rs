@@ -112,8 +112,8 @@ fn heartbeats_from_a_leader_without_a_majority_do_not_make_a_follower_fresh() {
     assert!(!cluster.replies.contains_key(&2), "others may have elected another leader");
 }
 
-/// n2 answers a round and restarts. It then receives the same round again, followed by the leader's
-/// reaction to the first answer.
+/// n2 responds to a round and restarts. It then receives the same round again, followed by the
+/// leader's reaction to the first response.
 #[test]
 fn a_round_answered_before_a_restart_does_not_make_a_follower_fresh() {
     let mut cluster = TestCluster::new(3, &[]);

@@ -1,8 +1,8 @@
 //! Runs the scenarios in `scripts/*.txt` on a [`TestCluster`].
 //!
-//! A script has one command per line, and `#` starts a comment. Requests have numeric ids, and
-//! `put` writes its id as the value of a single key. Messages stay in flight and writes stay
-//! unflushed until a command says otherwise. [`run`] and [`expect`] list the commands.
+//! A script has one command per line, and `#` starts a comment. Requests have numeric IDs, and
+//! `put` writes its ID to a single fixed key. Messages stay in flight and writes stay unflushed
+//! until a command says otherwise. [`run`] and [`expect`] list the commands.
 
 use std::fs;
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Seeds a bug in every core of the bench.
+/// Seeds a bug in every core in the cluster.
 fn seeded(cluster: &mut TestCluster, bug: Bug) {
     for core in cluster.cores.values_mut() {
         core.settings.bugs = Bugs::NONE.with(bug);

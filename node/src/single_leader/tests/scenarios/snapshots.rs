@@ -1,4 +1,4 @@
-//! Snapshots of a large state: no step of the core takes time proportional to the number of keys.
+//! Snapshots with a large state: no core step may take time proportional to the number of keys.
 
 use super::*;
 
@@ -15,7 +15,7 @@ impl TestCluster {
     }
 }
 
-/// The reference count of a key's value; 1 if all copies of the state share their structure.
+/// A value's reference count; 1 if all copies of the state share their structure.
 fn copies(state: &State, key: &str) -> usize {
     match state.read(&Query::Get { key: key.into() }) {
         Some(Answer::Value(Some(value))) => Arc::strong_count(&value) - 1,
@@ -27,7 +27,7 @@ fn copies(state: &State, key: &str) -> usize {
 fn taking_a_snapshot_copies_no_key() {
     let mut cluster = TestCluster::new(1, &["snapshot-entries=1000"]);
     cluster.elect(N1, &[N1]);
-    // The last of these entries triggers a snapshot, and the state does not change afterwards.
+    // The last entry triggers a snapshot, and the state does not change afterwards.
     (2..=1000).for_each(|number| cluster.put_key(number, number, &[N1]));
     assert_eq!(cluster.cores[&N1].snapshots.newest.last.index, 1000);
     // The bounded list of recent changes holds the value too, in the state and in the snapshot.
@@ -39,8 +39,7 @@ fn a_transferred_snapshot_is_encoded_and_decoded_off_the_event_loop_and_installe
     let mut cluster = TestCluster::new(3, &["snapshot-entries=300"]);
     cluster.elect(N1, &ALL);
     cluster.settle(&ALL);
-    // The last of these entries triggers the third snapshot, and the state does not change
-    // afterwards.
+    // The last entry triggers the third snapshot, and the state does not change afterwards.
     (2..=900).for_each(|number| cluster.put_key(number, number % 200, &[N1, N2]));
     cluster.wires.clear();
     assert!(cluster.cores[&N1].log.base().index > 0, "n3 needs a snapshot");

@@ -1,4 +1,4 @@
-//! Chained replication: the path of entries, and bypassing a failed link.
+//! Chained replication: which path entries take, and how we bypass a failed link.
 
 use super::*;
 
@@ -92,7 +92,7 @@ fn a_live_parent_that_relays_nothing_is_bypassed_and_retried_later() {
     assert_eq!(cluster.upstream(N3), Some(N2));
 }
 
-/// n2 is dead, so n3 is the head of the chain. Its messages to n4 are lost, and a commit needs n4 or n5.
+/// n2 is dead, so n3 heads the chain. Its messages to n4 are lost, and a commit needs n4 or n5.
 #[test]
 fn a_parent_that_relays_nothing_is_bypassed_behind_a_dead_follower() {
     let mut cluster = TestCluster::new(5, &["topology=chain"]);

@@ -1,10 +1,13 @@
 //! Deterministic simulation: thousands of seeded schedules with lost, delayed, reordered and
 //! duplicated messages, partitions, pauses and crashes.
 //!
-//! The replicas are the real ones, in the world of `crate::simulation`. After each
-//! batch the [`safety`] checks the invariants of the Raft paper (figure 3) and every answer. A
-//! failing seed is run again with its schedule printed. With a protection off, the simulation must
-//! find the anomaly that the protection prevents.
+//! We run the real replicas in the simulated world from `crate::simulation`. After each batch,
+//! [`safety`] checks every response and the invariants from the Raft paper (figure 3). If a seed
+//! fails, we run it again and print its schedule.
+//!
+//! With a safeguard off, the simulation must find the anomaly that the safeguard prevents. For
+//! example, with `election=lease lock-margin=off reads=leader`, some schedule must produce a stale
+//! read.
 
 mod members;
 mod random_settings;
@@ -16,7 +19,7 @@ use crate::long_tests::cases as schedules;
 use crate::settings::{Settings, predict};
 use schedule::{Schedule, ScheduleParameters, Wipes};
 
-/// Runs the seeds, and panics with the schedule of the first that fails.
+/// Runs the seeds. If one fails, panics with its schedule.
 fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     let count = seeds.end - seeds.start;
     let tally = prove_each(settings, seeds, ScheduleParameters::from_seed);
@@ -25,8 +28,8 @@ fn prove(settings: &Settings, seeds: std::ops::Range<u64>) -> Tally {
     tally
 }
 
-/// For settings that are safe only with three nodes. They wait for crashed nodes, so fewer writes
-/// succeed.
+/// Like `prove`, for settings that are safe only with three nodes. These settings wait for crashed
+/// nodes, so fewer writes succeed.
 fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     let count = seeds.end - seeds.start;
     let tally =
@@ -34,7 +37,7 @@ fn prove_in_threes(settings: &Settings, seeds: std::ops::Range<u64>) {
     assert!(tally.acknowledged > 5 * count, "only {} in {count} schedules", tally.acknowledged);
 }
 
-/// The sums of the fields of `schedule::Verdict`, which show that the schedules were not vacuous.
+/// Totals from `schedule::Verdict`, which show that the schedules were not vacuous.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     acknowledged: u64,
@@ -234,7 +237,7 @@ fn a_leader_that_drops_unapplied_entries_loses_acknowledged_writes() {
 /// A weakened setting must show its anomaly within this many schedules.
 const CAUGHT_WITHIN: u64 = 4000;
 
-/// Run by hand, with `SPLITBRAIN_SETTINGS=raft,election=ring SPLITBRAIN_SEEDS=0..5000`, and
+/// Run this by hand, with `SPLITBRAIN_SETTINGS=raft,election=ring SPLITBRAIN_SEEDS=0..5000`, and
 /// optionally some of `SPLITBRAIN_SHAPE="members wipes failing-syncs"`.
 #[test]
 #[ignore = "its settings and seeds come from the environment"]
@@ -340,7 +343,7 @@ fn an_unclean_election_loses_what_a_shrunken_in_sync_set_acknowledged() {
     are_caught(&[&overrides[..], &["unclean-election=on"]].concat(), "lost");
 }
 
-/// The first two need a majority, and the last needs an operator.
+/// The election methods. The first two need a majority, and the last needs an operator.
 const METHODS: [&str; 7] = [
     "election=raft",
     "election=paxos",
@@ -472,13 +475,13 @@ fn every_profile_of_a_real_system_shows_its_predicted_anomaly() {
     }
 }
 
-/// Asserts that some schedule shows a violation with one protection off. Those of `fencing` and
-/// `commit-own-epoch` are too rare, and have scripted scenarios.
+/// Asserts that some schedule shows a violation with one safeguard off. Violations for `fencing`
+/// and `commit-own-epoch` are too rare, so they have scripted scenarios instead.
 fn is_caught(switch: &str, expected: &str) {
     are_caught(&[switch], expected);
 }
 
-/// The same for several switches.
+/// Like `is_caught`, with several switches changed.
 fn are_caught(switches: &[&str], expected: &str) {
     let settings = settings("raft", switches);
     assert!(!predict(&settings, 3).is_empty(), "{switches:?}: nothing was predicted");
@@ -516,8 +519,8 @@ fn reads_at_an_unconfirmed_leader_are_stale() {
     is_caught("reads=leader", "stale read");
 }
 
-/// In percent, in both directions. Two rates then differ by up to 44 percent, and the default
-/// margin allows 50.
+/// The clock drift in percent, in either direction. Two rates then differ by up to 44 percent, and
+/// the default margin allows 50.
 const DRIFT: u32 = 18;
 
 #[test]

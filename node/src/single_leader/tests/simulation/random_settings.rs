@@ -14,7 +14,7 @@ use crate::settings::{
 };
 use crate::single_leader::tests::*;
 
-/// The values to try for a switch. Those of a switch that takes words come from its own table.
+/// The values to try for a switch. If the switch takes keywords, we get them from the switch table.
 fn values(switch: &Switch) -> Vec<&'static str> {
     let values = match switch.name {
         "replicas" | "min-in-sync" => "1, 2, 3, 4",
@@ -38,7 +38,7 @@ fn values(switch: &Switch) -> Vec<&'static str> {
     values.split(", ").collect()
 }
 
-/// A profile with random switches changed, a schedule for it, and both as text.
+/// Picks a profile with random switch changes and a schedule for it, and describes both as text.
 fn draw(seed: u64) -> (Settings, ScheduleParameters, String) {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     // Half start from `raft`, where few anomalies are allowed and the test is strictest.
@@ -84,20 +84,21 @@ fn is_allowed(kind: Kind, settings: &Settings, parameters: ScheduleParameters) -
     };
     let predicted: Vec<_> = sizes.flat_map(|nodes| predict(settings, nodes)).collect();
     let predicts = |anomaly| predicted.iter().any(|found| found.anomaly == anomaly);
-    // The safety checker knows one committed log. Once logs fork, each of its checks can fail.
+    // The safety checker assumes a single committed log. Once logs fork, any of its checks can
+    // fail.
     let forks =
         predicts(Anomaly::LostWrite) || predicts(Anomaly::LostUpdate) || !settings.log_matching;
     let visible_early = predicted.iter().any(|found| found.switches == ["wait-point"]);
     match kind {
         Kind::Panic | Kind::Rejected => false,
-        // Clients cannot see this by itself.
+        // On its own, this is invisible to clients.
         Kind::TwoLeaders => {
             !settings.majority
                 || !settings.durable_vote
                 || settings.fsync != Fsync::Always
                 || (forks && parameters.changes_members())
         }
-        // A clean election can need the vote of every node, and a node with a new disk has none.
+        // A clean election may need every node's vote, and a node with a new disk can't vote.
         Kind::Unavailable
             if parameters.loses_disks() && settings.replication == Replication::Isr =>
         {
@@ -159,7 +160,7 @@ fn forged_frames_cause_no_panic_in_any_role() {
         }
     }
     assert!(failures.is_empty(), "{} schedules failed:\n{}", failures.len(), failures.concat());
-    // A tag is a kind of message if some bytes that start with it decode.
+    // A tag is a valid message kind if some byte string that starts with it decodes.
     let decodes = |tag: u8, zeros| {
         let payload = [vec![tag], vec![0; zeros]].concat();
         crate::codec::decode::<Message>(&payload).is_some()

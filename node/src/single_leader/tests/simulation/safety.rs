@@ -1,8 +1,11 @@
-//! Checks the invariants after each step, and every answer.
+//! Checks the invariants after each step, and checks every response.
 //!
-//! The safety checker keeps the one committed log. All nodes must commit the same entries, every new
-//! leader must have them, and every answer must match them. Each answer has an index. If the order
-//! of indices agrees with real time, the log is a linearization of the history.
+//! The safety checker keeps a single committed log. All nodes must commit the same entries, every
+//! new leader must have them, and every response must match them.
+//!
+//! Each response has a log index. If index order agrees with real time, the log is a linearization
+//! of the history. For example, once a write was acknowledged at index 12, a linearizable read that
+//! starts later and reports index 11 is stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,13 +23,13 @@ pub(super) struct Violation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Panic,
-    /// A node rejected the message of a correct node.
+    /// A node rejected a correct node's message.
     Rejected,
     TwoLeaders,
     /// The healed cluster did not converge.
     Unavailable,
     LostWrite,
-    /// Logs or answers contradict the committed log.
+    /// Logs or responses contradict the committed log.
     WrongLog,
     StaleRead,
     Duplicate,
@@ -51,18 +54,18 @@ impl std::fmt::Display for Violation {
     }
 }
 
-/// An operation of a simulated client.
+/// A simulated client's operation.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     pub(super) request: ClientRequest,
-    /// The lowest index that the answer may have.
+    /// The lowest index that the response may have.
     pub(super) floor: u64,
     /// The number of earlier attempts with the same idempotency key.
     pub(super) retries: u32,
     pub(super) begun: Now,
 }
 
-/// The prefix of keys that are incremented exactly once.
+/// The prefix for keys that are incremented exactly once.
 pub(super) const ONCE: &str = "once/";
 
 #[derive(Clone, Debug)]
@@ -75,7 +78,7 @@ pub(super) enum ClientRequest {
     After(Query, EntryId),
 }
 
-/// An index, and the value of a key from that index on.
+/// An index, and a key's value from that index on.
 type Version = (u64, Option<Arc<str>>);
 
 #[derive(Default)]
@@ -84,16 +87,16 @@ pub(super) struct SafetyChecker {
     leaders: BTreeMap<u64, NodeId>,
     /// The predecessor of each entry in any log.
     before: BTreeMap<EntryId, EntryId>,
-    /// The committed log, with the epoch of each entry's first commit.
+    /// The committed log, with the epoch in which each entry was first committed.
     committed: Vec<(Entry, u64)>,
     /// Every version of every key, by index.
     versions: BTreeMap<Arc<str>, Vec<Version>>,
-    /// The answer of each committed entry.
+    /// Each committed entry's result.
     answers: Vec<Answer>,
     model: State,
-    /// The highest index in any answer so far.
+    /// The highest index in any response so far.
     newest: u64,
-    /// The history of `newest`.
+    /// Each value that `newest` has had, and since when.
     newest_since: Vec<(Now, u64)>,
     /// The values that were put without an idempotency key. Each is unique.
     put: BTreeSet<Arc<str>>,
@@ -111,9 +114,9 @@ pub(super) struct SafetyChecker {
 #[derive(Clone, Debug)]
 struct Grant {
     holder: Arc<str>,
-    /// When the holder first learned of it.
+    /// When the holder first learned about the grant.
     told: Now,
-    /// The time of its last request plus the time to live.
+    /// When the holder sent its last request, plus the TTL.
     until: Now,
     given_up: bool,
 }
@@ -128,13 +131,13 @@ impl SafetyChecker {
         Operation { request, floor, retries, begun }
     }
 
-    /// The highest index in any answer before a time.
+    /// The highest index in any response before time `at`.
     fn newest_at(&self, at: Now) -> u64 {
         let before = self.newest_since.partition_point(|(since, _)| *since < at);
         before.checked_sub(1).map_or(0, |last| self.newest_since[last].1)
     }
 
-    /// The entry of the `number`th acknowledged write.
+    /// The entry for the `number`th acknowledged write.
     pub(super) fn acknowledged_entry(&self, number: usize) -> Option<EntryId> {
         let (index, _) = self.acknowledged.get(number)?;
         Some(self.committed.get(*index as usize - 1)?.0.id)
@@ -255,7 +258,7 @@ impl SafetyChecker {
         }
     }
 
-    /// No truncated entry may be committed.
+    /// Checks that no committed entry was truncated.
     pub(super) fn cut(&self, entries: &[Entry], node: NodeId) -> Result<(), Violation> {
         let lost = entries.iter().find(|entry| {
             let at = entry.id.index as usize - 1;
@@ -314,7 +317,7 @@ impl SafetyChecker {
             // The model does not measure time.
             view.left_ms = None;
         }
-        // A nondeterministic statement has another result at each node.
+        // A nondeterministic statement has a different result on each node.
         let own = matches!(&entry.change.decode().command,
             Command::Statement(statement) if !statement.is_deterministic());
         if !own && self.answers[at] != answer {
@@ -370,8 +373,8 @@ impl SafetyChecker {
         self.grants.len()
     }
 
-    /// A request that was sent at `begun` was granted. No higher token may be granted while a
-    /// holder can rely on a lower one.
+    /// Checks a grant for a request sent at `begun`. No higher token may be granted while a holder
+    /// can still rely on a lower one.
     pub(super) fn granted(
         &mut self,
         name: &Arc<str>,
@@ -409,7 +412,8 @@ impl SafetyChecker {
 
     /// A write that fails definitely must never be committed.
     pub(super) fn failed(&mut self, operation: &Operation, definite: bool) {
-        // Writes with an idempotency key and lock commands may be resent, and succeed then.
+        // Writes with an idempotency key and lock commands may be resent, and the retry may
+        // succeed.
         if let (ClientRequest::Write(Change { command, key: None }), true) =
             (&operation.request, definite)
             && !matches!(command, Command::Lock(_))

@@ -1,5 +1,5 @@
-//! Random schedules find each seeded bug within a stated number of seeds. Rarer bugs have scripted
-//! scenarios, and those of the write-ahead log are found by its own tests.
+//! Random schedules must find each seeded bug within a stated number of seeds. Rarer bugs have
+//! scripted scenarios, and the write-ahead log's own tests find its bugs.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -1,4 +1,8 @@
-//! The share of each kind of operation that nodes in each role served before the faults.
+//! Learns what a healthy node serves, from the success rates before the faults by operation kind
+//! and node role.
+//!
+//! For example, if followers served all reads but refused all writes before the first fault, then
+//! after the heal we expect a follower to serve reads, but not writes.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +12,13 @@ use splitbrain_record::{EventRecord, GroupId, Role};
 
 use crate::measure::groups::{Groups, role_in};
 
-/// Fewer operations than this show nothing about a share.
+/// The fewest operations that give a meaningful success rate.
 pub(super) const SAMPLE_MIN: usize = 5;
 
-/// A smaller share is an accident, such as a role that was reported late.
+/// A lower success rate is treated as a fluke, caused for example by a role that was reported late.
 const SHARE_MIN: f64 = 0.1;
 
-/// A completed operation of the load.
+/// A completed load operation.
 pub(super) struct Attempt<'h> {
     pub operation: &'h Operation,
     pub ended: Micros,
@@ -22,7 +26,8 @@ pub(super) struct Attempt<'h> {
     pub kind: OpKind,
     /// The node's role for the key, when the operation was sent.
     pub role: Role,
-    /// `None` for an unmet condition, which even a read-only store can report.
+    /// Whether the node served the operation. `None` for an unmet condition, which even a read-only
+    /// store can report.
     pub is_served: Option<bool>,
 }
 
@@ -74,14 +79,14 @@ type Results = BTreeMap<NodeId, Vec<bool>>;
 
 /// What a healthy node serves.
 pub(super) struct Baseline {
-    /// By kind, and by whether the node leads.
+    /// Success rates by operation kind, and by whether the node is a leader.
     shares: BTreeMap<(OpKind, bool), f64>,
     whole_load: BTreeMap<OpKind, Results>,
 }
 
 impl Baseline {
-    /// Learns from the attempts that ended before `first_fault`. The worst node in a role sets the standard,
-    /// because the status may not show all that tells nodes apart.
+    /// Learns from the attempts that ended before `first_fault`. The worst node in each role sets
+    /// the standard, since nodes may differ in ways that their status doesn't show.
     pub(super) fn new(attempts: &[Attempt<'_>], first_fault: Micros) -> Baseline {
         let mut before = BTreeMap::<_, Results>::new();
         let mut whole_load = BTreeMap::<_, Results>::new();
@@ -108,16 +113,18 @@ impl Baseline {
         }
     }
 
-    /// Like [`Baseline::expected`], but an upper bound. If nothing is known about healthy nodes, one that serves
-    /// a kind of operation at all may have served all of them.
+    /// Like [`Baseline::expected`], but an upper bound. If we know nothing about healthy nodes,
+    /// then a node that serves an operation kind at all might be expected to serve every such
+    /// operation.
     pub(super) fn at_most(&self, attempt: &Attempt<'_>) -> f64 {
         let may_serve = || share(&self.whole_load[&attempt.kind][&attempt.node]) >= SHARE_MIN;
         let is_open = self.shares.is_empty() && attempt.role != Role::Follower && may_serve();
         if is_open { 1.0 } else { self.expected(attempt) }
     }
 
-    /// If the first fault came too early, a node must serve what all others serve at the end. Of two
-    /// others, at least one is a follower.
+    /// Fallback for when the first fault came too early to learn anything: a node must serve
+    /// whatever all other nodes serve at the end. We need two other nodes, so that at least one is
+    /// a follower.
     fn do_others_serve(&self, attempt: &Attempt<'_>) -> bool {
         let others =
             self.whole_load[&attempt.kind].iter().filter(|(node, _)| **node != attempt.node);

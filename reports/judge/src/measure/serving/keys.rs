@@ -1,7 +1,9 @@
-//! Whether single keys stay unwritable or unreadable in the final audit.
+//! Checks whether individual keys remain unwritable or unreadable in the final audit. For example,
+//! the cluster may look healthy overall, while one key rejects every write.
 //!
-//! The audit reads and then writes twice: after the faults, and after its own restart. We judge each round
-//! separately, because the restart can both repair a key and break it.
+//! The audit does two rounds of reads and writes: one after the faults, and one after its own
+//! restart. We judge each round separately, because the restart can either repair a key or break
+//! it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -56,7 +58,8 @@ fn invoked_in(history: &History, period: Range<Micros>) -> Vec<&Operation> {
     history.operations.iter().filter(|operation| period.contains(&operation.invoked.at)).collect()
 }
 
-/// The audit repeats a final read until it succeeds, so the last ones must not be a long series of failures.
+/// The audit retries a final read until it succeeds, so the reads must not end in a long series of
+/// failures.
 fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     let reads = operations.iter().filter(|read| read.is_final && !read.op.is_local());
     let failures = Vec::from_iter(reads.rev().take_while(|read| read.reply().is_none()));
@@ -66,7 +69,7 @@ fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     }
 }
 
-/// Each key must accept its rewrite in the end.
+/// Each key must eventually accept its rewrite.
 fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut attempts = BTreeMap::new();
     for write in operations.iter().filter(|write| !write.op.is_read()) {
@@ -99,7 +102,7 @@ fn judge_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     Service::Restored
 }
 
-/// A watch that was open when the rewrites began must show one of them.
+/// A watch that was open when the rewrites started must see at least one rewrite.
 fn judge_watches(operations: &[&Operation]) -> Service {
     let Some(write) = operations.iter().find(|write| !write.op.is_read()) else {
         return Service::Restored;

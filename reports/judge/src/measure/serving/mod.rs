@@ -1,6 +1,10 @@
-//! Whether the healed cluster serves as it did before the faults.
+//! Checks whether the healed cluster serves requests as it did before the faults.
 //!
-//! [`judge_nodes`] looks at the load, and [`judge_keys`] at the operations of the final audit.
+//! For example, suppose n3 served reads before it was killed, but keeps failing them after it
+//! restarts. At first the result is unproven, since n3 may still recover. If n3 keeps failing past
+//! the deadline, the store has failed.
+//!
+//! [`judge_nodes`] looks at the load, and [`judge_keys`] at the final audit's operations.
 
 mod baseline;
 mod keys;
@@ -18,24 +22,24 @@ use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunSetup, units}
 use super::Window;
 use super::starvation::Starvation;
 
-/// The number of writes after the last heal that gives the checkers something to judge. The first 32 may
-/// all go to new keys, and some bugs show only when a key is overwritten.
+/// How many writes we want after the last heal, so that the checkers have something to judge. The
+/// first 32 may all go to new keys, and some bugs only show when a key is overwritten.
 const WRITES_WANTED: usize = 64;
 
-/// What a history shows about the service. Each text says what was not served.
+/// What a history shows about the store's service. The strings describe what was not served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// It is as before the faults.
+    /// The store serves as it did before the faults.
     Restored,
-    /// More operations could show either.
+    /// We need more operations to tell.
     Unproven(String),
-    /// It was still missing after the [`Deadline`].
+    /// Service was still not restored after the [`Deadline`].
     Failed(String),
 }
 
 /// The time by which the healed cluster must serve again. Starved time does not count.
 pub struct Deadline {
-    /// The end of the last fault; without faults, the start of the load.
+    /// When the last fault ended or, if there were no faults, when the load started.
     healed: Micros,
     limit: Micros,
     starvation: Starvation,
@@ -55,7 +59,7 @@ impl Deadline {
             .filter_map(|fault| fault.healed.or(fault.failed))
             .fold(load, Micros::max);
 
-        // The store cannot make TCP send earlier.
+        // Allow for TCP backoff, which the store can't shorten.
         let backoff = faults(events).filter_map(|fault| fault.backoff).max().unwrap_or_default();
         let limit = Deadline::limit(setup) + backoff;
         Some(Deadline { healed, limit, starvation: Starvation::from_events(events, healed) })
@@ -69,10 +73,11 @@ impl Deadline {
         Some(Deadline { healed, limit: Deadline::limit(setup), starvation })
     }
 
-    /// Returns whether it proves a failure that `op` was `failing` throughout a period. The period must end
-    /// after the deadline and last half the limit, because a healthy store can refuse for a moment too.
+    /// Returns whether `op` `failing` throughout a period proves that the store missed the
+    /// deadline. The period must end after the deadline and last at least half the limit, since
+    /// even a healthy store can refuse requests briefly.
     pub fn is_missed_by(&self, failing: Window, op: &Op) -> bool {
-        // A new leader may restart the time to live of a lock that the load has left.
+        // A new leader may reset the TTL on a lock that the load left behind.
         let expiry =
             if let Op::Acquire { ttl_ms, .. } = op { 2_000 * u64::from(*ttl_ms) } else { 0 };
         self.has_passed(failing.to) && self.unstarved(failing).0 >= self.limit.0 / 2 + expiry
@@ -99,14 +104,15 @@ impl Deadline {
     }
 }
 
-/// Returns whether a run with faults has had few writes since. A restarted node may drop what it acknowledges.
+/// Returns whether a run with faults has had too few writes since the last heal. We want more,
+/// because a restarted node may drop writes that it acknowledges.
 pub fn lacks_writes(events: &[EventRecord], history: &History) -> bool {
     let Some(healed) = faults(events).filter_map(|fault| fault.healed).max() else { return false };
     let later = history.operations.iter().filter(|write| write.invoked.at > healed);
     later.filter(|write| write.op.is_acknowledged_write(&write.outcome)).count() < WRITES_WANTED
 }
 
-/// Returns the first proven failure, or else the first doubt.
+/// Returns the first proven failure, or else the first unproven result.
 pub fn worst(services: impl IntoIterator<Item = Service>) -> Service {
     let problems = services.into_iter().filter(|service| *service != Service::Restored);
     problems

@@ -1,4 +1,8 @@
-//! Whether each node serves the load again, at half the success rate of the [`Baseline`] or better.
+//! Checks whether each node serves the load again, with at least half the [`Baseline`] success
+//! rate.
+//!
+//! For example, if healthy followers served all reads before the faults, and follower n2 served
+//! only 5 of its last 20 reads after the heal, then n2 isn't back yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +14,19 @@ use super::baseline::{Attempt, Baseline, SAMPLE_MIN, attempts};
 use super::{Deadline, Service, describe, faults, time_of, worst};
 use crate::measure::main_faults;
 
-/// The operations that each node must have got since the last heal.
+/// How many operations each node must have received since the last heal.
 const ATTEMPTS_MIN: usize = 10;
 
-/// A node is judged by the last quarter of the time since the heal, and by at least this many operations.
+/// We judge a node on the last quarter of the time since the heal, but on at least this many
+/// operations.
 const RECENT: usize = 20;
 
-/// The time between two moments at which the service is judged, in microseconds.
+/// The interval between the times at which we judge the service, in microseconds.
 const STEP: usize = 250_000;
 
-/// Judges the load. The service is restored if all nodes serve at some moment after the planned duration.
-/// The moments are fixed, so the operations that complete while the load is stopping change nothing.
+/// Judges the load. Service is restored if all nodes serve at some point after the planned
+/// duration. We check at fixed times, so operations that complete while the load is stopping don't
+/// change the result.
 pub fn judge_nodes(events: &[EventRecord], history: &History) -> Service {
     let Some((load, planned_end)) = HealedLoad::new(events, history) else {
         return Service::Unproven("the load ended early".to_string());
@@ -46,7 +52,7 @@ struct HealedLoad<'h> {
 }
 
 impl<'h> HealedLoad<'h> {
-    /// Also returns the end of the planned duration.
+    /// Collects the load after the last heal. Also returns when the planned duration ended.
     fn new(events: &[EventRecord], history: &'h History) -> Option<(Self, Micros)> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
         let deadline = Deadline::from_events(events)?;
@@ -54,13 +60,14 @@ impl<'h> HealedLoad<'h> {
         let mut attempts =
             attempts(events, history.operations.iter().take_while(|op| !op.is_final));
 
-        // Without faults, the end of the load is compared with its first half.
+        // If there were no faults, use the load's first half as the baseline.
         let middle = Micros(deadline.healed.0.midpoint(planned_end.0));
         let faults = Vec::from_iter(faults(events).cloned());
         let first_fault = main_faults(&faults).filter_map(|fault| fault.began()).min();
         let baseline = Baseline::new(&attempts, first_fault.unwrap_or(middle));
 
-        // An operator's own failover can remove a node for good. `settled` judges whether that is allowed.
+        // An operator's own failover can remove a node for good. The `settled` gate judges whether
+        // that is allowed.
         let mut roles: BTreeMap<_, _> =
             attempts.iter().map(|attempt| (attempt.node, attempt.role)).collect();
         roles.retain(|_, role| !setup.is_external || *role != Role::Silent);
@@ -79,7 +86,8 @@ impl<'h> HealedLoad<'h> {
         worst([self.writes_at(moment)].into_iter().chain(nodes))
     }
 
-    /// Some node must accept writes. Without a leader, each node may well act like a healthy follower.
+    /// Requires that some node accepts writes. In a cluster with no leader, every node may still
+    /// look like a healthy follower.
     fn writes_at(&self, moment: Micros) -> Service {
         let ended = self.attempts.iter().rev().filter(|attempt| attempt.ended <= moment);
         let mut failed = Vec::new();

@@ -1,4 +1,5 @@
-//! Synthetic runs of three nodes. n1 leads, a fault lasts from 2 s to 3 s, and the limit is 4 s.
+//! Tests on synthetic three-node runs. n1 leads, a fault lasts from 2 s to 3 s, and the limit is 4
+//! s.
 
 use splitbrain_history::operation::{ClientId, Key, NodeId, Reason, Reply, Value};
 use splitbrain_history::{Header, Origin, Timestamp, jsonl};
@@ -35,7 +36,8 @@ fn events(more: &[EventRecord]) -> Vec<EventRecord> {
     [&usual, more].concat()
 }
 
-/// Returns a write every 10 ms, at each node in turn. `succeeds` gets the node and the time.
+/// Returns a history with a write every 10 ms, sent to each node in turn. `succeeds` takes the node
+/// and the time.
 fn writes(until_ms: u64, succeeds: impl Fn(u16, u64) -> bool) -> History {
     let mut writer = jsonl::Writer::new(Vec::new(), Header::new("register", 3)).unwrap();
     for index in 0..until_ms / 10 {

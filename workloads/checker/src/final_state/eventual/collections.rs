@@ -1,8 +1,11 @@
-//! Grow-only sets and append-only lists, under `eventual` and `regular`.
+//! Checks grow-only sets and append-only lists under `eventual` and `regular`.
 //!
-//! Adds never conflict, so every acknowledged element must be on some node at the end, under every
-//! conflict rule. A merged list may have its elements in any order; `agreement` checks that all
-//! nodes have the same one.
+//! Adds never conflict, so under every conflict rule, each acknowledged element must end up on some
+//! node. For example, if n1 acknowledges adding 1 while n2 acknowledges adding 2, and all nodes end
+//! with `[2]`, the first add was lost.
+//!
+//! A merged list may have its elements in any order; `agreement` checks that all nodes have the
+//! same order.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::operation::{Reply, Value};
@@ -18,16 +21,16 @@ use crate::support::explanation::{self, Times};
 use crate::support::findings::{Findings, Rank};
 use crate::support::time::{begin, end};
 
-/// The adds of one set or list.
+/// The adds to one set or list.
 #[derive(Default)]
 struct Collection<'h> {
     adds: FxHashMap<Value, &'h Operation>,
-    /// In order of acknowledgement.
+    /// The acknowledged adds, in acknowledgement order.
     acknowledged: Vec<&'h Operation>,
 }
 
-/// Returns the collections by the key that their reads name. An add to a set that was never read is
-/// under its own key.
+/// Groups the adds into collections, by the key used to read each collection. An add to a set that
+/// was never read is filed under its own key.
 fn collections(history: &History) -> FxHashMap<&str, Collection<'_>> {
     let prefixes = Prefixes::from_history(history);
     let mut collections: FxHashMap<&str, Collection<'_>> = FxHashMap::default();
@@ -47,7 +50,7 @@ fn collections(history: &History) -> FxHashMap<&str, Collection<'_>> {
     collections
 }
 
-/// Returns whether each element of a collection has one add.
+/// Returns whether each element was added to its collection only once.
 pub(super) fn has_unique_elements(history: &History) -> bool {
     let adds = history.operations.iter().filter(|add| written(add).is_some()).count();
     adds == collections(history).values().map(|collection| collection.adds.len()).sum::<usize>()
@@ -60,12 +63,12 @@ pub(super) fn elements(read: &Operation) -> Option<&[Value]> {
     }
 }
 
-/// Describes an add to the collection that `read` is about.
+/// Describes an add to the collection that `read` reads.
 pub(super) fn added(add: &Operation, read: &Operation) -> String {
     explanation::added(add, read.op.key(), Times::End)
 }
 
-/// Finds the wrong reads, and returns the number of reads.
+/// Reports incorrect reads, and returns the total number of reads.
 pub(super) fn check_reads<'h>(
     history: &'h History,
     is_regular: bool,
@@ -89,8 +92,8 @@ pub(super) fn check_reads<'h>(
 }
 
 impl<'h> Collection<'h> {
-    /// Reports the elements of a read that are repeated, or that no add explains. Returns those
-    /// that an add explains.
+    /// Reports any elements in a read that are repeated, or that no add explains. Returns the
+    /// elements that an add does explain.
     fn check_elements(
         &self,
         read: &Operation,
@@ -112,8 +115,8 @@ impl<'h> Collection<'h> {
         held
     }
 
-    /// Reports the first add that was acknowledged before a read began, but that is not among the
-    /// elements that it `held`.
+    /// Reports the first add that was acknowledged before `read` began, but is missing from `held`,
+    /// the elements that the read returned.
     fn report_missed_add(
         &self,
         read: &Operation,
@@ -140,7 +143,7 @@ pub(super) fn check_writes(history: &History) -> Judgement {
     collections.sort_unstable_by_key(|(key, _)| *key);
 
     let is_set = history.header.kind == Kind::Set;
-    // Adds never conflict, so the number that conflicts discarded stays zero.
+    // Adds never conflict, so the discarded count stays at zero.
     let mut tally = Tally { discarded: Some(0), ..Tally::default() };
     let mut findings = Findings::new();
     for (key, Collection { acknowledged, .. }) in collections {

@@ -1,11 +1,14 @@
-//! Counts the acknowledged writes of a register that lost a conflict, as the rule allows.
+//! Counts the acknowledged register writes that lost a conflict, which the conflict rule allows.
 //!
-//! A history does not show most of what a node had received, so the count is a lower bound. A write
-//! counts if
+//! A history reveals little about what a node had received, so the count is a lower bound. We count
+//! a write if:
 //!
 //! - the final value was sent before it; or
-//! - the next write went to another node, and was either sent before this one was acknowledged, or
-//!   that node had last returned an older value. Of these two writes, one is discarded.
+//! - the next write went to another node, and either the two writes overlapped, or that node's
+//!   latest response was an older value. One of the two writes is discarded.
+//!
+//! For example, if n1 acknowledges `x=1` while `x=2` is in progress on n2, only one can survive, so
+//! we count one discarded write.
 
 use splitbrain_history::{Operation, OperationId};
 
@@ -13,13 +16,13 @@ use super::overwrites::{Register, Site};
 use super::{is_acknowledged, observed};
 use crate::support::time::{begin, end};
 
-/// Returns the acknowledged writes that conflict with the next one, in order of invocation. Two writes
-/// conflict if they went to different sites (nodes), and either overlapped in time, or the site of the
-/// second had last returned a value older than the first.
+/// Returns the acknowledged writes that conflict with the next write, in invocation order. Two
+/// writes conflict if they went to different sites (nodes), and either they overlapped in time, or
+/// the second write's site had last returned a value older than the first write.
 pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) -> Vec<OperationId> {
     let mut conflicts = Vec::new();
     let mut last_write: Option<&Operation> = None;
-    // The sites whose latest answer since the acknowledgement of `last_write` was an older value.
+    // The sites whose latest response since `last_write` was acknowledged had an older value.
     let mut behind: Vec<Site> = Vec::new();
 
     for operation in operations {
@@ -51,8 +54,8 @@ pub(super) fn in_conflict(register: &Register<'_>, operations: &[&Operation]) ->
     conflicts
 }
 
-/// Returns whether `read` returned a value that was sent before `write`. Returns `None` if `read` says
-/// nothing about that: it began before `write` was acknowledged, or returned no value that a write
+/// Returns whether `read` returned a value that was sent before `write`. Returns `None` if we can't
+/// tell, because `read` began before `write` was acknowledged, or returned no value that a write
 /// explains.
 fn returned_older_value(
     register: &Register<'_>,

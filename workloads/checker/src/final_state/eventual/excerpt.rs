@@ -1,7 +1,9 @@
-//! Extracts the history that proves a violation of `eventual` or `regular`, for the second checker.
+//! Extracts a small history that proves an `eventual` or `regular` violation, for the second
+//! checker to confirm.
 //!
-//! It has the anomaly's operations, and a write for each value that they returned. Without those
-//! writes, the second checker would confirm any anomaly as a phantom.
+//! The excerpt has the anomaly's operations, plus a write for each value that they returned. For
+//! example, if one node ends with `x=1` and another with `x=2`, we include both reads and both
+//! writes. Without the writes, the second checker would confirm any anomaly as a phantom.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +18,9 @@ use crate::final_state::unanswered::UnansweredUpdates;
 use crate::support::elements::multiset_difference;
 use crate::support::time::{begin, end};
 
-/// Returns a small history in which the second checker can confirm `anomaly`: the operations of its
-/// proof, and a write for each value on which it rests. Without those writes, any read would look like
-/// a phantom.
+/// Returns a small history in which the second checker can confirm `anomaly`: the operations in its
+/// proof, and a write for each value that it depends on. Without those writes, any read would look
+/// like a phantom.
 pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     let proof: Vec<&Operation> =
         anomaly.operations.iter().map(|id| history.operation(*id)).collect();
@@ -37,8 +39,8 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
         operations.extend(candidates.into_iter().map(|write| (write.id, write.clone())));
     }
 
-    // The lists that were read keep only these values and those that the proof writes (`written` gives
-    // none for a read or a delete). Other elements have no write in the excerpt.
+    // Trim each list read down to these values and the values that the proof writes (`written`
+    // gives none for a read or a delete). Other elements have no write in the excerpt.
     values.extend(proof.iter().filter_map(|add| written(add)?));
     let mut excerpt = Vec::new();
     for (mut operation, id) in operations.into_values().zip(0..) {
@@ -52,8 +54,8 @@ pub(crate) fn extract(history: &History, anomaly: &Anomaly) -> History {
     History { header: history.header.clone(), operations, complete: true }
 }
 
-/// Returns the operations of `proof` by ID. For each of `values` that they do not write, adds its first
-/// write among `related`, if there is one.
+/// Returns the operations in `proof`, by ID. For each of `values` that they do not write, also adds
+/// its first write from `related`, if there is one.
 fn with_writes_of(
     values: &[Value],
     proof: &[&Operation],
@@ -76,8 +78,9 @@ fn with_writes_of(
     operations
 }
 
-/// Returns the writes that were sent in time to explain what `read` returned from a register: those of
-/// its value and, in turn, of the values that they expect. The second checker decides whether one does.
+/// Returns the writes that were sent early enough to explain what `read` returned from a register.
+/// These are the writes of that value and, recursively, of the values that those writes expect. The
+/// second checker decides whether any of them really explains the read.
 fn candidate_writes<'h>(read: &Operation, related: &[&'h Operation]) -> Vec<&'h Operation> {
     let mut by_value: BTreeMap<Value, Vec<&Operation>> = BTreeMap::new();
     for &write in related.iter().filter(|write| !is_rejected(write) && begin(write) < end(read)) {
@@ -97,7 +100,7 @@ fn candidate_writes<'h>(read: &Operation, related: &[&'h Operation]) -> Vec<&'h 
     candidates
 }
 
-/// Returns whether an operation is on `key`, or on an element of a set that `proof` reads.
+/// Returns whether an operation is on `key`, or on an element in a set that `proof` reads.
 fn is_on_same_object(operation: &Operation, key: &Key, proof: &[&Operation]) -> bool {
     let own_key = operation.op.key();
     let reads_its_set = |read: &&Operation| match &read.op {
@@ -107,7 +110,7 @@ fn is_on_same_object(operation: &Operation, key: &Key, proof: &[&Operation]) -> 
     own_key == key || proof.iter().any(reads_its_set)
 }
 
-/// Returns for each value the write that can have produced it first.
+/// Maps each value to the write that could have produced it first.
 fn first_writers<'h>(operations: &[&'h Operation]) -> BTreeMap<Value, &'h Operation> {
     let mut writers = BTreeMap::new();
     for possible in possible_writes(operations) {
@@ -118,8 +121,8 @@ fn first_writers<'h>(operations: &[&'h Operation]) -> BTreeMap<Value, &'h Operat
     writers
 }
 
-/// Returns the values on which an anomaly rests, of those that its `proof` returned or expected.
-/// `related` are all operations on its object.
+/// Returns the values that an anomaly depends on, among those that its `proof` returned or
+/// expected. `related` holds all operations on the anomaly's object.
 fn values_to_explain(
     history: &History,
     kind: AnomalyKind,
@@ -140,18 +143,20 @@ fn values_to_explain(
             let phantom = list.iter().copied().find(|element| !sent.contains(element));
             phantom.into_iter().collect()
         }
-        // The phantom of a register gets all its `candidate_writes` instead.
+        // For a phantom in a register, we include all its `candidate_writes` instead.
         (AnomalyKind::Phantom, _) => Vec::new(),
         _ => proof.iter().filter_map(|operation| value_needed(operation)).collect(),
     }
 }
 
-/// Returns the value that an operation returned or, if it is an unanswered compare-and-set, expected.
+/// Returns the value that an operation returned. For a compare-and-set with no response, returns
+/// the value that it expected.
 fn value_needed(operation: &Operation) -> Option<Value> {
     observed(operation).unwrap_or_else(|| expected(operation))
 }
 
-/// Returns an element that one list has more often, or else the first two that differ in order.
+/// Returns an element that occurs more often in one list, or else the first pair of elements whose
+/// order differs.
 fn difference(first: &[Value], second: &[Value]) -> Vec<Value> {
     let only_in_first = multiset_difference(first, second);
     let only_in_second = multiset_difference(second, first);

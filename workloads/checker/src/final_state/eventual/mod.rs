@@ -1,4 +1,4 @@
-//! The levels `eventual` and `regular`, for stores whose nodes accept writes independently.
+//! Checks the levels `eventual` and `regular`, for stores whose nodes accept writes independently.
 //!
 //! | judgement | `eventual` | `regular` |
 //! |---|---|---|
@@ -6,8 +6,13 @@
 //! | `lost-write` | the conflict rule justifies the final state | the same |
 //! | `agreement` | all replicas hold the same data | the same, if the target has local reads |
 //!
-//! [`registers`] judges single values, and [`collections`] judges grow-only sets and lists, in which
-//! writes never conflict. Both take O(n log n) time. The level is the one in the history's header.
+//! For example, suppose n1 acknowledges `x=1` and then `x=2`. A later read of `x=1` is fine under
+//! `eventual`, but stale under `regular`. If all replicas end with `x=1`, both levels report a lost
+//! write.
+//!
+//! [`registers`] judges single values, and [`collections`] judges grow-only sets and lists, in
+//! which writes never conflict. Both take O(n log n) time. The level comes from the history's
+//! header.
 
 mod collections;
 mod discarded;
@@ -29,10 +34,10 @@ use super::lost_write;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::{explanation, unjudged};
 
-/// The name of the judgement of reads under `eventual`.
+/// The judgement name for reads under `eventual`.
 pub(crate) const VALUES: &str = "values";
 
-/// The name of the judgement of reads under `regular`.
+/// The judgement name for reads under `regular`.
 pub(crate) const REGULAR: &str = "regular";
 
 /// Checks that every value that was read had been written.
@@ -54,13 +59,13 @@ pub fn check_writes(history: &History) -> Judgement {
     }
 }
 
-/// Checks the final state of registers with deletes, in a store that has one order of writes. Operations
-/// other than those on registers are ignored.
+/// Checks the final state of registers with deletes, in a store that has a single write order.
+/// Ignores operations that are not on registers.
 pub(crate) fn check_ordered_writes(history: &History) -> Judgement {
     registers::check_writes(history, None)
 }
 
-/// Judges the reads. `regular` is the conflict rule if they must be up to date.
+/// Judges the reads. If they must be up to date, `regular` holds the conflict rule.
 fn check_reads(name: &str, history: &History, regular: Option<Conflicts>) -> Judgement {
     let mut findings = Findings::new();
     let reads = match data_type(name, history) {
@@ -138,8 +143,8 @@ fn written(operation: &Operation) -> Option<Option<Value>> {
     operation.op.written_value()
 }
 
-/// Returns the value that a compare-and-set needs. One that expects an absent key needs none, because
-/// every key is absent at first.
+/// Returns the value that a compare-and-set needs to find. Returns `None` if it expects an absent
+/// key, because every key starts out absent.
 fn expected(operation: &Operation) -> Option<Value> {
     match operation.op {
         Op::CompareAndSet { expect, .. } => expect,
@@ -147,7 +152,7 @@ fn expected(operation: &Operation) -> Option<Value> {
     }
 }
 
-/// Returns the value of a register that an operation returned; `Some(None)` if it was absent.
+/// Returns the register value that an operation returned; `Some(None)` if the register was absent.
 fn observed(operation: &Operation) -> Option<Option<Value>> {
     match operation.reply()? {
         Reply::Read(value) | Reply::Compared { observed: value, .. } => Some(*value),
@@ -169,20 +174,21 @@ fn is_acknowledged(write: &Operation) -> bool {
 enum WrongRead<'h> {
     /// No write of this value can have taken effect before the read ended.
     Unwritten(Option<Value>, Option<&'h Operation>),
-    /// Only this compare-and-set, or others like it, had sent the value, and its own expected value cannot
-    /// have existed before the read ended.
+    /// The value was only sent by this compare-and-set (or others like it), whose expected value
+    /// cannot have existed before the read ended.
     ImpossibleSwap(&'h Operation),
     /// The read returned an element twice.
     Duplicate(&'h Operation),
-    /// The read lacks the element of this add.
+    /// The read is missing this add's element.
     Missed(&'h Operation),
     /// The read returned a value that had been overwritten.
     Stale(overwrites::Overwrite<'h>),
-    /// The result of a compare-and-set contradicts the value that it returned.
+    /// A compare-and-set's result contradicts the value that it returned.
     Comparison,
 }
 
-/// Records that `read` returned a value without a write. `write` is a rejected or later write of it.
+/// Records that `read` returned a value that no write explains. `write` is a write of that value
+/// that was rejected or came too late, if there is one.
 fn add_unwritten<'h>(
     findings: &mut Findings<WrongRead<'h>>,
     read: &Operation,
@@ -197,7 +203,8 @@ fn add_unwritten<'h>(
     findings.add(kind, read.id, Rank::operations(2), WrongRead::Unwritten(value, write));
 }
 
-/// Turns a wrong read into an anomaly, with the other operations that prove it and a sentence on why.
+/// Turns an incorrect read into an anomaly, with the other operations that prove it and a
+/// one-sentence explanation.
 fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly {
     let read = history.operation(found.culprit);
     let saw = explanation::saw(read);
@@ -206,7 +213,8 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         WrongRead::Unwritten(value, None) => {
             (Vec::new(), format!("{saw}, but no client ever sent {}.", explanation::value(value)))
         }
-        // `write` sent the value, but it was rejected, or it began only after the read had ended.
+        // `write` sent the value, but either it was rejected, or it only began after the read
+        // ended.
         WrongRead::Unwritten(value, Some(write)) => {
             let value = explanation::value(value);
             let sent = explanation::later(write);
@@ -230,7 +238,7 @@ fn explain_read(history: &History, found: &Candidate<WrongRead<'_>>) -> Anomaly 
         WrongRead::Stale(overwrite) => {
             (overwrite.operations().collect(), format!("{overwrite}. Afterwards {saw}."))
         }
-        // A compare-and-set succeeded although it saw an unexpected value, or the other way round.
+        // A compare-and-set succeeded even though it saw an unexpected value, or vice versa.
         WrongRead::Comparison => (Vec::new(), format!("{saw}: the response contradicts itself.")),
     };
 

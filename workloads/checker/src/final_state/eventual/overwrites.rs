@@ -1,21 +1,28 @@
-//! Which writes of a register must win over which others, according to the conflict rule.
+//! Works out which writes to a register must win over which others, according to the conflict rule.
 //!
-//! An acknowledged write `w` *overwrote* the value `v` if it is a compare-and-set from `v`, or if
-//! it was sent after `v` was *seen*, that is, acknowledged or returned by a read:
+//! An acknowledged write `w` *overwrote* the value `v` if `w` is a compare-and-set from `v`, or if
+//! `w` was sent after `v` was *seen* (acknowledged, or returned by a read). Where `v` must have
+//! been seen depends on the rule:
 //!
-//! - under `last-writer-wins`, seen anywhere;
-//! - under `any-concurrent` and `siblings`, seen at the node to which `w` was sent. This is
+//! - Under `last-writer-wins`, anywhere.
+//! - Under `any-concurrent` and `siblings`, at the node that `w` was sent to. This is
 //!   happened-before (L. Lamport, "Time, clocks, and the ordering of events", 1978), so it also
-//!   holds for a node that only coordinates. A node can forget in a restart, which shows as a failed
-//!   or unanswered request, so nothing counts across such a request.
+//!   holds for a node that only coordinates. A node can forget what it saw when it restarts. A
+//!   restart shows up as a request that fails or gets no response, so we disregard whatever the
+//!   node saw before that request.
 //!
-//! Under `siblings`, a delete also loses to every write that is sent after it (add wins).
-//! Under `regular`, a write is concurrent with all others until it is acknowledged, even if it was read.
+//! Each time `v` is seen, a [`Window`] opens, and any write sent in that window overwrote `v`. For
+//! example, suppose n1 acknowledges `x=1`, and a client then writes `x=2` to n2. Under
+//! `last-writer-wins`, 2 overwrote 1. Under `any-concurrent`, it only did so if n2 had already
+//! returned `x=1`.
 //!
-//! Under `eventual`, a read of the value of an unanswered compare-and-set proves that it took effect,
-//! so the read has also seen the value that it replaced.
+//! There are three special cases:
 //!
-//! Each time that `v` is seen opens a [`Window`], and the writes that are sent in it overwrote `v`.
+//! - Under `siblings`, a delete also loses to every write that is sent after it (add wins).
+//! - Under `regular`, a write is concurrent with all others until it is acknowledged, even if it
+//!   was read.
+//! - Under `eventual`, if a read returns the value from a compare-and-set that got no response, the
+//!   compare-and-set must have taken effect. So the read has also seen the value that it replaced.
 
 use std::fmt;
 
@@ -29,11 +36,12 @@ use super::{is_acknowledged, observed, written};
 use crate::support::explanation;
 use crate::support::time::{LogicalTime, NEVER, begin, end};
 
-/// The number of consecutive unanswered compare-and-sets that are followed back from a read. The
-/// limit keeps the time linear.
+/// How many consecutive compare-and-sets with no response we follow back from a read. The limit
+/// keeps the running time linear.
 const CHAIN_MAX: usize = 4;
 
-/// The unanswered compare-and-sets that lead from a version to a value that was read, last one first.
+/// The compare-and-sets with no response that lead from a version to a value that was read, in
+/// reverse order.
 type Chain<'h> = [Option<&'h Operation>; CHAIN_MAX];
 
 /// Where an operation was handled.
@@ -41,7 +49,7 @@ type Chain<'h> = [Option<&'h Operation>; CHAIN_MAX];
 pub(super) enum Site {
     Anywhere,
     Node(NodeId),
-    /// The node of this client, in a history that does not name nodes.
+    /// Whichever node this client uses, in a history that does not name nodes.
     Client(ClientId),
 }
 
@@ -55,21 +63,22 @@ impl Site {
 /// A conflict rule, applied to one history.
 pub(super) struct Rule {
     conflicts: Conflicts,
-    /// Whether only writes that were sent after the acknowledgement of a value overwrote it.
+    /// Whether a value can only be overwritten by writes that were sent after it was acknowledged.
     after_acknowledgement: bool,
-    /// The failed and unanswered requests of each site, by completion.
+    /// Each site's requests that failed or got no response, in completion order.
     failures: FxHashMap<Site, Vec<Failure>>,
 }
 
-/// A failed or unanswered request. Its node may have restarted and forgotten what it had seen.
+/// A request that failed or got no response. Its node may have restarted and forgotten what it had
+/// seen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Failure {
     gave_up: LogicalTime,
-    /// The earliest invocation of this failure and of those of its site that ended later.
+    /// The earliest invocation among this failure and the same site's failures that ended later.
     first_invoked: LogicalTime,
 }
 
-/// Returns the failures of each site, by completion.
+/// Returns each site's failures, in completion order.
 fn failures_by_site(history: &History) -> FxHashMap<Site, Vec<Failure>> {
     let mut by_site: FxHashMap<Site, Vec<Failure>> = FxHashMap::default();
     for operation in &history.operations {
@@ -107,13 +116,14 @@ impl Rule {
         }
     }
 
-    /// Returns the window that `seen` opens for a version. It is a read of the version, or its write.
+    /// Returns the window that `seen` opens for a version. `seen` is the operation that read or
+    /// wrote the version.
     fn window<'h>(&self, version: usize, seen: &'h Operation) -> Window<'h> {
         let add_wins = self.conflicts == Conflicts::Siblings && written(seen) == Some(None);
         let is_everywhere = add_wins || seen.client == ClientId::INITIAL;
         let site = if is_everywhere { Site::Anywhere } else { self.site(seen) };
 
-        // The window closes at the next failure of the site.
+        // The window closes at the site's next failure.
         let failures = self.failures.get(&site).map_or(&[][..], Vec::as_slice);
         let next = failures.partition_point(|failure| failure.gave_up < begin(seen));
         let until = failures.get(next).map_or(NEVER, |failure| failure.first_invoked);
@@ -121,7 +131,8 @@ impl Rule {
     }
 }
 
-/// The writes that were sent to `site` strictly between `from` and `until` overwrote `version`.
+/// A period in which writes overwrite `version`. It covers the writes sent to `site` strictly
+/// between `from` and `until`.
 #[derive(Clone, Copy)]
 struct Window<'h> {
     version: usize,
@@ -133,7 +144,7 @@ struct Window<'h> {
 }
 
 impl<'h> Window<'h> {
-    /// Returns a window of `version` in which `write` was sent, and no other write.
+    /// Returns a window for `version` that contains `write` and no other write.
     fn holding_only(write: &Operation, version: usize, chain: Chain<'h>) -> Self {
         // The bounds are exclusive.
         let from = begin(write) - 1;
@@ -147,12 +158,14 @@ pub(super) struct Version<'h> {
     pub(super) value: Option<Value>,
     /// The writer's invocation; 0 for the initial absence.
     pub(super) begin: LogicalTime,
-    /// The earliest time at which it can exist. A compare-and-set may have to wait for its expected value.
+    /// The earliest time at which this version can exist. A compare-and-set may have to wait for
+    /// its expected value.
     possible_from: LogicalTime,
     pub(super) writer: Option<&'h Operation>,
-    /// Of the writes that overwrote it, the one that was acknowledged first.
+    /// The earliest acknowledged write that overwrote this version.
     pub(super) overwrite: Option<Overwrite<'h>>,
-    /// Of this version and the earlier ones with the same value, the one that was overwritten last.
+    /// The index of the version that was overwritten last, among this version and earlier versions
+    /// with the same value.
     longest_lived: usize,
 }
 
@@ -187,7 +200,8 @@ impl<'h> Version<'h> {
 pub(super) struct Overwrite<'h> {
     /// The overwritten write; `None` for the initial absence.
     writer: Option<&'h Operation>,
-    /// The operation that saw it before `by` was sent, if that is neither of the two writes.
+    /// The operation that saw the overwritten value before `by` was sent, unless that is one of the
+    /// two writes.
     seen: Option<&'h Operation>,
     chain: Chain<'h>,
     pub(super) by: &'h Operation,
@@ -213,17 +227,18 @@ impl fmt::Display for Overwrite<'_> {
     }
 }
 
-/// The versions of one register.
+/// One register's versions.
 pub(super) struct Register<'h> {
-    /// Sorted by value and by `possible_from`. The first is the initial absence.
+    /// Sorted by value, then by `possible_from`. The first version is the initial absence.
     versions: Vec<Version<'h>>,
-    /// The acknowledged writes, sorted by site and invocation. All are also under `Anywhere`.
+    /// The acknowledged writes, sorted by site and invocation. Each is also listed under
+    /// `Anywhere`.
     writes: Vec<(Site, &'h Operation)>,
     windows: Vec<Window<'h>>,
 }
 
 impl<'h> Register<'h> {
-    /// Collects the versions from the operations of one key. None of them is overwritten.
+    /// Collects the versions from one key's operations, without marking any as overwritten.
     pub(super) fn new(operations: &[&'h Operation]) -> Self {
         Register::from_writes(possible_writes(operations))
     }
@@ -239,14 +254,14 @@ impl<'h> Register<'h> {
         Register { versions, writes: Vec::new(), windows: Vec::new() }
     }
 
-    /// Like [`Register::new`], and finds the write that overwrote each version.
+    /// Like [`Register::new`], but also finds the write that overwrote each version.
     pub(super) fn with_overwrites(rule: &Rule, operations: &[&'h Operation]) -> Self {
         let mut register = Register::new(operations);
         register.find_overwrites(rule, operations);
         register
     }
 
-    /// Returns this register as it is if no compare-and-set has found an overwritten value.
+    /// Rebuilds this register on the assumption that no compare-and-set found an overwritten value.
     pub(super) fn without_stale_swaps(&self, rule: &Rule, operations: &[&'h Operation]) -> Self {
         let id = |writer: Option<&Operation>| writer.map(|writer| writer.id);
         let times: FxHashMap<_, _> = self
@@ -281,15 +296,15 @@ impl<'h> Register<'h> {
         self.find_longest_lived();
     }
 
-    /// Returns the overwrite of a window's version that was acknowledged first: a write that was
-    /// sent in the window, or the one that is known already.
+    /// Returns the earliest acknowledged overwrite of a window's version: either a write sent in
+    /// the window, or the overwrite that we already knew about.
     fn first_overwrite(&self, window: &Window<'h>) -> Option<Overwrite<'h>> {
         let version = &self.versions[window.version];
         let mut first = version.overwrite;
         let mut overwritten_at = version.overwritten_at();
 
         for write in self.sent_in(window) {
-            // The writes are in order of invocation, so no later one can end earlier.
+            // The writes are in invocation order, so no later write can end earlier.
             if begin(write) > overwritten_at {
                 break;
             }
@@ -314,10 +329,10 @@ impl<'h> Register<'h> {
         }
     }
 
-    /// Returns the windows of all versions. A version is the value of one write, and a window is a period
-    /// after it was acknowledged or read. The writes that were sent in that period to the window's `site`,
-    /// one node or any, overwrote the version. Windows that need no read come first, because their proofs
-    /// are shorter.
+    /// Returns the windows of all versions. A version is one write's value, and a window is a
+    /// period after the version was acknowledged or read. Any write sent in that period to the
+    /// window's `site` (one node, or anywhere) overwrote the version. Windows that need no read
+    /// come first, because their proofs are shorter.
     fn open_windows(&self, rule: &Rule, operations: &[&'h Operation]) -> Vec<Window<'h>> {
         // Every write overwrote version 0, the initial absence.
         let mut windows = vec![Window {
@@ -338,7 +353,7 @@ impl<'h> Register<'h> {
             self.open_read_windows(rule, read, &mut windows);
         }
 
-        // At the level `regular`, a write is concurrent with all others until it is acknowledged, even if
+        // Under `regular`, a write is concurrent with all others until it is acknowledged, even if
         // it was read. So none of its windows opens before then.
         if rule.after_acknowledgement {
             for window in &mut windows {
@@ -349,26 +364,27 @@ impl<'h> Register<'h> {
         windows
     }
 
-    /// Adds the windows that a read or a compare-and-set opens. A window is a period in which the
-    /// writes that are sent overwrite a version, here the one that `read` returned.
+    /// Adds the windows that a read or a compare-and-set opens. Writes sent during these windows
+    /// overwrite the version that `read` returned.
     ///
-    /// A read can reveal more. If `cas 1->2` got no answer, a read of 2 proves that it took effect, and
-    /// so has seen 1 as well. Then 1 gets windows too, and so on. `chain` collects such
-    /// compare-and-sets for the proof.
+    /// A read can reveal more than that. If `cas 1->2` got no response, a read of 2 proves that it
+    /// took effect, so the read has seen 1 as well. Then 1 gets windows too, and so on. `chain`
+    /// collects these compare-and-sets for the proof.
     fn open_read_windows(&self, rule: &Rule, read: &'h Operation, windows: &mut Vec<Window<'h>>) {
         let Some(mut value) = observed(read) else { return };
         let mut chain: Chain<'h> = Chain::default();
 
         while let Some((version, writer)) = self.only_write_seen(value, read) {
-            // A successful compare-and-set is a write too, and has itself overwritten the version.
+            // A successful compare-and-set is also a write, so it overwrote the version itself.
             let has_swapped = is_acknowledged(read);
             if has_swapped {
                 windows.push(Window::holding_only(read, version, chain));
             }
             windows.push(Window { chain, ..rule.window(version, read) });
 
-            // Continue with the value that an unanswered compare-and-set replaced, but not under
-            // `regular`, where a write counts only from its acknowledgement.
+            // If the writer is a compare-and-set with no response, continue with the value that it
+            // replaced. Skip this under `regular`, where a write only counts once it is
+            // acknowledged.
             let Op::CompareAndSet { expect, .. } = writer.op else { return };
             if writer.reply().is_some() || rule.after_acknowledgement {
                 return;
@@ -380,8 +396,8 @@ impl<'h> Register<'h> {
         }
     }
 
-    /// Returns the index and the write of the version with this value that `read` saw. Returns `None`
-    /// unless exactly one version can be meant, and another operation than `read` wrote it.
+    /// Returns the index and writer of the version that `read` saw when it returned `value`.
+    /// Returns `None` unless exactly one version fits, and an operation other than `read` wrote it.
     fn only_write_seen(
         &self,
         value: Option<Value>,
@@ -393,7 +409,7 @@ impl<'h> Register<'h> {
         (writer.id != read.id).then_some((version, writer))
     }
 
-    /// Returns the acknowledged writes that were sent in a window, in order of invocation.
+    /// Returns the acknowledged writes that were sent in a window, in invocation order.
     fn sent_in(&self, window: &Window<'h>) -> impl Iterator<Item = &'h Operation> {
         let Window { site, from, until, .. } = *window;
         let first = self.writes.partition_point(|(at, write)| (*at, begin(write)) <= (site, from));
@@ -409,7 +425,7 @@ impl<'h> Register<'h> {
         Overwrite { writer, seen, chain: window.chain, by }
     }
 
-    /// Returns the indices of the versions with this value that can exist before `read` ends.
+    /// Returns the index range for the versions with this value that can exist before `read` ends.
     fn sources(&self, value: Option<Value>, read: &Operation) -> std::ops::Range<usize> {
         let before = |time| {
             self.versions
@@ -418,8 +434,8 @@ impl<'h> Register<'h> {
         before(0)..before(end(read))
     }
 
-    /// Returns the version that best explains why `read` returned `value`: the one that was
-    /// overwritten last. Returns `None` if no write can have produced the value in time.
+    /// Returns the version that best explains why `read` returned `value`, which is the version
+    /// that was overwritten last. Returns `None` if no write could have produced the value in time.
     pub(super) fn source(
         &self,
         value: Option<Value>,
@@ -429,17 +445,19 @@ impl<'h> Register<'h> {
         Some((index, &self.versions[index]))
     }
 
-    /// Returns every write of another value that overwrote a version. A write can occur twice.
+    /// Returns every write that overwrote a version with a different value. A write can appear
+    /// twice.
     pub(super) fn overwrites(&self, version: usize) -> Vec<Overwrite<'h>> {
         let mut windows: Vec<Window<'h>> =
             self.windows.iter().filter(|window| window.version == version).copied().collect();
         windows.sort_by_key(|window| (window.site, window.from));
 
         let mut overwrites = Vec::new();
-        // The site and the invocation of the last write so far.
+        // The site and invocation time of the last write that we visited.
         let mut covered = (Site::Anywhere, 0);
         for mut window in windows {
-            // Skip the writes of earlier windows, or overlapping windows would take quadratic time.
+            // Skip writes that earlier windows covered, or overlapping windows would take quadratic
+            // time.
             window.from = covered.max((window.site, window.from)).1;
             for write in self.sent_in(&window) {
                 covered = (window.site, begin(write));

@@ -1,11 +1,14 @@
-//! Which writes of a register can have taken effect, and from when.
+//! Works out which writes to a register could have taken effect, and how early.
 //!
-//! A write can take effect as soon as it is sent. A compare-and-set also needs its expected value, which
-//! another compare-and-set may have to write first. The earliest times are the shortest paths from the
-//! unconditional writes (E. W. Dijkstra, "A note on two problems in connexion with graphs", 1959).
+//! A write can take effect as soon as it is sent. A compare-and-set also needs its expected value,
+//! which another compare-and-set may have to write first. For example, if `cas 1->2` is sent at 1 s
+//! and `write 1` at 5 s, the register can't hold 2 before 5 s. These earliest times are shortest
+//! paths from the unconditional writes (E. W. Dijkstra, "A note on two problems in connexion with
+//! graphs", 1959).
 //!
-//! A compare-and-set has taken effect when it is acknowledged, at the latest. If its expected value cannot
-//! have existed by then, the anomaly is its own answer, and not the later reads of its value.
+//! A compare-and-set has taken effect by the time it is acknowledged. If its expected value cannot
+//! have existed by then, we blame its own response, rather than the later reads that return its
+//! value.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -21,20 +24,20 @@ use crate::support::time::{LogicalTime, NEVER, begin, end};
 #[derive(Clone, Copy)]
 pub(super) struct PossibleWrite<'h> {
     pub(super) write: &'h Operation,
-    /// `None` for a delete.
+    /// The value written; `None` for a delete.
     pub(super) value: Option<Value>,
     pub(super) from: LogicalTime,
 }
 
-/// Returns the writes among the operations of one register that may have taken effect, ordered by `from`.
-/// A compare-and-set may have found a value however old it was.
+/// Returns the writes among one register's operations that may have taken effect, ordered by
+/// `from`. Assumes that a compare-and-set may have found any value, no matter how old.
 pub(super) fn possible_writes<'h>(operations: &[&'h Operation]) -> Vec<PossibleWrite<'h>> {
     possible_writes_with(operations, |_| NEVER)
 }
 
-/// Like [`possible_writes`], but a compare-and-set cannot have found a value that was overwritten before
-/// it began. `overwritten_at` gives that time for a write or, with `None`, for the initial absence.
-/// `operations` must be in order of invocation.
+/// Like [`possible_writes`], but a compare-and-set cannot find a value that was overwritten before
+/// it began. `overwritten_at` returns when a write (or, given `None`, the initial absence) was
+/// overwritten. `operations` must be in invocation order.
 pub(super) fn possible_writes_with<'h>(
     operations: &[&'h Operation],
     overwritten_at: impl Fn(Option<&Operation>) -> LogicalTime,
@@ -58,15 +61,15 @@ pub(super) fn possible_writes_with<'h>(
     possible
 }
 
-/// A time, and the index of a write.
+/// A time and a write's index.
 type Entry = (LogicalTime, usize);
 
-/// The writes that are not yet among the possible ones.
+/// The writes that we haven't yet marked as possible.
 #[derive(Default)]
 struct Schedule {
-    /// When writes become possible, earliest first. A write can occur twice.
+    /// When each write becomes possible, earliest first. A write can appear twice.
     pending: BinaryHeap<Reverse<Entry>>,
-    /// The invocations of the compare-and-sets that still wait for a value, in order.
+    /// For each value, the compare-and-sets that are still waiting for it, in invocation order.
     waiting: FxHashMap<Option<Value>, VecDeque<Entry>>,
 }
 
@@ -90,7 +93,8 @@ impl Schedule {
         schedule
     }
 
-    /// Schedules the compare-and-sets that can find a value which exists between `from` and `until`.
+    /// Schedules the compare-and-sets that can find `value` while it exists, between `from` and
+    /// `until`.
     fn enable_swaps(&mut self, value: Option<Value>, from: LogicalTime, until: LogicalTime) {
         let Some(waiting) = self.waiting.get_mut(&value) else { return };
         let count = waiting.partition_point(|(sent, _)| *sent <= until);

@@ -1,12 +1,15 @@
-//! Registers with writes, compare-and-sets and deletes, under `eventual` and `regular`.
+//! Checks registers with writes, compare-and-sets and deletes, under `eventual` and `regular`.
 //!
-//! Both levels ask the same of a read: that some write of its value was not overwritten (see
-//! [`super::overwrites`]) before the read began. `regular` asks it of every read, which is the
-//! weakest multi-writer regularity (C. Shao, E. Pierce and J. Welch, "Multi-writer consistency
-//! conditions for shared memory objects", 2003). `eventual` asks it only of the final state.
+//! Both levels use the same condition: a read's value must come from a write that had not been
+//! overwritten (see [`super::overwrites`]) when the read began. `regular` requires this for every
+//! read, which is the weakest multi-writer regularity (C. Shao, E. Pierce and J. Welch,
+//! "Multi-writer consistency conditions for shared memory objects", 2003). `eventual` only requires
+//! it for the final state. For example, once `x=2` has overwritten `x=1`, `regular` forbids reading
+//! 1, while `eventual` only forbids ending up with 1.
 //!
-//! Two compare-and-sets from the same value may both succeed. They are concurrent writes. That
-//! does not hold for the final state of a store with one order of writes (see [`super::successors`]).
+//! Two compare-and-sets from the same value may both succeed, since they count as concurrent
+//! writes. The exception is the final state in a store with a single write order (see
+//! [`super::successors`]).
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::level::Conflicts;
@@ -39,12 +42,12 @@ fn by_key(history: &History) -> Vec<Vec<&Operation>> {
     keys
 }
 
-/// Reports the reads of values that no write explains, and the compare-and-sets that contradict
-/// themselves. Returns the number of reads.
+/// Reports reads whose value no write explains, and compare-and-sets that contradict themselves.
+/// Returns the number of reads.
 ///
-/// `regular` is `None` if reads may be stale. At the level `regular` they may not: it then has the rule
-/// that says which write overwrites which, and stale reads are reported too. Local reads, which ask one
-/// node for its own data, may always be stale.
+/// `regular` is `None` if reads may be stale. At the `regular` level, it holds the rule that says
+/// which write overwrites which, and we report stale reads too. Local reads, which ask one node for
+/// its own data, may always be stale.
 pub(super) fn check_reads<'h>(
     history: &'h History,
     regular: Option<Conflicts>,
@@ -54,7 +57,7 @@ pub(super) fn check_reads<'h>(
     let mut reads = 0;
 
     for operations in by_key(history) {
-        // Without a rule no write counts as overwritten, so no read is reported as stale.
+        // Without a rule, no write counts as overwritten, so no read is reported as stale.
         let register = match &rule {
             Some(rule) => Register::with_overwrites(rule, &operations),
             None => Register::new(&operations),
@@ -64,7 +67,7 @@ pub(super) fn check_reads<'h>(
         for &read in &operations {
             let Some(value) = observed(read) else { continue };
             let may_be_stale = read.op.is_local();
-            // If reads must be up to date, only those that are checked for it are counted.
+            // If reads must be up to date, only count the reads that we check for staleness.
             if rule.is_none() || !may_be_stale {
                 reads += 1;
             }
@@ -84,9 +87,9 @@ pub(super) fn check_reads<'h>(
     reads
 }
 
-/// Returns a read that meets `regular` only if a compare-and-set has found an overwritten value, which
-/// that level forbids. The compare-and-set itself is not reported if it got no answer, or if it may have
-/// written the value that it found.
+/// Returns a read that only satisfies `regular` if some compare-and-set found an overwritten value,
+/// which that level forbids. The compare-and-set itself is not reported if it got no response, or
+/// if it may have written the value that it found.
 pub(super) fn find_read_of_stale_swap(
     history: &History,
     conflicts: Conflicts,
@@ -106,8 +109,8 @@ pub(super) fn find_read_of_stale_swap(
     None
 }
 
-/// Returns whether a version explains what `read` returned. It must not be overwritten, unless the read
-/// is a local one before the end.
+/// Returns whether some version explains what `read` returned. The version must not be overwritten,
+/// unless this is a local read that isn't final.
 fn explains(register: &Register<'_>, read: &Operation) -> bool {
     let may_be_stale = read.op.is_local() && !read.is_final;
     let source = observed(read).and_then(|value| register.source(value, read));
@@ -129,7 +132,7 @@ fn check_comparison(
     }
 }
 
-/// Reports a read of a version that had been overwritten before the read began.
+/// Reports a read whose version was overwritten before the read began.
 fn check_freshness<'h>(
     read: &Operation,
     source: &Version<'h>,
@@ -144,8 +147,9 @@ fn check_freshness<'h>(
     }
 }
 
-/// Reports the reads of values that no write explains. Each is shown with a write of its value, if the
-/// `operations` on its key have one: an impossible compare-and-set, or else a rejected or later write.
+/// Reports reads whose value no write explains. If the key's `operations` include a write of that
+/// value, we show it with the read: preferably an impossible compare-and-set, or else a rejected or
+/// later write.
 fn report_unwritten<'h>(
     operations: &[&'h Operation],
     reads: &[(&Operation, Option<Value>)],
@@ -175,19 +179,20 @@ fn report_unwritten<'h>(
     }
 }
 
-/// The proof that a write is lost: the value of each of these final reads cannot have come after it.
+/// The proof that a write is lost: none of these final reads' values can have come after it.
 struct Loss<'r, 'h> {
     reads: &'r [&'h Operation],
-    /// Whether `reads` are those of all replicas.
+    /// Whether `reads` covers all replicas.
     is_on_every_node: bool,
     cause: Cause<'h>,
 }
 
 /// Why the final values cannot have come after a write.
 enum Cause<'h> {
-    /// The write overwrote them. There is one proof for each final value.
+    /// The write overwrote the final values. There is one proof for each value.
     Overwrote(Vec<Overwrite<'h>>),
-    /// No later updates lead from its value to them. These are the writes that they came from instead.
+    /// No later updates lead from the write's value to the final values. Holds the writes that the
+    /// final values came from instead.
     NoSuccessor(Vec<&'h Operation>),
 }
 
@@ -202,7 +207,8 @@ impl<'h> Cause<'h> {
     }
 }
 
-/// Judges the final state. `conflicts` is `None` if writes have one order, in which the later one wins.
+/// Judges the final state. `conflicts` is `None` if there is a single write order, in which the
+/// later write wins.
 pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> Judgement {
     let final_reads = FinalReads::for_durability(history);
     let mut audit = RegisterAudit {
@@ -223,7 +229,7 @@ pub(super) fn check_writes(history: &History, conflicts: Option<Conflicts>) -> J
     })
 }
 
-/// Finds out what became of the acknowledged writes, register by register.
+/// Determines what happened to the acknowledged writes, one register at a time.
 struct RegisterAudit<'r, 'h> {
     rule: Rule,
     final_reads: &'r FinalReads<'h>,
@@ -235,8 +241,9 @@ struct RegisterAudit<'r, 'h> {
 }
 
 impl<'r, 'h> RegisterAudit<'r, 'h> {
-    /// Counts and judges the acknowledged writes among the operations of one key. A write is lost if it
-    /// overwrote every value that the final reads returned, because then none of them should be there.
+    /// Counts and judges the acknowledged writes among one key's operations. A write is lost if it
+    /// overwrote every value that the final reads returned, because then none of those values
+    /// should still be there.
     fn add_register(&mut self, operations: &[&'h Operation]) {
         let key = operations[0].op.key();
         let writes: Vec<&Operation> =
@@ -255,13 +262,13 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         };
 
         let mut proofs_of_loss = overwrote_all(&register, &finals);
-        // Without a conflict rule all writes have one order, which can prove more losses.
+        // Without a conflict rule, there is a single write order, which lets us prove more losses.
         if proofs_of_loss.is_empty() && self.tally.rule.is_none() {
             proofs_of_loss = without_successor(operations, reads, &finals);
         }
 
-        // These two only decide how a write that is not lost is counted: whether a conflict discarded it,
-        // and whether an absent key verifies a delete.
+        // These two variables only affect how we count a write that is not lost: whether a conflict
+        // discarded it, and whether an absent key verifies a delete.
         let in_conflict = discarded::in_conflict(&register, operations);
         let last_write = writes.last().map(|write| write.id);
         let mut has_reported_delete = false;
@@ -276,16 +283,17 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
                 self.tally.lost += 1;
                 self.record_loss(AnomalyKind::LostWrite, write.id, loss);
             } else if !has_reported_delete {
-                // A lost delete means that the key came back. That is one anomaly, however often the
-                // key was deleted.
+                // A lost delete means that the key came back. That is one anomaly, no matter how
+                // often the key was deleted.
                 has_reported_delete = true;
                 self.record_loss(AnomalyKind::Resurrected, write.id, loss);
             }
         }
     }
 
-    /// Returns a final read of an overwritten value, as the only read to judge, if an unanswered write
-    /// can explain why the final reads differ. No divergence would then reveal that read.
+    /// If the final reads differ, and a write with no response can explain why, no divergence gets
+    /// reported, and a stale read would go unnoticed. In that case, returns a final read of an
+    /// overwritten value, as the only read to judge.
     fn find_stale_read(
         &self,
         register: &Register<'h>,
@@ -306,7 +314,8 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
         self.losses.push(loss);
     }
 
-    /// Counts a write that is not lost as observed or superseded, given the final versions of its key.
+    /// Counts a write that is not lost as either observed or superseded, based on its key's final
+    /// versions.
     fn count_not_lost(
         &mut self,
         write: &Operation,
@@ -316,7 +325,8 @@ impl<'r, 'h> RegisterAudit<'r, 'h> {
     ) {
         let is_held = finals.iter().any(|(_, held)| written(write) == Some(held.value));
         if is_held {
-            // An absent key verifies only its last write, however many deletes came before.
+            // An absent key only verifies the key's last write, no matter how many deletes came
+            // before.
             if is_delete(write) && Some(write.id) != last_write {
                 self.tally.superseded += 1;
             } else {
@@ -342,8 +352,8 @@ fn returns_overwritten(register: &Register<'_>, read: &Operation) -> bool {
     source.is_some_and(|(_, version)| version.overwrite.is_some())
 }
 
-/// Returns the different versions that the final reads returned, with their indices. Returns `None`
-/// if one of their values was never written.
+/// Returns the distinct versions that the final reads returned, with their indices. Returns `None`
+/// if any final value was never written.
 fn final_versions<'v, 'h>(
     register: &'v Register<'h>,
     reads: &[&Operation],
@@ -371,7 +381,8 @@ fn overwrote_all<'h>(
     for (done, (version, _)) in versions.iter().enumerate() {
         for overwrite in register.overwrites(*version) {
             let proof = proofs.entry(overwrite.by.id).or_default();
-            // Take one proof per version, and only if the write overwrote all earlier ones.
+            // Take one proof per version, and only if the write overwrote all the previous versions
+            // too.
             if proof.len() == done {
                 proof.push(overwrite);
             }
@@ -382,8 +393,8 @@ fn overwrote_all<'h>(
     proofs.into_iter().map(|(write, proof)| (write, Cause::Overwrote(proof))).collect()
 }
 
-/// Returns the acknowledged writes from which no later updates lead to a value of the final `reads`.
-/// `finals` are the versions that these returned.
+/// Returns the acknowledged writes from which no later updates lead to a value in the final
+/// `reads`. `finals` holds the versions that those reads returned.
 fn without_successor<'h>(
     operations: &[&'h Operation],
     reads: &[&Operation],
@@ -398,8 +409,9 @@ fn without_successor<'h>(
     lost.map(|write| (write.id, Cause::NoSuccessor(sources.clone()))).collect()
 }
 
-/// Turns a lost write or delete into an anomaly that says what the key holds at the end, and why the
-/// write should have won. `conflicts` is the conflict rule; `None` if all writes have one order.
+/// Turns a lost write or delete into an anomaly that says what the key holds at the end, and why
+/// the write should have won. `conflicts` is the conflict rule, or `None` if there is a single
+/// write order.
 fn explain(
     history: &History,
     conflicts: Option<Conflicts>,
@@ -415,7 +427,7 @@ fn explain(
         values.iter().map(|value| explanation::value(*value)).collect::<Vec<_>>().join(" or ");
 
     let (what_happened, why) = match &loss.cause {
-        // The write overwrote each final value. The sentence tells that for one of them.
+        // The write overwrote every final value, but we only describe the first.
         Cause::Overwrote(overwrites) => {
             let is_absent = values == [None];
             (overwrites[0].to_string(), why_it_must_win(found.kind, conflicts, is_absent))
@@ -440,7 +452,8 @@ fn explain(
     found.anomaly(key, operations, explanation)
 }
 
-/// Says why a write that overwrote the final value had to last. `is_absent` means that the key is gone.
+/// Says why a write that overwrote the final value should have survived. `is_absent` means that the
+/// key is gone.
 fn why_it_must_win(kind: AnomalyKind, conflicts: Option<Conflicts>, is_absent: bool) -> String {
     if kind == AnomalyKind::Resurrected {
         return "a deleted value must not come back".to_string();

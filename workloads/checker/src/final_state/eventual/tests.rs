@@ -1,4 +1,4 @@
-//! Compares the checkers with the definitions in the second checker, on random histories.
+//! Compares these checkers with the second checker's definitions, on random histories.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,14 @@ use crate::check::check_run;
 use crate::recheck::brute_force::levels::judge_file;
 use crate::recheck::testing::{self, file, stays_proven};
 
-/// A register with few values and many unanswered compare-and-sets, of which some cannot take effect.
+/// A register workload with few values and many compare-and-sets with no response, some of which
+/// cannot take effect.
 const SWAPS: &str = "swaps";
 
 /// Returns a few overlapping operations on one key or set, followed by final reads.
 fn random_history(workload: &str, random: &mut Stream) -> History {
     let count = random.random_range(2..9);
-    // Swapping neighbours among the times makes some operations overlap.
+    // Shuffling neighboring times makes some operations overlap.
     let mut times: Vec<usize> = (1..=2 * count).collect();
     for _ in 0..random.random_range(0..4) {
         let from = random.random_range(0..2 * count - 3);
@@ -64,7 +65,7 @@ fn random_history(workload: &str, random: &mut Stream) -> History {
     }
     let (state, is_imported) = (read(workload, &sent, random), random.random_ratio(1, 4));
     let (earlier, ordinary) = (random.random_range(1..4), random.random_range(1..4));
-    // The first answer is replaced by a later one of the same node.
+    // The first response is superseded by a later response from the same node.
     for (step, node) in [earlier, 1, 2, 3, ordinary].into_iter().enumerate() {
         let differs = step == 0 || random.random_ratio(1, 20);
         let answer = if differs { read(workload, &sent, random) } else { state.clone() };
@@ -82,7 +83,7 @@ fn random_history(workload: &str, random: &mut Stream) -> History {
     history
 }
 
-/// Returns a value for a read: usually one of the last that were sent.
+/// Picks a value for a read to return, usually a recently sent one.
 fn recent(sent: &[usize], random: &mut Stream) -> String {
     let age = *[0, 0, 0, 1, 1, 2, 9].choose(random).unwrap();
     match sent.iter().rev().nth(age) {

@@ -1,7 +1,9 @@
-//! Measures how stale each read of a register is.
+//! Measures how stale each register read is.
 //!
-//! A version is *visible* once its write is acknowledged or a read of it has ended. A read of `v` missed
-//! each write that was sent after `v` was visible, and was itself visible before the read began.
+//! A version is *visible* once its write is acknowledged, or a read that returned it has ended. A
+//! read of `v` missed any write that was sent after `v` became visible, and that itself became
+//! visible before the read began. For example, if `x=2` replaces `x=1` and is acknowledged at 3 s,
+//! a read of 1 that begins at 5 s is 2 s stale.
 
 use splitbrain_history::operation::Reply;
 use splitbrain_history::{History, Micros, Operation, OperationId};
@@ -9,8 +11,8 @@ use splitbrain_history::{History, Micros, Operation, OperationId};
 use crate::support::time::{LogicalTime, NEVER, begin};
 use crate::support::versions::{ABSENT, VersionId, Versions, beyond_registers, by_key};
 
-/// Returns the staleness of each read: the time since the first write that it missed became
-/// visible. Covers only registers with unique values.
+/// Returns each read's staleness: the time since the first write that it missed became visible.
+/// Only covers registers with unique values.
 pub fn read_ages(history: &History) -> Vec<(OperationId, Micros)> {
     if beyond_registers(history).is_some() {
         return Vec::new();
@@ -51,7 +53,7 @@ fn visible_by(versions: &Versions<'_>, version: VersionId) -> LogicalTime {
     }
 }
 
-/// Returns the clock time of [`visible_by`].
+/// Like [`visible_by`], but returns the clock time.
 fn visible_by_clock(versions: &Versions<'_>, version: VersionId) -> Micros {
     let visible = &versions.versions[version];
     let by = if visible.end <= visible.first_read_end.0 {
@@ -63,7 +65,7 @@ fn visible_by_clock(versions: &Versions<'_>, version: VersionId) -> Micros {
     stamp.map_or(Micros(0), |stamp| stamp.at)
 }
 
-/// Returns the version that a read or a refused compare-and-set observed, if it was written.
+/// Returns the version that a read or a failed compare-and-set observed, if it was written.
 fn observed_version(versions: &Versions<'_>, operation: &Operation) -> Option<VersionId> {
     match operation.reply()? {
         Reply::Read(seen) | Reply::Compared { swapped: false, observed: seen } => {
@@ -73,7 +75,8 @@ fn observed_version(versions: &Versions<'_>, operation: &Operation) -> Option<Ve
     }
 }
 
-/// Returns the written versions that ever become visible, by the invocation of their writes.
+/// Returns the written versions that ever become visible, ordered by when their writes were
+/// invoked.
 fn visible_versions_by_sending(versions: &Versions<'_>) -> Vec<VersionId> {
     // Version 0 is the initial absence, which has no write.
     let mut written: Vec<VersionId> = (1..versions.versions.len())

@@ -1,4 +1,4 @@
-//! Stale reads: how old they are, and whether they keep a bound.
+//! Measures how stale reads are, and checks that they stay within a bound.
 
 pub mod ages;
 pub mod bounded;

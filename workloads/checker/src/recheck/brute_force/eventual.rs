@@ -1,17 +1,21 @@
-//! The second checker for `eventual` and `regular`: tests their definitions on every combination of
-//! a read, a write that it may have returned, and a write that may have overwritten that one.
+//! The second checker for `eventual` and `regular`. It tests their definitions directly, on every
+//! combination of three operations: a read, a write that the read may have returned, and a write
+//! that may have overwritten the first write.
 //!
-//! It assumes that the final reads in the file are those of all replicas.
+//! For example, a final read of `x=1` is illegal if, for every write of 1 that it could have seen,
+//! an acknowledged write overwrote it before the read began.
+//!
+//! We assume that the final reads in the file cover all replicas.
 
 use splitbrain_history::operation::{ClientId, Op, Outcome, Reply, Value};
 
 use super::{BruteForceResult, ParsedOperation, is_local};
 
-/// How many unanswered compare-and-sets in a row a read is followed back through.
+/// How many consecutive compare-and-sets with no response we follow back from a read.
 const SWAPS_MAX: usize = 4;
 
-/// Judges operations at `level`, which is `eventual` or `regular`, under a conflict rule. `header` is the
-/// first line of their file.
+/// Judges operations at `level` (`eventual` or `regular`), under a conflict rule. `header` is the
+/// history file's first line.
 pub(crate) fn judge(
     header: &str,
     all: &[ParsedOperation],
@@ -36,18 +40,19 @@ pub(crate) fn judge(
     Ok(BruteForceResult { possible, orders_tried: 0, operations: all.len() })
 }
 
-/// The definitions of one level, applied to one history.
+/// One level's definitions, applied to one history.
 struct Definitions<'a> {
     all: &'a [ParsedOperation],
     /// The conflict rule.
     rule: &'a str,
     is_regular: bool,
-    /// Whether another tool recorded the history, so that nothing waited for the replicas to agree.
+    /// Whether another tool recorded the history, in which case nothing waited for the replicas to
+    /// agree.
     is_imported: bool,
 }
 
 impl Definitions<'_> {
-    /// Returns whether the level allows what an answered operation read.
+    /// Returns whether the level allows the result that a successful operation read.
     fn is_legal(&self, read: &ParsedOperation) -> bool {
         if !self.returns_what_was_sent(read) {
             return false;
@@ -71,8 +76,9 @@ impl Definitions<'_> {
         writes.filter(|write| wrote(write).is_some() && !read.precedes(write)).collect()
     }
 
-    /// Returns the writes of a value that `read` can have seen. A compare-and-set is one only if it was
-    /// acknowledged before `read` was, or if other such writes lead to the value that it expects.
+    /// Returns the writes of `value` that `read` could have seen. A compare-and-set only qualifies
+    /// if it was acknowledged before `read` was, or if other qualifying writes lead to the value
+    /// that it expects.
     fn sources(&self, read: &ParsedOperation, value: Option<Value>) -> Vec<&ParsedOperation> {
         let is_certain =
             |write: &&ParsedOperation| is_acknowledged(write) && write.ended < read.ended;
@@ -126,8 +132,8 @@ impl Definitions<'_> {
         self.sources(read, value).into_iter().any(|source| !is_overwritten(source))
     }
 
-    /// Returns whether `new` certainly replaced `old`: it read `old` itself, or knew of `old` or of a
-    /// read of it.
+    /// Returns whether `new` certainly replaced `old`: it read `old` itself, or knew about `old` or
+    /// about a read that saw `old`.
     fn overwrote(&self, new: &ParsedOperation, old: &ParsedOperation) -> bool {
         self.has_read(new, old)
             || self.is_known_to(old, new)
@@ -136,19 +142,20 @@ impl Definitions<'_> {
 
     /// Returns whether `read`, which may be a compare-and-set, certainly saw `write`.
     ///
-    /// Under `eventual`, but not under `regular`, it may have seen it through a few unanswered
-    /// compare-and-sets. For example, `write` wrote 1, a compare-and-set from 1 to 2 got no answer, and
-    /// `read` returned 2.
+    /// Under `eventual` (but not `regular`), it may have seen the write through a few
+    /// compare-and-sets with no response. For example, `write` wrote 1, a compare-and-set from 1 to
+    /// 2 got no response, and `read` returned 2.
     fn has_read(&self, read: &ParsedOperation, write: &ParsedOperation) -> bool {
         let swaps_max = if self.is_regular { 0 } else { SWAPS_MAX };
         let mut value = returned(read).flatten();
 
         for _ in 0..=swaps_max {
-            // No value was returned, or the register was absent, which identifies no write.
+            // No value was returned, or the register was absent. Neither identifies a write.
             if value.is_none() {
                 return false;
             }
-            // Find the write of the value. It is certain only if no other write can have produced it.
+            // Find the value's write. We can only be certain if no other write could have produced
+            // it.
             let sources = self.sources(read, value);
             let [source] = sources[..] else { return false };
 
@@ -161,7 +168,8 @@ impl Definitions<'_> {
                 return true;
             }
 
-            // An unanswered compare-and-set whose value was seen has swapped, so it saw what it expected.
+            // If a compare-and-set got no response but its value was seen, it succeeded, so it saw
+            // what it expected.
             match source.op {
                 Op::CompareAndSet { expect, .. } if source.reply().is_none() => value = expect,
                 _ => return false,
@@ -170,7 +178,7 @@ impl Definitions<'_> {
         false
     }
 
-    /// Returns whether the conflict rule obliges the store to order `write` after `earlier`.
+    /// Returns whether the conflict rule requires the store to order `write` after `earlier`.
     fn is_known_to(&self, earlier: &ParsedOperation, write: &ParsedOperation) -> bool {
         earlier.precedes(write)
             && (self.rule == "last-writer-wins"
@@ -179,8 +187,8 @@ impl Definitions<'_> {
                 || at_same_node(earlier, write) && !self.may_have_restarted(earlier, write))
     }
 
-    /// Returns whether the node of `write` left a request unanswered between the invocations of `earlier`
-    /// and `write`, so that it may have restarted.
+    /// Returns whether the node that handled `write` may have restarted, because it failed to
+    /// respond to a request between the invocations of `earlier` and `write`.
     fn may_have_restarted(&self, earlier: &ParsedOperation, write: &ParsedOperation) -> bool {
         self.all.iter().any(|request| {
             !is_answered_by_node(request)
@@ -190,7 +198,8 @@ impl Definitions<'_> {
         })
     }
 
-    /// Returns whether a read is the last word of a node or, once the nodes have answered, of a client.
+    /// Returns whether a read is a node's last final read or, once the nodes have responded, a
+    /// client's.
     fn shows_final_state(&self, read: &ParsedOperation) -> bool {
         if !is_final_read(read) {
             return false;
@@ -214,8 +223,8 @@ impl Definitions<'_> {
         follows_all_nodes && !is_replaced
     }
 
-    /// Returns whether two final reads are of different keys, or return the same apart from the writes that
-    /// may have come between them. A set has no order.
+    /// Returns whether two final reads are on different keys, or return the same data apart from
+    /// writes that may have come between them. Order doesn't matter in a set.
     fn agree(&self, read: &ParsedOperation, other: &ParsedOperation) -> bool {
         if read.op.key() != other.op.key() {
             return true;
@@ -244,8 +253,8 @@ impl Definitions<'_> {
         }
     }
 
-    /// Returns whether `read` may have got `value` from an unanswered write that took effect after `other`.
-    /// A run rules that out by repeating its final reads.
+    /// Returns whether `read` may have gotten `value` from a write with no response that took
+    /// effect after `other`. Our own runs rule that out by repeating their final reads.
     fn may_be_newer(
         &self,
         value: Option<Value>,
@@ -260,7 +269,8 @@ impl Definitions<'_> {
     }
 }
 
-/// Returns whether `write` is unconditional, expects an absent key, or expects a value of `earlier`.
+/// Returns whether `write` is unconditional, expects an absent key, or expects a value written in
+/// `earlier`.
 fn can_follow(write: &ParsedOperation, earlier: &[&ParsedOperation]) -> bool {
     match write.op {
         Op::CompareAndSet { expect: Some(expected), .. } => {
@@ -314,7 +324,7 @@ fn is_acknowledged(write: &ParsedOperation) -> bool {
     )
 }
 
-/// Returns whether `write` changes what `read` is about.
+/// Returns whether `write` changes the object that `read` reads.
 fn concerns(read: &ParsedOperation, write: &ParsedOperation) -> bool {
     match &read.op {
         Op::List { prefix, .. } => write.op.key().as_str().starts_with(prefix.as_str()),
@@ -322,7 +332,8 @@ fn concerns(read: &ParsedOperation, write: &ParsedOperation) -> bool {
     }
 }
 
-/// Returns whether two operations went to the same node or, if nodes are not recorded, are of one client.
+/// Returns whether two operations went to the same node or, if nodes are not recorded, came from
+/// the same client.
 fn at_same_node(left: &ParsedOperation, right: &ParsedOperation) -> bool {
     left.node == right.node && (left.node.is_some() || left.client == right.client)
 }

@@ -1,13 +1,17 @@
-//! The second checker for consistency levels: tries every order of a few transactions against the
-//! level's definition. Like its parent it shares no code with the checkers, not even the table of
-//! levels.
+//! The second checker for consistency levels. It tries every order of a few transactions against
+//! the level's definition. Like its parent module, it shares no code with the checkers, not even
+//! the level table.
 //!
 //! A level defines which commits are visible to a read, and requires a commit order in which each
 //! read returns the last visible write or a later one (R. Biswas and C. Enea, "On the complexity of
 //! checking transactional consistency", 2019; A. Cerone and others, "A framework for transactional
-//! consistency models with atomic visibility", 2015). The search also tries every subset of the
-//! transactions of unknown outcome, either of
-//! their branches, and every writer of a repeated value.
+//! consistency models with atomic visibility", 2015).
+//!
+//! For example, suppose T1 writes x and y, and T2 reads T1's x but finds y absent. Under read
+//! atomic, T1 is visible to both of T2's reads, so no order works. Read committed allows it.
+//!
+//! For transactions with unknown outcomes, we also try every subset and both branches. For a
+//! repeated value, we try every writer.
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::operation::{
@@ -16,14 +20,14 @@ use splitbrain_history::operation::{
 
 use super::{BruteForceResult, ParsedOperation, eventual, is_local, parse};
 
-/// The maximum number of transactions, so that a set of them fits into one machine word.
+/// The most transactions we accept, so that a transaction set fits in one machine word.
 const TRANSACTIONS_MAX: usize = 32;
 
-/// The limit on steps tried, about a second of work.
+/// The most steps we try. This is about a second of work.
 const TRIED_MAX: u64 = 500_000;
 
-/// Judges the contents of a history file at a level, such as `causal` or `eventual=siblings`. Fails
-/// like [`super::judge_file`], and also if the level or an operation is not supported.
+/// Judges a history file's contents at a level, such as `causal` or `eventual=siblings`. Fails like
+/// [`super::judge_file`], and also if the level or an operation is not supported.
 pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, String> {
     let recorded = parse(contents)?;
     let (level, parameter) =
@@ -61,20 +65,20 @@ enum RequiredOrder {
 /// The earlier commits that a read must not miss.
 #[derive(Clone, Copy, PartialEq)]
 enum Visibility {
-    /// None, and it may see later ones and failed ones.
+    /// No commits, and the read may even see later or failed transactions.
     Uncommitted,
     None,
-    /// All, if its transaction writes the key.
+    /// All earlier commits, if the read's transaction also writes the key.
     IfUpdated,
-    /// Those that an earlier read of its transaction has shown.
+    /// The commits that an earlier read in the same transaction saw.
     ReadEarlier,
-    /// Its direct predecessors, such as those that its transaction reads from.
+    /// The transaction's direct predecessors, such as the commits that it reads from.
     ReadFrom,
-    /// Its causal past: those that precede it through reads and session order.
+    /// The transaction's causal past: the commits that precede it through reads and session order.
     Past,
-    /// Those that precede it through reads and overwrites.
+    /// The commits that precede the transaction through reads and overwrites.
     Dependencies,
-    /// All up to the last one that its transaction read from, overwrites, or must follow.
+    /// All commits up to the last one that the transaction read from, overwrites, or must follow.
     Snapshot,
     All,
 }
@@ -86,8 +90,8 @@ struct Definition {
     required: RequiredOrder,
 }
 
-/// Returns which commits a read must see at the level with this name, and which order the commits must
-/// respect. Fails for other names.
+/// Returns which commits a read must see at the named level, and which order the commits must
+/// respect. Fails if we don't know the level.
 fn definition(level: &str) -> Result<Definition, String> {
     let (visible, required) = match level {
         "strict-serializable" | "linearizable" => (Visibility::All, RequiredOrder::Real),
@@ -116,17 +120,17 @@ fn definition(level: &str) -> Result<Definition, String> {
 }
 
 enum Access<'r> {
-    /// `None` deletes.
+    /// A write; `None` is a delete.
     Write(Option<Value>),
     Append(Value),
     Read(Option<Value>),
-    /// A read of any value but this one.
+    /// A read that returned anything except this value.
     ReadOther(Option<Value>),
     List(&'r [Value]),
 }
 
 impl Access<'_> {
-    /// Returns whether this is a read of a register that can have seen `value`.
+    /// Returns whether this is a register read that could have seen `value`.
     fn can_see(&self, value: Option<Value>) -> bool {
         match self {
             Access::Read(seen) => value == *seen,
@@ -169,7 +173,8 @@ impl Transaction<'_> {
         self.written_keys().any(|other| other == key)
     }
 
-    /// Returns whether the required order puts it before `other`. The initial state precedes at every level.
+    /// Returns whether the required order puts this transaction before `other`. The initial state
+    /// comes first at every level.
     fn is_before(&self, other: &Transaction<'_>, required: RequiredOrder) -> bool {
         let first = self.recorded;
         let second = other.recorded;
@@ -185,7 +190,7 @@ fn unsupported(op: &Op) -> String {
     format!("\"{op}\" is not a read or write of a register or a list")
 }
 
-/// Breaks an operation into steps. Fails if it is not one on registers and lists.
+/// Breaks an operation into steps. Fails unless it operates on registers and lists.
 fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
@@ -203,7 +208,8 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
         (Op::CompareAndSet { key, expect, .. }, _) if recorded.is_mismatch() => {
             vec![(key, Access::ReadOther(*expect))]
         }
-        // It swapped, or has no reply. Without a reply, these are its steps in case it took effect.
+        // The compare-and-set succeeded, or got no reply. In the latter case, these are its steps
+        // if it took effect.
         (Op::CompareAndSet { key, expect, value }, reply) => {
             let seen =
                 if let Some(Reply::Compared { observed, .. }) = reply { observed } else { expect };
@@ -214,7 +220,7 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
                 Some(Reply::Transacted { succeeded, results }) => {
                     steps_of_branch(transaction, *succeeded, results)
                 }
-                // `to_other_branch` has the case that its conditions did not hold.
+                // `to_other_branch` handles the case where the conditions did not hold.
                 _ => steps_of_branch(transaction, true, &[]),
             };
             steps.ok_or_else(|| unsupported(&recorded.op))?
@@ -224,8 +230,8 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
     Ok(Transaction { recorded, steps })
 }
 
-/// Returns what a transaction without a reply did if a condition was false. Returns `None` if it then wrote
-/// nothing, and for any other operation.
+/// Returns what a transaction with no reply would have done if a condition was false. Returns
+/// `None` if that branch writes nothing, or if this is any other kind of operation.
 fn to_other_branch(recorded: &ParsedOperation) -> Result<Option<Transaction<'_>>, String> {
     let (Op::Transaction(transaction), None) = (&recorded.op, recorded.reply()) else {
         return Ok(None);
@@ -237,8 +243,8 @@ fn to_other_branch(recorded: &ParsedOperation) -> Result<Option<Transaction<'_>>
     Ok(if steps.is_empty() { None } else { Some(Transaction { recorded, steps }) })
 }
 
-/// Returns the conditions as reads if they held (`succeeded`), and then the steps of that branch; `None` if
-/// one is an increment. Reads without a result are left out.
+/// Returns the conditions as reads if they held (`succeeded`), followed by that branch's steps.
+/// Returns `None` if any step is an increment. Reads without a result are left out.
 fn steps_of_branch<'r>(
     transaction: &'r splitbrain_history::operation::Transaction,
     succeeded: bool,
@@ -287,22 +293,23 @@ struct ReadSource<'r> {
     reader: usize,
     step: usize,
     key: &'r Key,
-    /// The writer of the value or of the last element; `None` if the key was absent. Under read
-    /// uncommitted, only a writer that overwrote the reader's own last write is recorded.
+    /// The transaction that wrote the value or the last list element; `None` if the key was absent.
+    /// Under read uncommitted, we only record a writer that overwrote the reader's own last write.
     source: Option<usize>,
     /// All transactions whose writes the read shows.
     shown: BitSet,
-    /// The elements, if it is a read of a list.
+    /// The elements, if this is a list read.
     elements: Vec<Option<Value>>,
 }
 
-/// Counts one step of the search, and fails at the limit.
+/// Counts one search step, and fails at the limit.
 fn count_step(tried: &mut u64) -> Result<(), String> {
     *tried += 1;
     if *tried > TRIED_MAX { Err(format!("undecided: more than {TRIED_MAX} steps")) } else { Ok(()) }
 }
 
-/// Returns whether the level holds for some choice of the transactions of unknown outcome that committed.
+/// Returns whether the level holds for some choice of which transactions with unknown outcomes
+/// committed.
 fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<bool, String> {
     let (failed, rest): (Vec<_>, Vec<_>) =
         all.iter().partition(|transaction| transaction.recorded.has_failed());
@@ -317,7 +324,7 @@ fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<
                 committed.push(transaction);
             }
         }
-        // The two branches of a transaction are next to each other, and only one can have run.
+        // A transaction's two branches are adjacent here, and only one of them can have run.
         if committed.windows(2).any(|pair| std::ptr::eq(pair[0].recorded, pair[1].recorded)) {
             continue;
         }
@@ -333,7 +340,8 @@ fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<
     Ok(false)
 }
 
-/// One choice of the transactions that committed. From here on, a transaction is an index in `committed`.
+/// One choice of which transactions committed. From here on, a transaction is an index into
+/// `committed`.
 struct Execution<'a, 'r> {
     committed: &'a [&'a Transaction<'r>],
     failed: &'a [&'a Transaction<'r>],
@@ -351,7 +359,7 @@ impl<'r> Execution<'_, 'r> {
         sources
     }
 
-    /// Returns the possible sources of a step, or `None` if it needs no other transaction.
+    /// Returns a step's possible sources, or `None` if it doesn't depend on another transaction.
     fn sources(&self, reader: usize, step: usize) -> Option<Vec<ReadSource<'r>>> {
         let (key, access) = &self.committed[reader].steps[step];
         let read = ReadSource { reader, step, key, source: None, shown: 0, elements: Vec::new() };
@@ -376,9 +384,10 @@ impl<'r> Execution<'_, 'r> {
         (0..self.committed.len()).filter(move |other| *other != reader)
     }
 
-    /// For a read of a list that returned `values`, fills in the elements that an order must explain, the
-    /// other transactions that appended them (`shown`), and the last of those (`source`). Read uncommitted
-    /// needs only the elements. Returns `None` if no order can explain the read.
+    /// For a list read that returned `values`, fills in the elements that an order must explain,
+    /// the other transactions that appended them (`shown`), and the last such transaction
+    /// (`source`). Read uncommitted only needs the elements. Returns `None` if no order can explain
+    /// the read.
     fn source_of_list(&self, read: ReadSource<'r>, values: &[Value]) -> Option<ReadSource<'r>> {
         let key = read.key;
         let mut elements: Vec<Option<Value>> = values.iter().copied().map(Some).collect();
@@ -404,7 +413,7 @@ impl<'r> Execution<'_, 'r> {
             writers.push(writer);
         }
 
-        // The read must show the last append of the last writer, or else it saw an intermediate state.
+        // The read must show the last writer's last append, or else it saw an intermediate state.
         let last_writer = writers.last().copied();
         if let Some(writer) = last_writer
             && self.committed[writer].values_written(key).last() != foreign.last()
@@ -418,14 +427,15 @@ impl<'r> Execution<'_, 'r> {
         self.failed.iter().any(|failed| failed.values_written(key).contains(&value))
     }
 
-    /// Returns the possible sources of a read of a register: the committed transactions from which it can
-    /// have got its answer. The search tries each of them.
+    /// Returns the possible sources of a register read: the committed transactions that its result
+    /// could have come from. The search tries each of them.
     ///
-    /// - An entry of `None` stands for the initial state, in which the register is absent.
+    /// - A `None` entry stands for the initial state, in which the register is absent.
     /// - An empty list means that nothing explains the read.
-    /// - No list means that the read needs no source, for example because it returned its own write.
+    /// - No list means that the read needs no source, for example because it returned its own
+    ///   write.
     ///
-    /// Read uncommitted has other rules, which are in [`Execution::sources_of_uncommitted`].
+    /// Read uncommitted has different rules; see [`Execution::sources_of_uncommitted`].
     fn sources_of_register(
         &self,
         read: &ReadSource<'_>,
@@ -457,8 +467,8 @@ impl<'r> Execution<'_, 'r> {
         Some(sources)
     }
 
-    /// Like [`Execution::sources_of_register`], if a read may see any write. `own` are the values that the
-    /// reader wrote before.
+    /// Like [`Execution::sources_of_register`], for when a read may see any write. `own` holds the
+    /// values that the reader wrote earlier.
     fn sources_of_uncommitted(
         &self,
         read: &ReadSource<'_>,
@@ -480,8 +490,8 @@ impl<'r> Execution<'_, 'r> {
         Some(writers.map(|writer| if is_after_last_write { Some(writer) } else { None }).collect())
     }
 
-    /// Returns whether some choice of one of `sources` per read has a legal order. `chosen` has the
-    /// choices for the reads before them.
+    /// Returns whether we can pick one of `sources` per read so that a legal order exists. `chosen`
+    /// holds the picks for the earlier reads.
     fn choose_sources(
         &self,
         sources: &[Vec<ReadSource<'r>>],
@@ -522,13 +532,14 @@ struct OrderSearch<'a, 'r> {
     reads: &'a [ReadSource<'r>],
     level: Definition,
     order: Vec<usize>,
-    /// For each transaction in `order`, those that it depends on, directly or not.
+    /// For each transaction in `order`, the transactions that it depends on, directly or
+    /// indirectly.
     past: Vec<BitSet>,
-    /// The prefixes that have been tried, as [`OrderSearch::summarize`] summarizes them.
+    /// The prefixes that we already tried, as summarized by [`OrderSearch::summarize`].
     visited: FxHashSet<Vec<BitSet>>,
 }
 
-/// The transactions that the next one of an order depends on.
+/// The transactions that the next transaction in an order depends on.
 #[derive(Clone, Copy)]
 struct Predecessors {
     direct: BitSet,
@@ -544,13 +555,14 @@ impl<'r> OrderSearch<'_, 'r> {
         self.reads.iter().filter(move |read| read.reader == reader)
     }
 
-    /// Returns the index in the order of a read's source, if it has one that is in the order.
+    /// Returns where a read's source is in the order, if it has a source and that source is already
+    /// ordered.
     fn position_of_source(&self, read: &ReadSource<'_>) -> Option<usize> {
         self.order.iter().position(|transaction| Some(*transaction) == read.source)
     }
 
-    /// Returns whether the commit order so far can be completed to a legal one, by trying each remaining
-    /// transaction next. `tried` counts these tries, and reaching their limit is an error.
+    /// Returns whether the commit order so far can be completed legally, by trying each remaining
+    /// transaction next. `tried` counts the attempts; reaching the limit is an error.
     fn extend(&mut self, tried: &mut u64) -> Result<bool, String> {
         let is_complete = self.order.len() == self.committed.len();
         if !self.list_reads_match_order(is_complete) {
@@ -560,8 +572,8 @@ impl<'r> OrderSearch<'_, 'r> {
             return Ok(true);
         }
 
-        // Orders with the same summary have the same completions. One that was visited before has failed,
-        // because a success ends the search.
+        // Orders with the same summary can be completed in the same ways. If we visited this
+        // summary before, it failed, because a success ends the search.
         let is_new = self.visited.insert(self.summarize());
         if !is_new {
             return Ok(false);
@@ -584,7 +596,8 @@ impl<'r> OrderSearch<'_, 'r> {
         Ok(false)
     }
 
-    /// Returns whether each read of a list is a prefix of what the order appends, or can still become one.
+    /// Returns whether each list read is a prefix of what the order appends, or can still become
+    /// one.
     fn list_reads_match_order(&self, is_complete: bool) -> bool {
         let mut lists = self.reads.iter().filter(|read| !read.elements.is_empty());
         lists.all(|read| {
@@ -596,8 +609,8 @@ impl<'r> OrderSearch<'_, 'r> {
         })
     }
 
-    /// Summarizes what later transactions depend on: the committed set, and the order of the
-    /// writers of each key. Snapshots depend on the whole order.
+    /// Summarizes what later transactions depend on: the committed set, and each key's write order.
+    /// Snapshots depend on the whole order.
     fn summarize(&self) -> Vec<BitSet> {
         let is_snapshot = self.level.visible == Visibility::Snapshot;
         let mut summary = vec![0; self.committed.len()];
@@ -614,8 +627,8 @@ impl<'r> OrderSearch<'_, 'r> {
         self.committed[left].written_keys().any(|key| self.committed[right].writes(key))
     }
 
-    /// Checks whether the level lets the transaction `next` commit right after those in the order so far.
-    /// Returns the transactions that it then depends on, or `None` if it cannot commit there.
+    /// Checks whether the level lets the transaction `next` commit right after the order so far.
+    /// Returns the transactions that it would depend on, or `None` if it cannot commit there.
     fn check_next(&self, next: usize) -> Option<Predecessors> {
         let ordered = bit_set(self.order.iter().copied());
         let required = self.required_before(next);
@@ -623,13 +636,13 @@ impl<'r> OrderSearch<'_, 'r> {
             return None;
         }
 
-        // Read uncommitted lets a read see any write, so only the order of the writes matters.
+        // Read uncommitted lets a read see any write, so only the write order matters.
         if self.level.visible == Visibility::Uncommitted {
             let is_too_late = self.is_overwriter_in_order(next);
             return if is_too_late { None } else { Some(Predecessors::NONE) };
         }
 
-        // A transaction commits after those that it read from.
+        // A transaction commits after the transactions that it read from.
         let read_from = self.read_from(next);
         if !is_subset(read_from, ordered) {
             return None;
@@ -643,23 +656,25 @@ impl<'r> OrderSearch<'_, 'r> {
         if is_stale { None } else { Some(predecessors) }
     }
 
-    /// Returns the transactions that must precede `next` whatever it read: those of the initial state and,
-    /// if the level says so, those that are earlier in its session or in real time.
+    /// Returns the transactions that must precede `next` regardless of what it read: the initial
+    /// state's transactions and, if the level requires it, earlier transactions in its session or
+    /// in real time.
     fn required_before(&self, next: usize) -> BitSet {
         bit_set((0..self.committed.len()).filter(|other| {
             self.committed[*other].is_before(self.committed[next], self.level.required)
         }))
     }
 
-    /// Under read uncommitted, returns whether a transaction that overwrote a write of `reader` is in the
-    /// order already, although it must commit after `reader`. For example, `reader` wrote x=1 and then read
-    /// x=2, so the writer of 2 overwrote it. At this level, only such a writer is recorded as the source
-    /// of a read.
+    /// Under read uncommitted, returns whether a transaction that overwrote one of `reader`'s
+    /// writes is already in the order, although it must commit after `reader`. For example, if
+    /// `reader` wrote x=1 and then read x=2, the transaction that wrote 2 overwrote it. At this
+    /// level, these are the only writers that we record as read sources.
     fn is_overwriter_in_order(&self, reader: usize) -> bool {
         self.reads_of(reader).any(|read| self.position_of_source(read).is_some())
     }
 
-    /// Returns these transactions of the order, and all that they depend on, directly or not.
+    /// Returns these ordered transactions, plus everything that they depend on, directly or
+    /// indirectly.
     fn with_their_past(&self, transactions: BitSet) -> BitSet {
         let members = self.order.iter().filter(|other| contains(transactions, **other));
         members.fold(transactions, |set, member| set | self.past[*member])
@@ -687,9 +702,10 @@ impl<'r> OrderSearch<'_, 'r> {
         })
     }
 
-    /// Returns whether the level requires `read` to see the transaction at `position` in the order. The
-    /// read belongs to the transaction that commits next. Its direct `predecessors` are those that it read
-    /// from or must follow, and at some levels those that it overwrites.
+    /// Returns whether the level requires `read` to see the transaction at `position` in the order.
+    /// The read belongs to the transaction that commits next, whose direct `predecessors` are the
+    /// transactions that it read from or must follow, and at some levels the transactions that it
+    /// overwrites.
     fn is_visible(
         &self,
         position: usize,
@@ -704,9 +720,10 @@ impl<'r> OrderSearch<'_, 'r> {
 
         match self.level.visible {
             Visibility::Uncommitted | Visibility::None => false,
-            // Cursor stability: a transaction that also writes the key must have read its last write.
+            // Cursor stability: a transaction that also writes the key must have read the key's
+            // latest write.
             Visibility::IfUpdated => self.committed[read.reader].writes(read.key),
-            // An earlier read of the same transaction has shown a write of `writer`.
+            // An earlier read in the same transaction saw one of `writer`'s writes.
             Visibility::ReadEarlier => self
                 .reads_of(read.reader)
                 .any(|earlier| earlier.step < read.step && contains(earlier.shown, writer)),

@@ -1,15 +1,17 @@
-//! The second checker: tries every order of the few operations of a minimal history.
+//! The second checker, which tries every order of the few operations in a minimal history.
 //!
-//! It shares only the types of operations with the other checkers, and has its own parser, so a
-//! wrong proof would need two wrong programs. Its model is a map from keys to values, lists, queues
-//! and locks.
+//! It has its own parser, and shares only the operation types with the other checkers, so a wrong
+//! proof would take two wrong programs. Its model is a map from keys to values, lists, queues and
+//! locks. For example, if `write 1`, `write 2` and `read 1` run one after another, real time allows
+//! only one order, and the read is wrong in that order.
 //!
 //! - An acknowledged operation takes effect at one instant between its two lines in the file.
-//! - An operation of unknown outcome may take effect at any time after its invocation, or never.
+//! - An operation with an unknown outcome may take effect at any time after its invocation, or
+//!   never.
 //! - A failed operation has no effect, but a compare-and-set that failed with `mismatch` must find
-//!   another value than it expected.
+//!   a different value than it expected.
 //! - A read with a staleness bound may take effect that much before its invocation.
-//! - Local reads are not ordered, but final local reads of different nodes must agree.
+//! - Local reads are not ordered, but final local reads from different nodes must agree.
 
 pub(crate) mod eventual;
 pub mod levels;
@@ -25,17 +27,17 @@ use splitbrain_history::operation::{
     StepReply, Token, Transaction, Value,
 };
 
-/// The largest history that is tried. A set of operations is one machine word, and the number of
-/// orders is too large long before that.
+/// The largest history that we try. An operation set must fit in one machine word, and the number
+/// of orders gets too large long before that.
 pub const OPERATIONS_MAX: usize = 64;
 
-/// The limit on visited states, about a second of work.
+/// The most states we visit. This is about a second of work.
 const STATES_MAX: u64 = 50_000;
 
 /// The result of trying every order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BruteForceResult {
-    /// Whether some order explains every answer.
+    /// Whether some order explains every response.
     pub possible: bool,
     /// The number of steps tried, over all orders.
     pub orders_tried: u64,
@@ -43,20 +45,20 @@ pub struct BruteForceResult {
     pub operations: usize,
 }
 
-/// Judges the contents of a history file that is an excerpt of a longer history.
+/// Judges a history file that holds an excerpt from a longer history.
 ///
 /// Omitted operations do not affect registers, sets and lists, because every value has one write.
-/// They may have incremented a counter at any time, so counters only have to grow.
+/// But they may have incremented a counter at any time, so we only require counters to grow.
 ///
 /// # Errors
 ///
-/// The result is unknown: the file is not a complete history, has more than [`OPERATIONS_MAX`]
-/// operations, or needs too many states.
+/// Fails if the result is unknown: the file is not a complete history, has more than
+/// [`OPERATIONS_MAX`] operations, or needs too many states.
 pub fn judge_file(contents: &str) -> Result<BruteForceResult, String> {
     judge(contents, true)
 }
 
-/// Like [`judge_file`], but for a history from which nothing was omitted.
+/// Like [`judge_file`], but for a history with nothing omitted.
 pub fn judge_whole_file(contents: &str) -> Result<BruteForceResult, String> {
     judge(contents, false)
 }
@@ -96,7 +98,7 @@ pub fn judge_parsed(
     Ok(BruteForceResult { possible, orders_tried: search.tried, operations: count })
 }
 
-/// An operation of a file. `began` and `ended` are line numbers.
+/// An operation parsed from a file. `began` and `ended` are line numbers.
 pub struct ParsedOperation {
     pub client: ClientId,
     pub op: Op,
@@ -105,14 +107,14 @@ pub struct ParsedOperation {
     pub began: usize,
     /// The clock time in microseconds, for locks and staleness bounds.
     pub began_at: u64,
-    /// `None` if the operation is still open at the end.
+    /// The completion's line number; `None` if the operation is still open at the end.
     pub ended: Option<usize>,
     pub ended_at: u64,
     pub outcome: Option<Outcome>,
 }
 
 impl ParsedOperation {
-    /// Returns the reply of an acknowledged operation.
+    /// Returns the reply, if the operation was acknowledged.
     fn reply(&self) -> Option<&Reply> {
         match &self.outcome {
             Some(Outcome::Ok(reply)) => Some(reply),
@@ -120,8 +122,8 @@ impl ParsedOperation {
         }
     }
 
-    /// Moves the invocation of a read with a staleness bound back to the first line within the
-    /// bound. `times` has the clock time of every line.
+    /// If this read has a staleness bound, moves its invocation back to the first line within the
+    /// bound. `times` holds each line's clock time.
     fn look_back(&mut self, times: &[u64]) {
         let Op::Read { consistency: Consistency::Bounded(ms), .. } = self.op else { return };
         let since = self.began_at.saturating_sub(u64::from(ms) * 1000);
@@ -129,7 +131,7 @@ impl ParsedOperation {
         self.began = early.unwrap_or(self.began);
     }
 
-    /// Returns whether this is a compare-and-set that was refused without reporting what it saw.
+    /// Returns whether this is a compare-and-set that failed without reporting what it saw.
     fn is_mismatch(&self) -> bool {
         matches!(self.op, Op::CompareAndSet { .. })
             && matches!(&self.outcome, Some(Outcome::Fail(reason)) if &*reason.0 == "mismatch")
@@ -140,17 +142,17 @@ impl ParsedOperation {
         self.reply().is_some() || self.is_mismatch()
     }
 
-    /// Returns whether it failed in a way that says nothing about the state.
+    /// Returns whether the operation failed in a way that says nothing about the state.
     fn has_failed(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Fail(_))) && !self.is_mismatch()
     }
 
-    /// Returns whether it was acknowledged before `other` was sent.
+    /// Returns whether this operation was acknowledged before `other` was sent.
     fn precedes(&self, other: &ParsedOperation) -> bool {
         self.reply().is_some() && self.ended.is_some_and(|ended| ended < other.began)
     }
 
-    /// Returns whether `expected` is its reply, or it has none.
+    /// Returns whether the operation's reply is `expected`, or it has no reply.
     fn allows_reply(&self, expected: &Reply) -> bool {
         self.reply().is_none_or(|reply| reply == expected)
     }
@@ -159,21 +161,21 @@ impl ParsedOperation {
 /// A copy-on-write map.
 type Shared<T> = Rc<BTreeMap<Key, T>>;
 
-/// The state of the store.
+/// The store's state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct StoreState {
     values: Shared<Value>,
     lists: Shared<Vec<Value>>,
     queues: Shared<VecDeque<Value>>,
-    /// The idempotency keys of the requests that have been applied.
+    /// The idempotency keys of the requests that were already applied.
     done: Rc<BTreeSet<RequestKey>>,
     locks: Shared<Lease>,
-    /// The greatest token of each lock that is known to have been granted.
+    /// For each lock, the highest token that we know was granted.
     granted: Shared<Token>,
-    /// The greatest token that each resource has seen.
+    /// The highest token that each resource has seen.
     guarded: Shared<Token>,
-    /// The clock time at which the last lock operation took effect. It is as early as the order
-    /// allows, which is never worse than later.
+    /// The clock time at which the last lock operation took effect. We pick the earliest time that
+    /// the order allows, since a later time never helps.
     now: u64,
 }
 
@@ -181,12 +183,12 @@ struct StoreState {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Lease {
     holder: ClientId,
-    /// `None` until an answer reveals it.
+    /// The lease's token; `None` until a response reveals it.
     token: Option<Token>,
     ttl: u64,
-    /// The earliest time at which it can expire.
+    /// The earliest time at which the lease can expire.
     until: u64,
-    /// Tokens that answers have ruled out while `token` was unknown.
+    /// Tokens that responses ruled out while `token` was unknown.
     others: BTreeSet<Token>,
 }
 
@@ -197,7 +199,7 @@ impl Lease {
     }
 }
 
-/// A depth-first search for an order. A set of operations has one bit for each index.
+/// A depth-first search for a legal order. Operation sets are bit sets, with one bit per index.
 struct Search<'o> {
     operations: &'o [ParsedOperation],
     /// For each operation, whether the order must include it.
@@ -208,7 +210,7 @@ struct Search<'o> {
     tried: u64,
 }
 
-/// Returns whether a set of operations has the one with this index.
+/// Returns whether an operation set contains the operation at `index`.
 fn contains(set: u64, index: usize) -> bool {
     set & (1 << index) != 0
 }
@@ -238,16 +240,17 @@ impl<'o> Search<'o> {
             .map(move |index| &self.operations[index])
     }
 
-    /// Returns whether the operations in the bit set `done`, which led to `state`, can be extended to an
-    /// order that explains every answer. It must include the *certain* operations, which are known to have
-    /// taken effect, and may include the others. Fails if the search needs too many states.
+    /// Returns whether the operations in the bit set `done`, which led to `state`, can be extended
+    /// to an order that explains every response. The order must include the *certain* operations,
+    /// which are known to have taken effect, and may include the others. Fails if the search needs
+    /// too many states.
     fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
-        // The next operation must have begun before the first remaining certain one ended. If none remains,
-        // the order is complete.
+        // The next operation must have begun before the first remaining certain operation ended. If
+        // no certain operation remains, the order is complete.
         let deadline = self.remaining_certain(done).filter_map(|operation| operation.ended).min();
         let Some(deadline) = deadline else { return Ok(true) };
 
-        // A point that was visited before has failed, because a success ends the search.
+        // If we visited this point before, it failed, because a success ends the search.
         let is_new = self.visited.insert((done, state.clone()));
         if !is_new {
             return Ok(false);
@@ -256,7 +259,7 @@ impl<'o> Search<'o> {
             return Err(format!("undecided: more than {STATES_MAX} states"));
         }
 
-        // The next event is either the expiry of a lock, or an operation.
+        // The next event is either a lock expiring, or an operation.
         if self.extend_by_expiry(done, state)? {
             return Ok(true);
         }
@@ -269,8 +272,8 @@ impl<'o> Search<'o> {
 
             self.tried += 1;
             let mut next = state.clone();
-            // If the history is an excerpt, omitted operations may have incremented a counter. Its exact
-            // value is then unknown, and it only has to grow.
+            // If the history is an excerpt, omitted operations may have incremented a counter. We
+            // then don't know its exact value, so we only require it to grow.
             let fits = if self.growing[index] {
                 grow(operation, &mut next)
             } else {
@@ -283,7 +286,7 @@ impl<'o> Search<'o> {
         Ok(false)
     }
 
-    /// Returns whether a full order exists if one of the held locks expires now.
+    /// Returns whether a full order exists if a held lock expires now.
     fn extend_by_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
         if state.locks.is_empty() {
             return Ok(false);
@@ -306,10 +309,10 @@ impl<'o> Search<'o> {
     }
 }
 
-/// Applies an operation on a lock or a fenced write, and returns whether its reply is correct.
-/// Returns `None` for other operations.
+/// Applies a lock operation or a fenced write, and returns whether its reply is correct. Returns
+/// `None` for other operations.
 fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<bool> {
-    // A lock operation takes effect between the clock times of its invocation and its completion.
+    // A lock operation takes effect at a clock time between its invocation and its completion.
     // `state.now` is the earliest clock time that the order so far allows.
     if matches!(operation.op, Op::Acquire { .. } | Op::Renew { .. } | Op::Release { .. }) {
         state.now = state.now.max(operation.began_at);
@@ -319,8 +322,9 @@ fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<
         }
     }
 
-    // The store chooses the token of a lease, so the model knows it only once an answer reveals it. Until
-    // then, the recorded reply to a renewal or a release decides whether the request had the right token.
+    // The store chooses a lease's token, so the model only learns it once a response reveals it.
+    // Until then, the recorded reply to a renewal or release decides whether the request had the
+    // right token.
     let recorded_as_held = match operation.reply() {
         Some(Reply::WasHeld(held)) => Some(*held),
         _ => None,
@@ -352,7 +356,8 @@ fn apply_to_lock(operation: &ParsedOperation, state: &mut StoreState) -> Option<
     Some(operation.allows_reply(&expected))
 }
 
-/// Returns whether the reply to an acquire of `requester` is correct, if `owner` has the lock after it.
+/// Returns whether the reply to `requester`'s acquire is correct, given that `owner` holds the lock
+/// afterward.
 fn check_acquire_reply(
     state: &mut StoreState,
     lock: &Key,
@@ -377,7 +382,7 @@ fn grow(operation: &ParsedOperation, state: &mut StoreState) -> bool {
     let (seen, least) = match operation.reply() {
         Some(Reply::Incremented(sum)) => (*sum, held.0.saturating_add(1)),
         Some(Reply::Read(value)) => (value.unwrap_or(Value(0)), held.0),
-        // An unanswered increment is no different from an omitted one.
+        // An increment with no response is no different from an omitted one.
         _ => return true,
     };
     Rc::make_mut(&mut state.values).insert(operation.op.key().clone(), seen);
@@ -407,8 +412,8 @@ fn is_missed(operation: &ParsedOperation) -> bool {
     matches!(operation.reply(), Some(Reply::Missed { .. }))
 }
 
-/// Applies a request and returns the correct reply, or `None` if any reply is legal, as for a
-/// repeated request.
+/// Applies a request and returns the correct reply. Returns `None` if any reply is legal, such as
+/// for a repeated request.
 fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
     Some(match op {
         Op::Read { key, .. } | Op::ReadGuarded { resource: key, .. } => {
@@ -440,7 +445,7 @@ fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
             Reply::Listed(matching.map(|(_, value)| *value).collect())
         }
         Op::Increment { key, by } => Reply::Incremented(state.increment(key, *by)),
-        // Like `Increment`, but the reply does not have the new sum.
+        // Like `Increment`, but the reply does not include the new sum.
         Op::Add { key, by } => {
             state.increment(key, *by);
             Reply::Written
@@ -478,7 +483,8 @@ fn answer(op: &Op, state: &mut StoreState) -> Option<Reply> {
 }
 
 impl StoreState {
-    /// Grants a free lock to `holder`, or renews its own lease. Returns who has the lock afterwards.
+    /// Grants a free lock to `holder`, or renews the lease if it already holds the lock. Returns
+    /// who holds the lock afterward.
     fn acquire(&mut self, lock: &Key, holder: ClientId, ttl: u64, sent: u64) -> ClientId {
         let lease = Rc::make_mut(&mut self.locks).entry(lock.clone()).or_insert(Lease {
             holder,
@@ -493,7 +499,7 @@ impl StoreState {
         lease.holder
     }
 
-    /// Writes a resource, unless it has seen a greater token.
+    /// Writes to a resource, unless it has seen a higher token.
     fn write_guarded(&mut self, resource: &Key, value: Value, token: Token) -> Reply {
         if self.guarded.get(resource).is_some_and(|greatest| token < *greatest) {
             return Reply::StaleToken;
@@ -504,8 +510,8 @@ impl StoreState {
         Reply::Written
     }
 
-    /// Returns whether a held lock can have this token. If its token was unknown, this one is
-    /// adopted, and must exceed all earlier ones.
+    /// Returns whether a held lock can have this token. If the lock's token was unknown, we adopt
+    /// this token, which must be higher than all earlier tokens.
     fn check_token(&mut self, lock: &Key, token: Token) -> bool {
         let Some(lease) = Rc::make_mut(&mut self.locks).get_mut(lock) else { return false };
         if let Some(known) = lease.token {
@@ -521,7 +527,7 @@ impl StoreState {
     }
 
     /// Returns whether `holder` holds the lock with `token`. If the lock's token is unknown, the
-    /// recorded reply `said` decides, and without a reply the token counts as matching.
+    /// recorded reply `said` decides. Without a reply, we assume that the token matches.
     fn check_held(
         &mut self,
         lock: &Key,
@@ -587,7 +593,7 @@ impl StoreState {
     }
 }
 
-/// Returns whether two nodes gave different answers to the same final local read.
+/// Returns whether two nodes gave different responses to the same final local read.
 fn nodes_differ(operations: &[ParsedOperation]) -> bool {
     let reads: Vec<&ParsedOperation> = operations
         .iter()
@@ -602,7 +608,7 @@ fn nodes_differ(operations: &[ParsedOperation]) -> bool {
     })
 }
 
-/// Compares the replies to the same read. The contexts of siblings and the order of a set do not count.
+/// Compares two replies to the same read, ignoring sibling contexts and set order.
 fn replies_differ(read: &ParsedOperation, other: &ParsedOperation) -> bool {
     match (read.reply(), other.reply()) {
         (Some(Reply::Siblings(left)), Some(Reply::Siblings(right))) => left.values != right.values,
@@ -629,7 +635,7 @@ fn is_local(op: &Op) -> bool {
     )
 }
 
-/// The fields of a line that this checker needs.
+/// The fields that this checker needs from a line.
 #[derive(Deserialize)]
 struct Event {
     seq: Option<u64>,
@@ -650,7 +656,7 @@ struct Trailer {
     events: usize,
 }
 
-/// Parses the contents of a history file. Lines are numbered from 0, which is the header.
+/// Parses a history file's contents. Lines are numbered from 0, which is the header.
 fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     let mut lines = contents.lines();
     if !lines.next().unwrap_or_default().starts_with("{\"history\":1,") {
@@ -658,7 +664,7 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     }
 
     let mut parser = Parser::default();
-    // The clock time of each line. The header has none.
+    // Each line's clock time. The header has none.
     let mut times = vec![0];
     for (line, text) in (1_usize..).zip(lines) {
         let event: Event = serde_json::from_str(text)
@@ -688,13 +694,14 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
 #[derive(Default)]
 struct Parser {
     operations: Vec<ParsedOperation>,
-    /// For each client, the index of its operation that has not completed.
+    /// For each client, the index of its open operation.
     open: HashMap<ClientId, usize>,
     last_seq: Option<u64>,
 }
 
 impl Parser {
-    /// Adds an invocation or a completion. Returns `None` if it does not follow from the earlier events.
+    /// Adds an invocation or a completion. Returns `None` if it is inconsistent with the earlier
+    /// events.
     fn add_event(&mut self, event: Event, line: usize) -> Option<()> {
         let client = event.client?;
         // Sequence numbers must increase.

@@ -1,4 +1,9 @@
-//! The second checker for data types without one order: siblings, and counters without sums.
+//! The second checker for data types that have no single order: siblings, and counters without
+//! sums.
+//!
+//! For siblings, we try every subset of the writes with unknown outcomes. For counters, we count
+//! adds. For example, if three adds were sent and two were acknowledged, the final total must be 2
+//! or 3.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,15 +11,16 @@ use splitbrain_history::operation::{Op, Outcome, Reply, Value};
 
 use super::{BruteForceResult, OPERATIONS_MAX, ParsedOperation, is_local};
 
-/// The limit on writes of unknown outcome, of which every subset is tried.
+/// The most writes with unknown outcomes that we accept, since we try every subset.
 const UNKNOWN_MAX: usize = 16;
 
-/// Judges the operations on one key with siblings (concurrent values that the store keeps together), or
-/// on one counter without sums (its adds do not return the total). `header` is the first line of their
-/// file, and `is_part` says that they are an excerpt of a longer history.
+/// Judges the operations on one key with siblings (concurrent values that the store keeps
+/// together), or on one counter without sums (its adds do not return the total). `header` is the
+/// history file's first line, and `is_part` means that the operations are an excerpt from a longer
+/// history.
 ///
-/// Returns `None` if the general search must judge them instead: they are of another workload, or they
-/// are several final reads and nothing else, as in the proof of a divergence.
+/// Returns `None` if the general search must judge them instead: either they come from another
+/// workload, or they are just several final reads, as in a divergence proof.
 pub(super) fn judge(
     header: &str,
     operations: &[ParsedOperation],
@@ -25,7 +31,7 @@ pub(super) fn judge(
         return None;
     }
 
-    // A failed operation had no effect, and a read without an answer shows nothing.
+    // A failed operation had no effect, and a read with no response tells us nothing.
     let (mut reads, updates): (Vec<_>, Vec<_>) = operations
         .iter()
         .filter(|operation| !matches!(operation.outcome, Some(Outcome::Fail(_))))
@@ -48,7 +54,7 @@ pub(super) fn judge(
     }))
 }
 
-/// Returns the last final local read of each node, or else the last final read.
+/// Returns each node's last final local read, or else the last final read.
 fn final_state<'o>(reads: &[&'o ParsedOperation]) -> Vec<&'o ParsedOperation> {
     let finals = reads.iter().copied().filter(|read| read.is_final);
     let local = finals.clone().filter(|read| is_local(&read.op));
@@ -60,25 +66,26 @@ fn final_state<'o>(reads: &[&'o ParsedOperation]) -> Vec<&'o ParsedOperation> {
     }
 }
 
-/// A write of siblings that did not fail.
+/// A write to a key with siblings that did not fail.
 struct SiblingWrite<'o> {
     operation: &'o ParsedOperation,
     value: Value,
-    /// The values that it had seen, and so replaces.
+    /// The values that the write had seen, and therefore replaces.
     seen: &'o BTreeSet<Value>,
-    /// If its outcome is unknown, its index among such writes.
+    /// If the write's outcome is unknown, its index among the writes with unknown outcomes.
     unknown_index: Option<usize>,
 }
 
 impl SiblingWrite<'_> {
-    /// Returns whether it took effect, if of the writes of unknown outcome those in the bit set `subset` did.
+    /// Returns whether this write took effect, assuming that the bit set `subset` says which writes
+    /// with unknown outcomes did.
     fn took_effect(&self, subset: u32) -> bool {
         self.unknown_index.is_none_or(|index| subset & (1 << index) != 0)
     }
 }
 
-/// Tries every subset of the writes of unknown outcome. Of the writes that took effect, exactly
-/// those must remain that none of the others had seen.
+/// Tries every subset of the writes with unknown outcomes. A write that took effect must remain if
+/// and only if no other write that took effect had seen it.
 fn judge_siblings(
     updates: &[&ParsedOperation],
     reads: &[&ParsedOperation],
@@ -131,7 +138,8 @@ fn values_read(read: &ParsedOperation) -> BTreeSet<Value> {
     }
 }
 
-/// Returns whether the final reads fit the writes, if of those of unknown outcome `subset` took effect.
+/// Returns whether the final reads fit the writes, assuming that `subset` says which writes with
+/// unknown outcomes took effect.
 fn explains_final_state(
     writes: &[SiblingWrite<'_>],
     subset: u32,
@@ -144,7 +152,7 @@ fn explains_final_state(
             .iter()
             .any(|other| other.took_effect(subset) && other.seen.contains(&write.value));
 
-        // A write that was seen has taken effect.
+        // A write that was seen must have taken effect.
         if is_seen && !took_effect {
             return false;
         }
@@ -152,14 +160,15 @@ fn explains_final_state(
             return !finals.iter().all(|held| held.contains(&write.value));
         }
 
-        // It must remain, unless an omitted write may have seen it.
+        // The write must remain, unless an omitted write may have seen it.
         let may_be_seen = is_part && index > 0 && write.unknown_index.is_none();
         may_be_seen || finals.iter().any(|held| held.contains(&write.value))
     })
 }
 
-/// Returns whether the totals that the reads saw are possible at `level`, by counting the adds before each
-/// read and between each two reads. `adds` must be all adds of the counter, each of 1.
+/// Returns whether the totals that the reads saw are possible at `level`, by counting the adds
+/// before each read and between each pair of reads. `adds` must hold all the counter's adds, and
+/// each must add 1.
 fn judge_counter(
     adds: &[&ParsedOperation],
     reads: &[&ParsedOperation],
@@ -171,9 +180,9 @@ fn judge_counter(
         return Err(format!("undecided: expected adds of 1 and at most {OPERATIONS_MAX} reads"));
     }
 
-    // Eventual: no read counts more adds than were sent before it ended, and the final state has all
-    // acknowledged ones. If each node has a final read, the highest total counts: an add that one node
-    // has is not lost.
+    // Eventual: no read counts more adds than were sent before it ended, and the final state
+    // includes all acknowledged adds. If each node has a final read, we use the highest total,
+    // since an add isn't lost if one node has it.
     let counts_only_sent = reads.iter().all(|read| {
         let sent = count(adds, |add| !read.precedes(add));
         (0..=sent).contains(&total(read))
@@ -188,7 +197,8 @@ fn judge_counter(
     let is_regular = nonlocal().all(|read| total(read) >= count(adds, |add| add.precedes(read)));
     let is_linearizable = nonlocal().all(|from| nonlocal().all(|to| growth_fits(adds, from, to)));
 
-    // A level may name a conflict rule, as in `eventual=siblings`, which does not concern counters.
+    // A level may name a conflict rule, as in `eventual=siblings`, but that doesn't affect
+    // counters.
     Ok(match level.and_then(|level| level.split('=').next()) {
         Some("eventual") => is_eventual,
         Some("regular") => is_eventual && is_regular,
@@ -196,8 +206,8 @@ fn judge_counter(
     })
 }
 
-/// Returns whether the counter grew from one read to another by at most the adds that can be between
-/// them, and by at least those that must be.
+/// Returns whether the counter's growth between two reads is possible: at most the adds that can be
+/// between them, and at least the adds that must be.
 fn growth_fits(adds: &[&ParsedOperation], from: &ParsedOperation, to: &ParsedOperation) -> bool {
     let growth = total(to) - total(from);
     let most = count(adds, |add| !add.precedes(from) && !to.precedes(add));
@@ -205,7 +215,7 @@ fn growth_fits(adds: &[&ParsedOperation], from: &ParsedOperation, to: &ParsedOpe
     growth <= most && (!from.precedes(to) || growth >= least)
 }
 
-/// Returns the value that a read of a counter saw.
+/// Returns the value that a counter read saw.
 fn total(read: &ParsedOperation) -> i128 {
     match read.reply() {
         Some(Reply::Read(Some(total))) => i128::from(total.0),

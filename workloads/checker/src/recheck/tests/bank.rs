@@ -1,4 +1,4 @@
-//! Compares the bank checker with a plain sum of every read, on random histories.
+//! Compares the bank checker with simply summing every read, on random histories.
 
 use rand::RngExt;
 use splitbrain_history::operation::{

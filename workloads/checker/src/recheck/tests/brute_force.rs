@@ -1,10 +1,10 @@
-//! Tests of the brute-force checker and of minimal histories.
+//! Tests the brute-force checker and minimal histories.
 
 use crate::check::check_run;
 use crate::recheck::brute_force;
 use crate::recheck::testing::{self, file, history};
 
-/// A read of a value that two compare-and-sets have replaced, one after the other.
+/// A read returns a value that two successive compare-and-sets had replaced.
 const SUPERSEDED: &str = "
     c1 n1 10-20 write r1=1
     c2 n2 30-40 cas r1 1>2

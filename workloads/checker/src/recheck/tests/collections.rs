@@ -1,5 +1,5 @@
-//! Compares the checkers of lists, counters, queues and transactions with the brute force, on small
-//! random histories.
+//! Compares the list, counter, queue and transaction checkers with the brute-force checker, on
+//! small random histories.
 
 use std::sync::LazyLock;
 
@@ -32,8 +32,8 @@ enum Model {
     Retries,
 }
 
-/// Generates a correct history of at most eight operations, some of unknown outcome. Then may alter
-/// answers and move events.
+/// Generates a correct history with at most eight operations, some with unknown outcomes. Then it
+/// may alter responses and move events.
 fn random(random: &mut Stream, model: Model) -> History {
     let count = random.random_range(3..=8);
     let mut times: Vec<u64> = (0..3 * count as u64).collect();
@@ -91,7 +91,7 @@ fn random(random: &mut Stream, model: Model) -> History {
     complete(workload, operations)
 }
 
-/// Returns the final read of the queue.
+/// Returns the queue's final read.
 fn final_read(count: usize, values: Vec<Value>) -> Operation {
     let op = Op::ReadQueue { queue: key(0), consistency: Consistency::Linearizable };
     Operation {
@@ -235,7 +235,7 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
         if judgement.verdict == Verdict::Fail && !is_impossible {
             return Err(format!("{judgement:#?}\n{}", text()));
         }
-        // Confirm only one of the first three anomalies, because minimizing one is slow.
+        // Only confirm one anomaly out of the first three, because minimizing is slow.
         let listed = judgement.anomalies.len().min(3);
         let Some(anomaly) = judgement.anomalies.get(case % listed.max(1)) else { continue };
         if !anomaly.operations.contains(&anomaly.culprit) {

@@ -27,7 +27,7 @@ use crate::types::lock::tests::lock_case;
 /// Generates and judges one history. Returns whether it is illegal, or how the checkers disagree.
 type Case = fn(&mut Stream, usize) -> Result<bool, String>;
 
-/// The case generator of each model.
+/// Each model's case generator.
 const MODELS: [(&str, Case); 20] = [
     ("register", register_case),
     ("set", set_case),

@@ -1,4 +1,4 @@
-//! Checks that no public entry point of a checker passes invalid or unsupported input.
+//! Checks that no checker's public entry point passes invalid or unsupported input.
 
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::{ClientId, Key, Outcome, Reply, Value};
@@ -83,7 +83,7 @@ fn the_fast_path_does_not_pass_malformed_operations() {
         fast_path.finish().all(|(_, is_right)| is_right)
     };
     assert!(is_proven(&|_| {}));
-    // A completion before its invocation; then replies that do not fit the request.
+    // First try a completion before its invocation, then replies that do not match the request.
     let at = whole.operations[0].invoked.at;
     assert!(!is_proven(
         &|operation| operation.invoked = Timestamp { seq: 100 + operation.invoked.seq, at }

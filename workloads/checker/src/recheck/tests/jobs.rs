@@ -22,7 +22,7 @@ fn is_broken(all: &[Operation], job: Value) -> bool {
     let adds = || all.iter().filter(|operation| operation.what == Action::Add(job));
     let may_be_after = |add: &Operation, done: &Operation| !add.is_failed && !done.is_before(add);
     let seen = || all.iter().filter(|operation| times(operation) > 0);
-    // The job ran, but no add can have preceded the run.
+    // The job ran, but no add could have preceded the run.
     if seen().any(|done| !adds().any(|add| may_be_after(add, done))) {
         return true;
     }

@@ -1,8 +1,9 @@
-//! Compares the consistency levels with their definitions, on small random histories of a store
-//! that mixes old and new snapshots. The reference checkers share no code with the real one.
+//! Compares the consistency level checkers with the levels' definitions, on small random histories
+//! from a store that mixes old and new snapshots. The reference checkers share no code with the
+//! real checker.
 //!
-//! Serializability and snapshot isolation are checked by execution: some order of the transactions,
-//! or of their snapshots and commits, must produce every answer. Weaker levels are checked by their
+//! We check serializability and snapshot isolation by execution: some order of transactions, or of
+//! their snapshots and commits, must produce every response. We check weaker levels against their
 //! definitions (A. Adya, "Weak Consistency", 1999; R. Biswas and C. Enea, "On the complexity of
 //! checking transactional consistency", 2019) under every version order.
 
@@ -22,10 +23,10 @@ use crate::check::level::judge;
 use crate::recheck::testing::{self, complete, file, invoked, stamp};
 use crate::search::Budget;
 
-/// The contents of each key: the elements of a list, or the single value of a register.
+/// Each key's contents: a list's elements, or a register's single value.
 type State = BTreeMap<usize, Vec<i64>>;
 
-/// A write of `wrote` to a key, or else a read that returned `saw`.
+/// A step that writes `wrote` to a key, or else a read that returned `saw`.
 #[derive(Clone, Debug)]
 struct TestStep {
     key: usize,
@@ -62,10 +63,10 @@ fn runs(txn: &TestTransaction, held: &mut State, is_list: bool) -> bool {
     })
 }
 
-/// The one value that several transactions may write.
+/// The only value that several transactions may write.
 const REPEATED: i64 = 7;
 
-/// Generates the transactions of three clients, which read from current or old snapshots.
+/// Generates transactions of three clients, which read from current or old snapshots.
 fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<TestTransaction> {
     let mut all: Vec<TestTransaction> = Vec::new();
     let mut open: [Option<usize>; 3] = [None; 3];
@@ -88,7 +89,7 @@ fn random(stream: &mut Stream, is_list: bool, most: usize) -> Vec<TestTransactio
             continue;
         }
         left -= 1;
-        // One snapshot for all steps, or one for each.
+        // Use either one snapshot for all steps, or one per step.
         let mut snapshot = states.last().cloned().unwrap_or_default();
         let mut last = snapshot.clone();
         let mut steps = Vec::new();
@@ -163,7 +164,7 @@ pub(crate) fn random_history(stream: &mut Stream, is_list: bool, most: usize) ->
     history(&random(stream, is_list, most), is_list)
 }
 
-/// The order that transactions must respect in addition to their answers.
+/// The order that transactions must respect, in addition to producing their responses.
 #[derive(Clone, Copy, PartialEq)]
 enum RequiredOrder {
     Free,
@@ -179,8 +180,8 @@ fn is_before(one: &TestTransaction, two: &TestTransaction, time: RequiredOrder) 
     }
 }
 
-/// Returns whether some serial order produces every answer. Transactions of unknown outcome are
-/// optional.
+/// Returns whether some serial order produces every response. Transactions with unknown outcomes
+/// are optional.
 fn is_serial(
     all: &[TestTransaction],
     done: usize,
@@ -210,8 +211,8 @@ struct OpenTransaction {
     overwritten: Vec<usize>,
 }
 
-/// Returns whether some order of snapshots and commits produces every answer, with no two
-/// concurrent writers of a key.
+/// Returns whether some order of snapshots and commits produces every response, with no two
+/// concurrent writers on the same key.
 fn is_isolated(
     all: &[TestTransaction],
     (begun, done): (usize, usize),
@@ -313,8 +314,8 @@ fn orders(numbers: &[usize]) -> Vec<Vec<usize>> {
     all
 }
 
-/// Returns whether some order of the writers satisfies the definition. For lists it must be the
-/// order of the elements.
+/// Returns whether some writer order satisfies the definition. For lists, it must match the element
+/// order.
 #[expect(clippy::too_many_lines, reason = "the definitions of all levels in one place")]
 fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bool {
     let count = all.len();
@@ -374,13 +375,13 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
     };
     let mut wr: Vec<(usize, usize)> =
         reads.iter().filter_map(|(reader, _, by)| Some(((*by)?, *reader))).collect();
-    // A read of a list depends on the writers of all its elements.
+    // A list read depends on the writers of all its elements.
     for (reader, txn) in all.iter().enumerate().filter(|(_, txn)| txn.end.is_some()) {
         let by = txn.steps.iter().flat_map(|step| &step.saw).map(|value| writer(*value));
         wr.extend(by.filter(|by| *by != reader).map(|by| (by, reader)));
     }
     let writes = |index: usize, key: usize| last(&all[index], key).is_some();
-    // A version of a list has the elements of all versions before it, in their order.
+    // Each list version contains the elements from all earlier versions, in order.
     let fits = |order: &[usize], step: &TestStep| {
         let mut by: Vec<usize> = step.saw.iter().map(|value| writer(*value)).collect();
         by.dedup();

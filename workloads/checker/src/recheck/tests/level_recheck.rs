@@ -1,5 +1,5 @@
-//! Compares the consistency levels with the brute force on random histories. The brute force must
-//! give the same verdicts and confirm each counterexample.
+//! Compares the consistency level checkers with the brute-force checker on random histories. The
+//! brute-force checker must give the same verdicts, and confirm each counterexample.
 
 use std::fmt::Write as _;
 
@@ -18,7 +18,7 @@ use crate::search::Budget;
 
 const CASES: usize = 6000;
 
-/// Generates a history of three replicas that apply each other's writes late, and mostly in causal
+/// Generates a history in which three replicas apply each other's writes late, and mostly in causal
 /// order. `values` limits the number of distinct values.
 fn replicated(stream: &mut Stream, is_single: bool, values: Option<u32>) -> History {
     let mut held = [[None::<u32>; 3]; 3];
@@ -111,7 +111,7 @@ fn without_isolation(stream: &mut Stream, is_list: bool) -> History {
 struct Counts {
     passed: usize,
     failed: usize,
-    /// Counterexamples that the second checker could not be asked about.
+    /// Counterexamples that we could not pass to the second checker.
     unconfirmed: usize,
 }
 

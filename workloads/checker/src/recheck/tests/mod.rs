@@ -1,6 +1,7 @@
-//! Tests that span several checkers, and the random tests of the checkers that are a single file.
+//! Tests that span several checkers, and the random tests for single-file checkers.
 //!
-//! Hand-written histories with their expected output are in `workloads/checker/tests/cases/checkers/`.
+//! Hand-written histories with their expected output are in
+//! `workloads/checker/tests/cases/checkers/`.
 
 mod bank;
 mod brute_force;

@@ -1,4 +1,5 @@
-//! Checks that the general search decides long histories with deletes and silent refusals.
+//! Checks that the general search can decide long histories with deletes, and with failed
+//! compare-and-sets that don't say what they saw.
 
 use std::sync::LazyLock;
 
@@ -16,7 +17,7 @@ use crate::search::Budget;
 
 static OPERATIONS: LazyLock<usize> = LazyLock::new(|| cases(100_000));
 
-/// The state of one client.
+/// One client's state.
 enum ClientState {
     Free,
     Invoked(usize),
@@ -24,7 +25,7 @@ enum ClientState {
 }
 
 /// Generates a history of a correct register whose clients nearly always have an operation open.
-/// Three percent are deletes, and half of the refused compare-and-sets do not report what they saw.
+/// Three percent are deletes, and half the failed compare-and-sets do not report what they saw.
 fn busy(clients: usize, seed: u64) -> Vec<Operation> {
     let mut random = Seed(seed).stream("windows");
     let mut states: Vec<ClientState> = (0..clients).map(|_| ClientState::Free).collect();
@@ -110,7 +111,7 @@ fn long_histories_with_deletes_are_decided_window_by_window() {
         let orders: Vec<Vec<OperationId>> = orders.into_iter().map(|pair| pair.1).collect();
         replay::replay(&whole, &orders).unwrap();
 
-        // Make a read in the middle return a long overwritten value.
+        // Make a read in the middle return a value that was overwritten long before.
         let seen = |operation: &Operation| match operation.reply() {
             Some(Reply::Read(Some(value))) => Some(*value),
             _ => None,

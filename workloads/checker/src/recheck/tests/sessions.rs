@@ -1,4 +1,4 @@
-//! Compares the session checker with a comparison of all pairs of operations, on random histories.
+//! Compares the session checker with a naive check over all operation pairs, on random histories.
 
 use rand::RngExt;
 use splitbrain_history::level::Level;
@@ -43,7 +43,7 @@ pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, St
             }
             return (Op::Write { key, value }, outcome);
         }
-        // Concentrate the reads on few keys, so that they constrain each other.
+        // Concentrate the reads on a few keys, so that they constrain each other.
         let owner = [client, client, (client + 1) % 3, 0][stream.random_range(0..4)];
         let of = own(owner, stream.random_range(0..2));
         let all = written.iter().filter(|entry| entry.1 == of).map(|entry| entry.2);
@@ -73,7 +73,7 @@ pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, St
     compare_verdict(&history, judgement.verdict, is_broken, &judgement)
 }
 
-/// Returns whether a read contradicts an earlier operation of its session. `guarantee` is 0 for all
+/// Returns whether a read contradicts an earlier operation in its session. `guarantee` is 0 for all
 /// guarantees, 1 for read your writes, 2 for monotonic reads, and 3 for monotonic writes.
 fn breaks_session(history: &History, guarantee: usize) -> bool {
     // All writes that may have taken effect, in order of invocation.
@@ -88,7 +88,8 @@ fn breaks_session(history: &History, guarantee: usize) -> bool {
         Op::Write { value, .. } => Some(value),
         _ => None,
     };
-    // Returns a key's writer and the position of a value among its writes; `None` for a phantom.
+    // Returns a key's writer, and a value's position among that client's writes; `None` for a
+    // phantom.
     let place = |key: &Key, seen: Option<Value>| -> Option<(Option<ClientId>, usize)> {
         let writer = writes.iter().find(|write| write.op.key() == key).map(|write| write.client);
         let Some(value) = seen else { return Some((writer, 0)) };
@@ -109,8 +110,7 @@ fn breaks_session(history: &History, guarantee: usize) -> bool {
             return true;
         }
         let all: Vec<&&Operation> = of_writer.collect();
-        // Returns the position of the last write of this key among the writer's first `known`
-        // writes.
+        // Returns where this key was last written, among the writer's first `known` writes.
         let least = |known: usize| {
             (0..known.min(all.len()))
                 .rev()

@@ -1,4 +1,4 @@
-//! Compares the unique-ID checker with a comparison of all pairs, on random histories.
+//! Compares the unique-ID checker with a naive check over all pairs, on random histories.
 
 use rand::RngExt;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};

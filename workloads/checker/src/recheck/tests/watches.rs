@@ -7,8 +7,8 @@ use splitbrain_history::verdict::{Judgement, Verdict};
 
 use crate::types::watches::*;
 
-/// Overlapping writes get increasing revisions with gaps, and watches show random ranges of them. Without
-/// one change the history must not pass, unless compaction explains it.
+/// Overlapping writes get increasing revisions with gaps, and watches show random revision ranges.
+/// If we drop one change, the history must not pass, unless compaction explains it.
 #[test]
 fn random_watches_by_revision_pass_unless_a_change_is_dropped() {
     for seed in 0..500 {

@@ -1,5 +1,5 @@
-//! Counters whose additions have any size and do not return the sum. [`crate::types::counter`]
-//! checks increments that return the sum, in near-linear time.
+//! Counters whose additions can have any size, and do not return the sum. For increments that
+//! return the sum, [`crate::types::counter`] has a near-linear checker.
 
 use splitbrain_history::operation::Key;
 
@@ -8,7 +8,7 @@ use crate::search::model::{CallView, Model};
 /// Independent counters, one per key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter {
-    /// The initial value of every counter.
+    /// Every counter's initial value.
     pub initial: i64,
 }
 

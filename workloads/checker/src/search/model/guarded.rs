@@ -1,5 +1,5 @@
-//! A resource protected by fencing tokens: a register that remembers the greatest token of all
-//! writes and rejects writes with a smaller one (Kleppmann, "How to do distributed locking", 2016).
+//! A resource protected by fencing tokens: a register that remembers the highest token from any
+//! write, and rejects writes with a lower token (Kleppmann, "How to do distributed locking", 2016).
 
 use splitbrain_history::operation::{Token, Value};
 
@@ -9,12 +9,12 @@ use crate::search::model::{CallView, Model};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FencedRegister;
 
-/// The state of a fenced register.
+/// A fenced register's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FencedState {
-    /// The value of the last accepted write.
+    /// The last accepted write's value.
     pub value: Option<Value>,
-    /// The greatest token so far.
+    /// The highest token so far.
     pub greatest: Token,
 }
 
@@ -32,7 +32,7 @@ pub enum Input {
 pub enum Output {
     /// The write succeeded.
     Accepted,
-    /// The write was rejected because of a stale token.
+    /// The write was rejected because its token was stale.
     Refused,
     /// A read returned this value.
     Held(Option<Value>),

@@ -9,7 +9,7 @@ use crate::search::model::{CallView, Model};
 /// Independent strings, one per key.
 #[derive(Clone, Debug)]
 pub struct KeyValue {
-    /// The initial string of every key.
+    /// Every key's initial string.
     pub initial: Arc<str>,
 }
 
@@ -78,7 +78,7 @@ impl Model for KeyValue {
         input.action == Action::Get
     }
 
-    /// The result of a get contains the last put before it, and all appends since.
+    /// A get's result contains the last put before it, and all appends since then.
     fn explains(&self, (cause, _): CallView<'_, Self>, (_, output): CallView<'_, Self>) -> bool {
         match (&cause.action, output) {
             (Action::Put(text) | Action::Append(text), Some(Output::Got(seen))) => {
@@ -131,7 +131,8 @@ impl Model for KeyValue {
     }
 }
 
-/// The number of characters shown of a long string. The end is shown, because appends differ there.
+/// How many characters to show from a long string. We show the end, because that is where appends
+/// differ.
 const SHOWN: usize = 32;
 
 fn shortened(text: &str) -> String {

@@ -1,9 +1,12 @@
-//! Sequential specifications of data types.
+//! Sequential specifications for data types.
 //!
-//! A model knows nothing about time, clients or concurrency. It is one function from a state, an
-//! input and an output to the next state. [`crate::search`] looks for an order of
-//! concurrent calls that the model allows. A new model needs only [`Model::initial`] and
-//! [`Model::step`]. Users of the crate implement [`crate::Model`] instead, which has no hints.
+//! A model knows nothing about time, clients or concurrency. It is a single function from a state,
+//! an input and an output to the next state. For example, a register that holds 1 moves to 2 on
+//! `write 2`, and rejects a read that returns 3. [`crate::search`] looks for a way to order
+//! concurrent calls that the model allows.
+//!
+//! A new model only needs [`Model::initial`] and [`Model::step`]. The crate's users implement
+//! [`crate::Model`] instead, which has no search hints.
 
 pub mod counter;
 pub mod guarded;
@@ -18,7 +21,7 @@ use std::hash::Hash;
 
 use splitbrain_history::operation::{ClientId, Key};
 
-/// The name of the only object of a history that names none.
+/// The key that we use when a history has a single, unnamed object.
 pub const ONLY_KEY: &str = "register";
 
 /// A sequential specification. It must be deterministic, defined for every input, and free of side
@@ -29,9 +32,9 @@ pub const ONLY_KEY: &str = "register";
 pub trait Model {
     /// The object's state.
     type State: Clone + Eq + Hash + fmt::Debug;
-    /// The request of a call.
+    /// A call's request.
     type Input: Clone + Eq + Hash + fmt::Debug;
-    /// The response of a call.
+    /// A call's response.
     type Output: Clone + Eq + Hash + fmt::Debug;
 
     /// Returns the state before the first call.
@@ -47,8 +50,8 @@ pub trait Model {
     ) -> Option<Self::State>;
 
     /// Returns the partition that a call accesses, if the object consists of independent
-    /// partitions. Each is checked separately, from the initial state. Either all inputs have a
-    /// partition or none has.
+    /// partitions. Each is checked separately, from the initial state. Either all inputs must have
+    /// a partition, or none.
     fn partition<'a>(&self, _input: &'a Self::Input) -> Option<&'a Key> {
         None
     }
@@ -82,9 +85,9 @@ pub trait Model {
     }
 
     /// Returns whether [`Model::required_state`], [`Model::written_state`] and
-    /// [`Model::excluded_state`] describe every call completely: they name all constraints on the
-    /// state before the call, and every change of the state. Long histories of such a model are
-    /// searched window by window.
+    /// [`Model::excluded_state`] describe every call completely, including all constraints on the
+    /// state before the call, and every state change. If so, we can search long histories one
+    /// window at a time.
     fn describes_states(&self) -> bool {
         false
     }
@@ -141,10 +144,10 @@ pub trait Model {
     }
 }
 
-/// The input of a call, and its output if that is known.
+/// A call's input, and its output if known.
 pub type CallView<'a, M> = (&'a <M as Model>::Input, Option<&'a <M as Model>::Output>);
 
-/// One call in a history of a model. Calls that definitely failed are not represented.
+/// One call in a model's history. Calls that definitely failed are not represented.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<I, O> {
     /// The caller. Used only in reports.
@@ -153,15 +156,15 @@ pub struct Call<I, O> {
     pub input: I,
     /// The response, if it is known.
     pub output: Option<O>,
-    /// The position of the invocation among all events. At equal positions, invocations precede
+    /// The invocation's position among all events. At equal positions, invocations precede
     /// completions.
     pub began: u64,
-    /// The position of the completion. If `None`, the call may take effect at any later time or
-    /// never, and its output is ignored.
+    /// The completion's position. If `None`, the call may take effect at any later time or never,
+    /// and its output is ignored.
     pub ended: Option<u64>,
 }
 
-/// A [`Call`] with the input and output types of the model `M`.
+/// A [`Call`] with model `M`'s input and output types.
 pub type CallOf<M> = Call<<M as Model>::Input, <M as Model>::Output>;
 
 /// A history of calls to a sequential model.
@@ -171,11 +174,12 @@ pub struct Calls<M: Model> {
     pub model: M,
     /// The calls, except those that failed or carry no information.
     pub calls: Vec<CallOf<M>>,
-    /// The indices of the calls that the file marks as final.
+    /// The calls that the file marks as final, by index.
     pub finals: Vec<usize>,
-    /// Why those calls do not show the final state of every node, if one of them got no answer.
+    /// If a final call got no response, explains why the final calls do not show every node's final
+    /// state.
     pub final_doubt: Option<String>,
-    /// The number of operations in the file, including those omitted from `calls`.
+    /// The number of operations in the file, including any omitted from `calls`.
     pub operations: usize,
     /// Why a linearization of `calls` would not prove the whole history correct.
     pub no_pass_reason: Option<String>,

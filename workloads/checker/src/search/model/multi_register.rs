@@ -1,5 +1,4 @@
-//! Several registers with atomic transactions. A read sees the earlier writes of its own
-//! transaction.
+//! Several registers with atomic transactions. A read sees its own transaction's earlier writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +7,7 @@ use splitbrain_history::operation::Key;
 
 use crate::search::model::{CallView, Model};
 
-/// A value in the notation of the history file. Values are only compared for equality.
+/// A value, as written in the history file. Values are only compared for equality.
 pub type Text = Arc<str>;
 
 /// A set of registers that transactions access atomically.
@@ -16,15 +15,15 @@ pub type Text = Arc<str>;
 pub struct MultiRegister {
     /// The initial values.
     pub initial: BTreeMap<Key, Text>,
-    /// The initial value of the registers that `initial` omits. If `None`, no read of them is legal
-    /// before a write.
+    /// The initial value of registers that are not in `initial`. If `None`, it is illegal to read
+    /// them before they are written.
     pub otherwise: Option<Text>,
 }
 
-/// The steps of a transaction, in execution order.
+/// A transaction's steps, in execution order.
 pub type Transaction = Vec<Step>;
 
-/// One step of a transaction.
+/// One step in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// Reads a register.

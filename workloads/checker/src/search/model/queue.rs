@@ -1,5 +1,5 @@
-//! FIFO and unordered queues, in which elements may repeat. [`crate::types::queue`] checks FIFO
-//! queues of unique elements in near-linear time.
+//! FIFO and unordered queues, in which elements may repeat. For FIFO queues with unique elements,
+//! [`crate::types::queue`] has a near-linear checker.
 
 use splitbrain_history::operation::Key;
 
@@ -12,25 +12,26 @@ pub struct Queue {
     pub order: Order,
 }
 
-/// The element that a dequeue may return.
+/// Which element a dequeue may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// The oldest.
+    /// The oldest element.
     FirstIn,
-    /// Any. An indeterminate dequeue must name the element that it would remove.
+    /// Any element. A dequeue with an unknown outcome must name the element that it would remove.
     Any,
-    /// Any, with each element checked as its own partition. An indeterminate dequeue must name the
-    /// element that it would remove, and an empty dequeue an element that was absent.
+    /// Any element, with each element checked as its own partition. A dequeue with an unknown
+    /// outcome must name the element that it would remove, and a dequeue that found nothing must
+    /// name an element that was absent.
     AnyNeverEmpty,
 }
 
-/// A request to a queue. Elements are in the notation of the history file.
+/// A request to a queue. Elements appear as they are written in the history file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     /// Adds an element.
     Enqueue(Key),
-    /// Removes an element. If the element is known, it is repeated here, because the input
-    /// determines the partition.
+    /// Removes an element. If we know which element it returned, we repeat it here, because the
+    /// input determines the partition.
     Dequeue(Option<Key>),
     /// Reads all elements without removing them.
     Read,
@@ -85,8 +86,9 @@ impl Model for Queue {
         Vec::new()
     }
 
-    /// Returns the elements after a call on a queue with the elements `held`, or `None` if the call cannot
-    /// have this output. An `output` of `None` is unknown, and matches any response.
+    /// Applies a call to a queue that contains `held`. Returns the resulting elements, or `None` if
+    /// the call cannot have this output. An `output` of `None` is unknown, and matches any
+    /// response.
     fn step(&self, held: &Vec<Key>, input: &Input, output: Option<&Output>) -> Option<Vec<Key>> {
         let mut after = held.clone();
         match (input, output) {
@@ -102,9 +104,9 @@ impl Model for Queue {
                 after.remove(self.dequeue_position(held, element)?);
             }
 
-            // A dequeue of unknown outcome removes the head of a FIFO queue. In an unordered queue it could
-            // remove any element, but a step has only one result. So its input must name the element, and
-            // without one the call is rejected.
+            // In a FIFO queue, a dequeue with an unknown outcome removes the head. In an unordered
+            // queue, it could remove any element, but a step can only have one result. So its input
+            // must name the element, or else we reject the call.
             (Input::Dequeue(_), None) if self.order == Order::FirstIn => {
                 if !held.is_empty() {
                     after.remove(0);
@@ -136,7 +138,7 @@ impl Model for Queue {
 
     fn explains(&self, (cause, _): CallView<'_, Self>, (_, output): CallView<'_, Self>) -> bool {
         match (cause, output) {
-            // In an unordered queue, an enqueue affects only dequeues of the same element.
+            // In an unordered queue, an enqueue only affects dequeues that return the same element.
             (Input::Enqueue(element), Some(Output::Took(Some(taken))))
                 if self.order != Order::FirstIn =>
             {

@@ -1,4 +1,4 @@
-//! Registers with read, write, compare-and-set and delete. Unlike the fast algorithms of
+//! Registers with read, write, compare-and-set and delete. Unlike the fast algorithms in
 //! [`crate::linearizable`], this model allows repeated values.
 
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
@@ -94,8 +94,8 @@ impl Model for Register {
         }
     }
 
-    /// Returns whether the value that the call `cause` wrote may be the reason for the output of the call
-    /// `observer`, as a write of 7 is for a read that returns 7. A counterexample keeps such causes.
+    /// Returns whether the value that `cause` wrote could explain the output of `observer`, the way
+    /// a write of 7 explains a read that returns 7. A counterexample keeps these causes.
     fn explains(
         &self,
         (cause, cause_output): CallView<'_, Self>,
@@ -112,18 +112,20 @@ impl Model for Register {
 
         match (observer.action, output) {
             (Action::Read, Some(Output::Held(value))) => *value == written,
-            // `value` is the previous value that the store reported. It differs from `expect` only in a
-            // wrong answer, and then the writes of both count.
+            // `value` is the previous value that the store reported. It only differs from `expect`
+            // if the response is wrong, and then writes of either value count.
             (Action::CompareAndSet(expect, _), Some(Output::Swapped(value))) => {
                 written == expect || written == *value
             }
             (Action::CompareAndSet(..), Some(Output::Refused(value))) => *value == written,
-            // This refusal does not say which value it found, so any but the expected one explains it.
+            // This mismatch does not say which value it found, so any value except the expected one
+            // explains it.
             (Action::CompareAndSet(expect, _), Some(Output::RefusedSilently)) => written != expect,
-            // A compare-and-set of unknown outcome can take effect only if it finds the expected value.
+            // A compare-and-set with an unknown outcome can only take effect if it finds the
+            // expected value.
             (Action::CompareAndSet(expect, _), None) => written == expect,
             (Action::Read | Action::Write(_), _) => false,
-            // An output of the wrong form is illegal regardless of other calls.
+            // An output with the wrong form is illegal regardless of other calls.
             (Action::CompareAndSet(..), Some(Output::Held(_) | Output::Written)) => false,
         }
     }
@@ -201,15 +203,16 @@ fn text(value: Option<Value>) -> String {
 }
 
 /// Converts operations to calls, each paired with its ID. Omits operations that carry no
-/// information: local reads, reads without a response, failed operations, and those on other data
-/// types.
+/// information: local reads, reads without a response, failed operations, and operations on other
+/// data types.
 pub fn calls(history: &History, ids: &[OperationId]) -> Vec<(OperationId, CallOf<Register>)> {
     ids.iter().filter_map(|id| Some((*id, to_call(history.operation(*id))?))).collect()
 }
 
-/// Converts an operation to a call on a register, or returns `None` if it says nothing about one.
+/// Converts an operation to a register call, or returns `None` if it tells us nothing about a
+/// register.
 fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
-    // A read of one node's own state may be stale, so it needs no place in the order.
+    // A local read may be stale, so it needs no place in the order.
     if operation.op.is_local() {
         return None;
     }
@@ -229,7 +232,8 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
         Outcome::Fail(reason) if is_swap && &*reason.0 == Reason::MISMATCH => {
             Some(Output::RefusedSilently)
         }
-        // A write of unknown outcome may have taken effect, so it is a call without an output.
+        // A write with an unknown outcome may have taken effect, so it becomes a call without an
+        // output.
         Outcome::Info(_) if !operation.op.is_read() => None,
         Outcome::Ok(_) | Outcome::Fail(_) | Outcome::Info(_) => return None,
     };
@@ -243,7 +247,7 @@ fn to_call(operation: &Operation) -> Option<CallOf<Register>> {
     })
 }
 
-/// Returns `None` for an operation that a register does not have.
+/// Returns `None` for an operation that registers don't support.
 fn to_action(op: &Op) -> Option<Action> {
     match op {
         Op::Read { .. } => Some(Action::Read),

@@ -1,5 +1,9 @@
-//! The work at one completion: a breadth-first search for the configurations in which the ending
-//! call has taken effect. The parent module explains why its reductions are sound.
+//! Handles one completion, with a breadth-first search for the configurations in which the ending
+//! call has taken effect. The parent module explains why the reductions are sound.
+//!
+//! For example, suppose the register holds 1 when a read that returned 2 ends. We try the open
+//! updates first, such as an open `write 2`, and then the unanswered calls (those that never got a
+//! response). Any configuration in which the read fits moves on to the next completion.
 
 use std::collections::VecDeque;
 
@@ -12,29 +16,30 @@ use crate::search::lookahead::UpcomingRead;
 use crate::search::model::Model;
 use crate::search::space::{NOT_ALLOWED, StateId, view};
 
-/// The number of configurations, well under a millisecond of work, between polls of the limits.
+/// How many configurations we visit between limit checks. This is well under a millisecond of work.
 const POLL_EVERY: u64 = 1024;
 
-/// The state of the search at one completion.
+/// The search state at one completion.
 pub(super) struct Expansion {
-    /// The slot of the ending call.
+    /// The ending call's slot.
     target: usize,
-    /// The time of its completion.
+    /// The ending call's completion time.
     time: u64,
     /// The configurations in which the ending call has not taken effect.
     pub(super) seen: Frontier,
-    /// The configurations in which it has.
+    /// The configurations in which the ending call has taken effect.
     pub(super) found: Frontier,
     /// New configurations that are not in `seen` or `found` yet.
     reached: Vec<Configuration>,
-    /// The configurations from which the open calls are still to be tried.
+    /// The configurations from which we still have to try the open calls.
     queue: VecDeque<Configuration>,
-    /// The configurations from which only the unanswered calls are still to be tried.
+    /// The configurations from which we only have the unanswered calls left to try.
     visited: Vec<Configuration>,
 }
 
 impl Expansion {
-    /// Starts at the configurations `starts`. `reads` has the slots of the open read-only calls.
+    /// Starts from the configurations in `starts`. `reads` holds the slots of the open read-only
+    /// calls.
     fn new(target: usize, time: u64, reads: Slots, starts: &[Configuration]) -> Expansion {
         Expansion {
             target,
@@ -53,13 +58,13 @@ impl Expansion {
         self.seen.len() + self.found.len()
     }
 
-    /// Returns whether a beam search with room for `capacity` configurations stops here.
+    /// Returns whether a beam search with room for `capacity` configurations should stop here.
     #[inline]
     fn is_enough_for_beam(&self, capacity: usize) -> bool {
         let is_full = self.size() > capacity;
         let fills_next_beam = self.found.len() >= capacity.div_ceil(BEAM_SHRINK);
-        // Once there is a way to continue, more are not worth a round of unanswered calls, or the
-        // second half of the capacity.
+        // Once we have one way to continue, finding more isn't worth another round of unanswered
+        // calls, or using the second half of the capacity.
         let is_more_costly = self.queue.is_empty() || self.size() > capacity / 2;
         is_full || fills_next_beam || (!self.found.is_empty() && is_more_costly)
     }
@@ -70,14 +75,14 @@ impl Expansion {
 pub(super) struct Successors {
     /// The open read-only calls whose outputs are correct in this state.
     reads: Slots,
-    /// The slots of the other open calls that may take effect, each with the state after it.
+    /// The slots of the other open calls that may take effect, each with its resulting state.
     updates: Vec<(usize, StateId)>,
 }
 
 impl<M: Model + ?Sized> Search<'_, M> {
     /// Applies open and unanswered calls until the call in `slot` has taken effect.
     ///
-    /// Unanswered calls are tried only after the open ones, so that configurations that use the
+    /// We only try unanswered calls after the open calls, so that configurations that use the
     /// fewest come first.
     pub(super) fn expand(&mut self, slot: usize, time: u64) -> Result<Expansion, SweepStop> {
         let starts = std::mem::take(&mut self.point.frontier);
@@ -114,7 +119,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
         Ok(())
     }
 
-    /// Visits a configuration from the queue, and enqueues what follows from it by one open update.
+    /// Visits a configuration from the queue, and enqueues every configuration that is one open
+    /// update away.
     fn try_open_calls(
         &mut self,
         configuration: Configuration,
@@ -136,7 +142,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         Ok(())
     }
 
-    /// Enqueues what follows from the visited configurations by one unanswered call.
+    /// Enqueues every configuration that is one unanswered call away from a visited configuration.
     fn try_unanswered_calls(&mut self, expansion: &mut Expansion) -> Result<(), SweepStop> {
         for configuration in expansion.visited.drain(..) {
             if expansion.seen.contains(&configuration) {
@@ -150,7 +156,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
     }
 
     /// Moves each newly reached configuration to `found` if the ending call has taken effect in it,
-    /// and otherwise to `seen` and the queue. Drops those that are pruned or dominated.
+    /// and otherwise to `seen` and the queue. Drops pruned and dominated configurations.
     fn enqueue_reached(&mut self, expansion: &mut Expansion) {
         let target: Slots = 1 << expansion.target;
         for mut configuration in expansion.reached.drain(..) {
@@ -196,7 +202,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         })
     }
 
-    /// Returns the first upcoming read whose output the configuration can no longer lead to.
+    /// Returns the first upcoming read whose output is no longer reachable from the configuration.
     fn read_that_rules_out(&self, configuration: &Configuration) -> Option<Completion> {
         let read = self.upcoming.iter().find(|read| self.rules_out(read, configuration))?;
         Some(read.completion)
@@ -216,14 +222,14 @@ impl<M: Model + ?Sized> Search<'_, M> {
         has_no_reset && !is_done(call)
     }
 
-    /// Records that an upcoming call has ruled out a state, for the report of a dead end.
+    /// Records that an upcoming call ruled out a state, in case we have to report a dead end.
     fn prune(&mut self, state: StateId, by: Completion) {
         self.pruned.insert(state);
         self.point.ruled_out_by = self.point.ruled_out_by.max(Some(by));
     }
 
-    /// Returns whether the state may change to `to`, or is pinned by a pending call. `by` is the
-    /// slot of the call that changes it, if that is an open one.
+    /// Returns whether the state may change to `to`. It may not if a pending call pins it. `by` is
+    /// the slot of the call that changes the state, if that is an open call.
     fn may_leave(&mut self, from: &Configuration, by: Slots, to: StateId, time: u64) -> bool {
         let state = &self.space.states[from.state as usize];
         let is_done = |call: usize| self.point.is_in_slots(call, from.done | by);
@@ -233,12 +239,12 @@ impl<M: Model + ?Sized> Search<'_, M> {
         false
     }
 
-    /// Adds to `expansion` each configuration that follows from `from` if one more open update takes
-    /// effect. A configuration is a state of the model, and the open calls that have taken effect. Each
-    /// open call has a slot, which is its bit in a set of such calls.
+    /// Adds to `expansion` each configuration that follows from `from` if one more open update
+    /// takes effect. A configuration is a model state, plus the open calls that have taken effect.
+    /// Each open call has a slot, which is its bit in a call set.
     fn follow_updates(&mut self, from: &Configuration, expansion: &mut Expansion) {
-        // Take the entry out of the cache while the loop borrows `self` mutably. It is put back at the end.
-        // `apply_reads` made the entry when `from` was enqueued.
+        // Take the entry out of the cache while the loop borrows `self` mutably, and put it back at
+        // the end. `apply_reads` created the entry when `from` was enqueued.
         let successors = self.successors.remove(&from.state).unwrap_or_default();
 
         for (slot, state) in successors.updates.iter().copied() {
@@ -246,17 +252,18 @@ impl<M: Model + ?Sized> Search<'_, M> {
             if from.is_done(slot) {
                 continue;
             }
-            // Of open calls with equal input and output (twins), the one that ends first goes first.
+            // Among open calls with equal input and output (twins), the call that ends first goes
+            // first.
             if from.pending_among(open.earlier_twins) != 0 {
                 continue;
             }
-            // Some writes need no branch of their own: `apply_piggyback` lets them take effect right
-            // before another write. That is too late if the ending call, in the slot `target`, is the
-            // write or one of its readers.
+            // Some writes don't need their own branch, because `apply_piggyback` lets them take
+            // effect right before another write. But that is too late if the ending call (in slot
+            // `target`) is the write or one of its readers.
             if self.only_piggybacks(slot, expansion.target) {
                 continue;
             }
-            // A state that occurs only once must last while a pending call requires it.
+            // A state that occurs only once must persist while a pending call requires it.
             let bit: Slots = 1 << slot;
             if state != from.state && !self.may_leave(from, bit, state, expansion.time) {
                 continue;
@@ -266,7 +273,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
             self.apply_piggyback(&mut after, open.kind, Some(slot));
             after.done |= bit;
             after.state = state;
-            // The trail is the order of the calls so far, in case the caller wants a linearization.
+            // The trail records the call order so far, in case the caller wants a linearization.
             after.trail = self.paths.push(after.trail, open.call);
             expansion.reached.push(after);
         }
@@ -274,15 +281,17 @@ impl<M: Model + ?Sized> Search<'_, M> {
         self.successors.insert(from.state, successors);
     }
 
-    /// Adds to `reached` each configuration that follows from `from` if one more unanswered call takes
-    /// effect. Unanswered calls with the same input form a class, of which only one call is tried.
+    /// Adds to `reached` each configuration that follows from `from` if one more unanswered call
+    /// takes effect. Unanswered calls with the same input form a class, and we only try one call
+    /// per class.
     fn follow_unanswered(
         &mut self,
         from: &Configuration,
         time: u64,
         reached: &mut Vec<Configuration>,
     ) {
-        // A hazard is an open call that needs any state but one, such as a refused compare-and-set.
+        // A hazard is an open call that accepts any state except one, such as a failed
+        // compare-and-set.
         let has_hazard = self.point.has_pending_hazard(from.done);
         let mut has_tried_free_write = false;
 
@@ -294,14 +303,14 @@ impl<M: Model + ?Sized> Search<'_, M> {
             if class.is_unread && !has_hazard {
                 continue;
             }
-            // It is also free if it is unconditional and no hazard excludes its state. All such writes
-            // help alike, so trying the first is enough.
+            // An unread write is also free if it is unconditional and no hazard excludes its state.
+            // All free writes help equally, so trying the first is enough.
             let is_free_write = class.is_unread && class.is_free;
             if is_free_write && has_tried_free_write {
                 continue;
             }
 
-            // Each call of the class that has begun can take effect once.
+            // Each call in the class that has begun can take effect once.
             let is_used_up = occurrences(&from.used, class_id) >= class.available;
             if is_used_up {
                 continue;
@@ -314,9 +323,9 @@ impl<M: Model + ?Sized> Search<'_, M> {
         }
     }
 
-    /// Returns the configuration after one more call of `class`, a group of unanswered calls with the
-    /// same input. Returns `None` if the model does not allow the call, if it replaces a state that a
-    /// pending call requires, or if it changes nothing.
+    /// Returns the configuration after one more call from `class`, a group of unanswered calls with
+    /// the same input. Returns `None` if the model does not allow the call, if it replaces a state
+    /// that a pending call requires, or if it changes nothing.
     fn apply_unanswered(
         &mut self,
         from: &Configuration,
@@ -334,8 +343,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
             return None;
         }
 
-        // Open writes that this call would overwrite can take effect right before it ("piggyback"). A
-        // call that keeps the state is useful only if some did.
+        // Open writes that this call would overwrite can take effect right before it ("piggyback").
+        // A call that leaves the state unchanged is only useful if some write piggybacked on it.
         let mut after = from.clone();
         self.apply_piggyback(&mut after, kind, None);
         if state == from.state && after.done == from.done {
@@ -344,7 +353,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
 
         after.state = state;
         after.used = with_class(&from.used, class);
-        // The path records the same call for the whole class. `sweep::order` substitutes the actual one.
+        // The path records the same call for the whole class. `sweep::order` substitutes the actual
+        // call later.
         let representative = self.space.kinds[kind as usize];
         after.trail = self.paths.push(after.trail, representative);
         Some(after)

@@ -1,18 +1,18 @@
-//! Keeps a sweep within its limits of memory and time.
+//! Keeps a sweep within its memory and time limits.
 
 use super::{ExplainedPrefix, Search, SweepStop};
 use crate::search::model::Model;
 use crate::search::space::StateId;
 use crate::search::{Progress, UndecidedReason};
 
-/// The number of states above which unused ones are freed. A history of growing lists creates one
-/// per event.
+/// Once there are more states than this, we free the unused ones. A history with growing lists
+/// creates one state per event.
 const STATES_MAX: usize = 4096;
 
 /// The number of states that may be in memory for each configuration.
 const STATES_PER_CONFIGURATION: usize = 4;
 
-/// The number of cached transitions, some tens of megabytes, above which the cache is cleared.
+/// We clear the transition cache once it has more entries than this (a few tens of megabytes).
 const STEPS_MAX: usize = 1 << 20;
 
 impl<M: Model + ?Sized> Search<'_, M> {
@@ -30,7 +30,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         let kept = self.states_in_use();
         self.space.keep(&kept);
 
-        // The new number of a state is its position in `kept`.
+        // A state's new ID is its position in `kept`.
         let renumber = |old: StateId| kept.partition_point(|state| *state < old) as StateId;
         for point in std::iter::once(&mut self.point).chain(&mut self.checkpoints) {
             for configuration in &mut point.frontier {
@@ -55,7 +55,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         states
     }
 
-    /// Fails if the caller's time is over, or the work of the budget is done.
+    /// Fails if the caller's time is up, or the work budget is spent.
     pub(super) fn expect_budget_left(&self) -> Result<(), SweepStop> {
         let progress = Progress { explained: self.explained.ended, of: self.ends.len() };
         let is_time_over = if self.is_helper {
@@ -74,7 +74,8 @@ impl<M: Model + ?Sized> Search<'_, M> {
         Err(SweepStop::Overrun(self.overrun(why)))
     }
 
-    /// Fails if the states fill the memory, as they do if each order of many calls leads to another one.
+    /// Fails if the states use too much memory, which happens when many calls lead to a different
+    /// state in every order.
     pub(super) fn expect_room_for_states(&self) -> Result<(), SweepStop> {
         let limit = STATES_MAX + (STATES_PER_CONFIGURATION + 1) * self.budget.at_once;
         if self.space.states.len() > limit {
@@ -87,7 +88,7 @@ impl<M: Model + ?Sized> Search<'_, M> {
         self.overrun(format!("more than {} configurations at once", self.budget.at_once))
     }
 
-    /// Reports that the search gave up at the first completion that it has not explained.
+    /// Reports that the search gave up at the first completion that it had not explained.
     pub(super) fn overrun(&self, why: String) -> UndecidedReason {
         let ExplainedPrefix { time: from, ended } = self.explained;
         let to = self.ends.get(ended).map_or(from, |completion| completion.time);

@@ -1,30 +1,36 @@
-//! The sweep over the events of one partition.
+//! Sweeps over one partition's events in order, tracking the configurations that are still
+//! possible.
 //!
-//! Why the reductions lose no legal order:
+//! For example, suppose a register holds 1, and `write 2` begins. The invocation only gives the
+//! write a slot. If a read then returns 2, the write must have taken effect. If another read begins
+//! after that and returns 1, no configuration is left, and we have reached a dead end.
 //!
-//! - **Classes.** Unanswered calls never end, so two with the same input that have both begun are
-//!   interchangeable.
+//! These reductions keep the search small, and none of them loses a legal order:
+//!
+//! - **Classes.** Unanswered calls (those that never got a response) never end, so two with the
+//!   same input are interchangeable once both have begun.
 //! - **Eager reads.** A read-only call whose output is correct now can take effect now, since it
 //!   does not change what can follow.
-//! - **Twins.** Of open calls with equal input and output, the one that ends first goes first. In
-//!   any other order the two can be exchanged.
-//! - **Irrelevant calls.** An unanswered call that can affect no output is omitted.
-//! - **Lookahead.** A state is pruned if it cannot become what the upcoming reads return, and no
-//!   pending call can overwrite it. If no state remains, the last such read is blamed.
-//! - **Pinning.** A state that occurs only once is not left while a call that requires it is still
-//!   pending. If no configuration remains, that call is blamed.
+//! - **Twins.** Among open calls with equal input and output, the call that ends first goes first.
+//!   In any other order, the two can be swapped.
+//! - **Irrelevant calls.** We omit an unanswered call that cannot affect any output.
+//! - **Lookahead.** We prune a state if it cannot become what the upcoming reads return, and no
+//!   pending call can overwrite it. If no state remains, we blame the last such read.
+//! - **Pinning.** We don't leave a state that occurs only once while a call that requires it is
+//!   still pending. If no configuration remains, we blame that call.
 //! - **Piggybacking.** Right before an unconditional write, any other open write can take effect
-//!   together with its readers, if they have all begun: a later position can be moved here, because
-//!   no call in between requires its state. That fails if a nearby call excludes a state that would
-//!   then last longer ([`StateFacts::may_piggyback`]). Such writes need no branch of their own.
-//! - **Unread writes.** An unanswered write whose state no call requires takes effect only to help
-//!   an open call that excludes the current state. Among the unconditional ones whose states no
-//!   call excludes, the first is enough.
-//! - **Laziness.** A call takes effect only when a completion forces it (Lowe).
+//!   together with its readers, if they have all begun. If it came later, we could move it here,
+//!   because no call in between requires its state. This doesn't hold if a nearby call excludes a
+//!   state that would then last longer ([`StateFacts::may_piggyback`]). Writes that can piggyback
+//!   don't need their own branch.
+//! - **Unread writes.** An unanswered write whose state no call requires only takes effect to help
+//!   an open call that excludes the current state. Among the unconditional unread writes whose
+//!   states no call excludes, trying the first is enough.
+//! - **Laziness.** A call only takes effect when a completion forces it (Lowe).
 //!
-//! If configurations are dropped for lack of room, the sweep becomes a beam search. An order that
-//! it finds is still a proof. A dead end is not, but `counterexample` may find a proof among the
-//! nearby calls.
+//! If we run out of room and have to drop configurations, the sweep becomes a beam search. Any
+//! order that it finds is still a proof. A dead end is not, but `counterexample` may find a proof
+//! among the nearby calls.
 
 mod expansion;
 mod limits;
@@ -50,14 +56,16 @@ use super::{
 use crate::search::model::{CallOf, Model};
 
 /// The search stays exhaustive while it has visited fewer than `EASY * (completed calls +
-/// EASY_CALLS)` configurations. So one wide window among many narrow ones is searched in full.
+/// EASY_CALLS)` configurations. This way, a single wide window among many narrow ones is still
+/// searched in full.
 const EASY: u64 = 100;
 const EASY_CALLS: u64 = 200;
 
-/// After that, the search stays exhaustive only up to this many configurations at once.
+/// Once it exceeds the `EASY` limit, the search only stays exhaustive up to this many
+/// configurations at once.
 const EXHAUSTIVE_MAX: usize = 512;
 
-/// The initial width of the beam.
+/// The initial beam width.
 const BEAM_WIDTH: usize = 256;
 
 /// The beam shrinks by this factor from one completion to the next.
@@ -69,16 +77,16 @@ const WIDENING: usize = 4;
 /// The number of completions between checkpoints.
 const CHECKPOINT_EVERY: usize = 32;
 
-/// The limit on checkpoints, which take a few megabytes.
+/// The most checkpoints that we keep. They take a few megabytes.
 const CHECKPOINTS_MAX: usize = 128;
 
-/// The number of dead ends at one point after which the search looks for a proof near it.
+/// After this many dead ends at one point, the search looks for a proof nearby.
 const DEAD_ENDS_MAX: u32 = 2;
 
-/// About how many comparisons between configurations take as long as visiting one.
+/// Roughly how many configuration comparisons take as long as visiting one configuration.
 const COMPARISONS_PER_VISIT: usize = 4;
 
-/// Decides one partition. `part` has the indices of its calls in order of invocation.
+/// Decides one partition. `part` holds its call indices, in invocation order.
 pub(super) fn search<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -104,8 +112,7 @@ pub(super) fn order<M: Model + ?Sized>(
     let trail = search.point.frontier.first().map_or(0, |configuration| configuration.trail);
     let mut order = search.paths.calls(trail);
 
-    // The path has one representative per class. Substitute the actual calls in order of
-    // invocation.
+    // The path has one representative per class. Substitute the actual calls, in invocation order.
     let mut members: FxHashMap<KindId, VecDeque<usize>> = FxHashMap::default();
     for index in part.iter().filter(|index| calls[**index].ended.is_none()) {
         members.entry(search.space.kind_of(*index)).or_default().push_back(*index);
@@ -117,8 +124,8 @@ pub(super) fn order<M: Model + ?Sized>(
     Ok(order)
 }
 
-/// Returns a dead end if an exhaustive search from `initial` proves that no order exists. Adds its work to
-/// `effort`, in visited configurations.
+/// Returns a dead end if an exhaustive search from `initial` proves that no order exists. Adds its
+/// work to `effort`, measured in visited configurations.
 pub(super) fn refute<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
@@ -148,16 +155,16 @@ pub(super) fn refute_unpruned<M: Model + ?Sized>(
     Search::new(model, calls, part, initial, budget, PathLog::default()).refute_exhaustively()
 }
 
-/// An answered call that has begun and has not ended.
+/// A call that has begun but not yet ended, and that will get a response.
 #[derive(Clone, Copy)]
 struct OpenCall {
     call: usize,
     kind: KindId,
     end: u64,
     is_read_only: bool,
-    /// Whether it excludes a state, and no other call obviously provides a different one.
+    /// Whether the call excludes a state, and no other call obviously provides a different state.
     is_hazard: bool,
-    /// The equal calls that must take effect before it.
+    /// The equal calls that must take effect before this call.
     earlier_twins: Slots,
 }
 
@@ -165,16 +172,16 @@ struct OpenCall {
 #[derive(Clone, Copy)]
 struct CallClass {
     kind: KindId,
-    /// The number that have begun, minus those that all configurations have used.
+    /// How many calls in the class have begun, minus the calls that all configurations have used.
     available: usize,
-    /// Whether no call requires the state that it writes.
+    /// Whether no call requires the state that these calls write.
     is_unread: bool,
-    /// Whether it is unconditional and no call excludes its state. Such unread writes are
-    /// interchangeable.
+    /// Whether these calls are unconditional, and no call excludes their state. If they are also
+    /// unread, they are interchangeable with other free writes.
     is_free: bool,
 }
 
-/// A point of the sweep, with its configurations.
+/// A position in the sweep, with its configurations.
 #[derive(Clone, Default)]
 struct SweepPoint {
     /// The number of calls that have begun.
@@ -188,9 +195,9 @@ struct SweepPoint {
     frontier: Vec<Configuration>,
     /// Whether `frontier` is exhaustive.
     is_exact: bool,
-    /// The last time at which no call was open and the state was certain, and that state.
+    /// The last time at which no call was open and the state was certain, along with that state.
     certain: Option<(u64, StateId)>,
-    /// The completion of the last upcoming call that has pruned a configuration.
+    /// The completion of the last upcoming call that pruned a configuration.
     ruled_out_by: Option<Completion>,
 }
 
@@ -214,7 +221,7 @@ impl SweepPoint {
         })
     }
 
-    /// Returns whether a hazard is open that is not among the calls in `done`.
+    /// Returns whether any open hazard is missing from `done`.
     #[inline]
     fn has_pending_hazard(&self, done: Slots) -> bool {
         self.open
@@ -223,7 +230,7 @@ impl SweepPoint {
             .any(|(slot, open)| done & (1 << slot) == 0 && open.is_some_and(|open| open.is_hazard))
     }
 
-    /// Extends the path `trail` by the open calls in `slots`, in order of their slots.
+    /// Extends the path `trail` with the open calls in `slots`, in slot order.
     #[inline]
     fn extend_path(
         &self,
@@ -241,7 +248,7 @@ impl SweepPoint {
         trail
     }
 
-    /// Puts a call into a free slot, which may be a new last one.
+    /// Puts a call into a free slot, which may be a new slot at the end.
     fn occupy_slot(&mut self, slot: usize, mut new: OpenCall) {
         if !new.is_read_only {
             self.order_twins(slot, &mut new);
@@ -252,8 +259,8 @@ impl SweepPoint {
         }
     }
 
-    /// Orders the update `new`, which gets `slot`, among the equal open calls: the one that ends
-    /// first must take effect first. The slot breaks a tie.
+    /// Orders the update `new`, which gets `slot`, among the equal open calls: whichever ends first
+    /// must take effect first. Ties are broken by slot.
     fn order_twins(&mut self, slot: usize, new: &mut OpenCall) {
         for (twin_slot, open) in self.open.iter_mut().enumerate() {
             let Some(twin) = open.as_mut().filter(|open| open.kind == new.kind) else { continue };
@@ -265,7 +272,7 @@ impl SweepPoint {
         }
     }
 
-    /// Frees the slot of a call that has ended, so that its twins no longer wait for it.
+    /// Frees a completed call's slot, so that its twins no longer wait for it.
     fn free_slot(&mut self, slot: usize) {
         self.open[slot] = None;
         while self.open.last().is_some_and(Option::is_none) {
@@ -277,8 +284,8 @@ impl SweepPoint {
         }
     }
 
-    /// Removes the unanswered calls that all configurations have used, both from the
-    /// configurations and from their classes. This keeps the lists of used calls short.
+    /// Removes the unanswered calls that all configurations have used, both from the configurations
+    /// and from their classes. This keeps the used-call lists short.
     fn forget_shared_calls(&mut self) {
         let shared = shared(&self.frontier);
         if shared.is_empty() {
@@ -294,7 +301,7 @@ impl SweepPoint {
     }
 }
 
-/// The width of the beam after a dead end.
+/// The beam width to use after a dead end.
 #[derive(Clone, Copy)]
 struct Beam {
     width: usize,
@@ -304,21 +311,21 @@ struct Beam {
     is_whole_budget: bool,
 }
 
-/// The longest prefix of the history for which an order was found.
+/// The longest history prefix for which we found an order.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct ExplainedPrefix {
-    /// The time of its last completion.
+    /// The prefix's last completion time.
     time: u64,
-    /// The number of calls that have ended by then.
+    /// The number of calls that end within the prefix.
     ended: usize,
 }
 
-/// The search of one partition.
+/// The search over one partition.
 struct Search<'c, M: Model + ?Sized> {
     calls: &'c [CallOf<M>],
     /// The calls in order of invocation.
     begins: &'c [usize],
-    /// The answered calls in order of completion.
+    /// The calls that got a response, in completion order.
     ends: Vec<Completion>,
     budget: Budget<'c>,
     space: StateSpace<'c, M>,
@@ -327,21 +334,23 @@ struct Search<'c, M: Model + ?Sized> {
     lookahead: Lookahead,
     /// The point that the sweep has reached.
     point: SweepPoint,
-    /// The points to which the beam can backtrack. The first is the last exhaustive one.
+    /// The points that the beam can backtrack to. The first is the last point at which the search
+    /// was exhaustive.
     checkpoints: Vec<SweepPoint>,
     beam: Beam,
-    /// Whether this search serves another one. It then reports no progress and must stay
-    /// exhaustive.
+    /// Whether this search is working for another search. If so, it reports no progress, and must
+    /// stay exhaustive.
     is_helper: bool,
-    /// The number of visited configurations, now and at the start of the current window.
+    /// The number of visited configurations. `window_start` is that number when the current window
+    /// started.
     visited: u64,
     window_start: u64,
-    /// The comparisons between configurations at all earlier completions.
+    /// How many configuration comparisons we made at all earlier completions.
     comparisons: usize,
     explained: ExplainedPrefix,
     /// The writes that can piggyback at the current completion.
     piggyback: Vec<Piggyback>,
-    /// A cache for the current completion, by state.
+    /// Caches each state's successors for the current completion.
     successors: FxHashMap<StateId, Successors>,
     /// The upcoming reads, in order of completion.
     upcoming: Vec<UpcomingRead>,
@@ -358,8 +367,9 @@ enum SweepStop {
 }
 
 impl<'c, M: Model + ?Sized> Search<'c, M> {
-    /// Creates a search that stands before the first event, in the state `initial`. `part` has the indices
-    /// of its calls in order of invocation. It prunes by later calls only after `precompute`.
+    /// Creates a search positioned before the first event, in the state `initial`. `part` holds its
+    /// call indices, in invocation order. The search only prunes by later calls once `precompute`
+    /// has run.
     fn new(
         model: &'c M,
         calls: &'c [CallOf<M>],
@@ -370,7 +380,8 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     ) -> Self {
         let mut space = StateSpace::new(model, calls, part);
         let state = space.intern(initial);
-        // No open call (`done`) and no unanswered one (`used`) has taken effect; trail 0 is the empty path.
+        // No open call (`done`) or unanswered call (`used`) has taken effect yet; trail 0 is the
+        // empty path.
         let start = Configuration { state, done: 0, used: UsedCalls::from([]), trail: 0 };
 
         let mut ends = completions(calls, part);
@@ -417,11 +428,13 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         }
     }
 
-    /// Sweeps over all events. Returns `Ok` if an order exists, and any other decision as the error.
+    /// Sweeps over all events. Returns `Ok` if an order exists, and any other decision as the
+    /// error.
     ///
-    /// A sweep is exact while it keeps every configuration, that is, every possible outcome of the events
-    /// so far. Once it drops some for lack of room, it is a beam search, whose dead ends prove nothing.
-    /// It then backtracks, further and with a wider beam each time.
+    /// A sweep is exact as long as it keeps every configuration, that is, every possible outcome of
+    /// the events so far. Once it runs out of room and drops some, it becomes a beam search, whose
+    /// dead ends prove nothing. It then backtracks, going further back and using a wider beam each
+    /// time.
     fn judge(&mut self) -> Result<(), Box<Decision>> {
         // The number of dead ends near the same point.
         let mut dead_ends = 0;
@@ -515,7 +528,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         Ok(())
     }
 
-    /// Saves the point of a beam search at regular intervals, but not while the beam is widened.
+    /// Saves a beam search checkpoint at regular intervals, except while the beam is widened.
     fn save_checkpoint_if_due(&mut self) {
         let ended = self.point.ended;
         let is_due = ended.is_multiple_of(CHECKPOINT_EVERY) && ended > self.beam.until;
@@ -525,13 +538,13 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
 
         self.window_start = self.visited;
         if self.checkpoints.len() > CHECKPOINTS_MAX {
-            // The first is the only exhaustive one, so it stays.
+            // The first checkpoint is the only exhaustive one, so keep it.
             self.checkpoints.remove(1);
         }
         self.checkpoints.push(self.point.clone());
     }
 
-    /// Processes the invocation of a call that ends at `end`: gives it the first free slot.
+    /// Begins a call that will end at `end`, by giving it the first free slot.
     fn begin_answered(&mut self, index: usize, end: u64) -> Result<(), SweepStop> {
         let open = &self.point.open;
         let slot = open.iter().position(Option::is_none).unwrap_or(open.len());
@@ -553,7 +566,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         Ok(())
     }
 
-    /// Processes the invocation of a call that never ends: counts it in its class, if it can matter.
+    /// Begins a call that never ends, by counting it in its class if it can matter.
     fn begin_unanswered(&mut self, index: usize) {
         let kind = self.space.kind_of(index);
         if !self.space.is_relevant[kind as usize] {
@@ -567,7 +580,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         self.point.classes[class as usize].available += 1;
     }
 
-    /// Adds an empty class for the unanswered calls of `kind`, of which `index` is the first.
+    /// Adds an empty class for unanswered calls of this `kind`. `index` is the first such call.
     fn add_class(&mut self, kind: KindId, index: usize) -> ClassId {
         let model = self.space.model;
         let input = &self.calls[index].input;
@@ -596,7 +609,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
 
         let pruned = std::mem::take(&mut self.pruned);
         if found.is_empty() {
-            // If a later call has pruned configurations, that call is blamed.
+            // If a later call pruned configurations, blame that call.
             let refused = self.point.ruled_out_by.map_or(call, |later| later.call);
             let mut states = seen.states();
             states.extend(pruned);
@@ -611,7 +624,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
     }
 
     /// Continues with the configurations that are left after the completion at `time`. A beam
-    /// search keeps only the first ones.
+    /// search only keeps the first few.
     fn replace_frontier(&mut self, mut frontier: Vec<Configuration>, time: u64) {
         if !self.point.is_exact {
             frontier.truncate(self.capacity().div_ceil(BEAM_SHRINK));
@@ -619,7 +632,7 @@ impl<'c, M: Model + ?Sized> Search<'c, M> {
         self.point.frontier = frontier;
         self.point.forget_shared_calls();
 
-        // A single possible configuration starts a new window of the budget.
+        // When only one configuration is possible, start a new budget window.
         if self.point.is_exact && self.point.frontier.len() == 1 {
             self.window_start = self.visited;
             if self.point.open.is_empty() {

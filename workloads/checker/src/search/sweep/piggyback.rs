@@ -1,15 +1,17 @@
-//! Piggybacking: open writes that take effect, with their readers, right before an unconditional
-//! write. The parent module explains why this is sound.
+//! Piggybacking lets open writes take effect, along with their readers, right before an
+//! unconditional write. For example, if `write 1` and `read 1` are both open, we can slip them in
+//! just before `write 2`, instead of branching on them. The parent module explains why this is
+//! sound.
 
 use super::Search;
 use crate::search::configuration::{Configuration, Slots};
 use crate::search::model::Model;
 use crate::search::space::{KindId, NOT_ALLOWED, StateId, view};
 
-/// An open write that can take effect right before another one.
+/// An open write that can take effect right before another write.
 pub(super) struct Piggyback {
     slot: usize,
-    /// The open read-only calls whose outputs are correct in its state.
+    /// The open read-only calls whose outputs are correct after this write.
     reads: Slots,
 }
 
@@ -46,19 +48,19 @@ impl<M: Model + ?Sized> Search<'_, M> {
         reads
     }
 
-    /// Returns whether the write in `slot` needs no branch of its own: it can piggyback, and the
-    /// ending call, in `target`, is neither that write nor one of its readers.
+    /// Returns whether the write in `slot` can do without its own branch: it can piggyback, and the
+    /// ending call (in `target`) is neither that write nor one of its readers.
     pub(super) fn only_piggybacks(&self, slot: usize, target: usize) -> bool {
         let piggybacks = |write: &Piggyback| write.slot == slot && write.reads & (1 << target) == 0;
         slot != target && self.piggyback.iter().any(piggybacks)
     }
 
-    /// Lets the open writes in `self.piggyback` take effect, each with the open reads of its value, right
-    /// before the next call. For example, `write 1` and `read 1` can both go right before `write 2`.
-    /// That call overwrites them, so the state is not updated.
+    /// Lets the open writes in `self.piggyback` take effect right before the next call, each with
+    /// the open reads that return its value. For example, `write 1` and `read 1` can both go right
+    /// before `write 2`. The next call overwrites them, so we don't update the state.
     ///
-    /// `next_kind` identifies the input and output of the next call. `next_slot` is its place among the
-    /// open calls; `None` if it is an unanswered one.
+    /// `next_kind` identifies the next call's input and output. `next_slot` is its slot among the
+    /// open calls, or `None` if it is an unanswered call.
     pub(super) fn apply_piggyback(
         &mut self,
         configuration: &mut Configuration,

@@ -9,11 +9,11 @@
 //!   T1 wrote y=1, T2 wrote y=2, T3 read y=1                 versions of y: absent {1 2}
 //! ```
 //!
-//! The longest read of a list gives its version order. The version order of a register is not
-//! recorded: [`super::schedule`] guesses it and [`super::orders`] searches for it.
+//! A list's longest read gives its version order. A register's version order is not recorded, so
+//! [`super::schedule`] guesses it and [`super::orders`] searches for it.
 //!
-//! Parsing also finds the anomalies that need no order: reads of values that were never written,
-//! aborted and intermediate reads, and internal inconsistencies.
+//! Parsing also finds the anomalies that need no order: reads that return values that were never
+//! written, aborted and intermediate reads, and internal inconsistencies.
 
 mod reads;
 mod steps;
@@ -31,22 +31,22 @@ use crate::support::findings::Findings;
 use crate::support::rows::Rows;
 use crate::support::time::{LogicalTime, begin, end};
 
-/// A transaction: the index of its operation.
+/// A transaction, identified by its operation's index.
 pub(super) type Node = u32;
 
-/// The index of a version among those of all objects.
+/// A version's index among all objects' versions.
 pub(super) type Version = u32;
 
-/// The writer of an object's initial version.
+/// Stands in for the writer of an initial version, which no transaction wrote.
 pub(super) const NO_TRANSACTION: Node = Node::MAX;
 
 /// A version and its writer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VersionInfo {
-    /// Index of the object.
+    /// The object's index.
     pub(super) object: u32,
     pub(super) by: Node,
-    /// The value of the register, or the last element of the list.
+    /// The register's value, or the list's last element.
     pub(super) value: Option<Value>,
 }
 
@@ -57,7 +57,8 @@ pub(super) struct VersionRead {
     pub(super) reader: Node,
 }
 
-/// After its own last write of the register `object`, `reader` read a value of `writer`.
+/// Records that `reader` read a value from `writer` after its own last write to the register
+/// `object`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Overwrite {
     pub(super) reader: Node,
@@ -69,21 +70,22 @@ pub(super) struct Overwrite {
 #[derive(Clone)]
 pub(super) struct Object<'h> {
     pub(super) key: &'h Key,
-    /// Its versions: those of known order, and then the others as the schedule wrote them.
+    /// The object's versions: first those with a known order, then the rest in the order the
+    /// schedule wrote them.
     pub(super) order: Vec<Version>,
-    /// The length of the prefix of `order` that is certain.
+    /// How many versions at the start of `order` are certain.
     pub(super) known: usize,
-    /// Whether its reads have incompatible orders. It then gives no dependencies.
+    /// Whether the object's reads have incompatible orders. If so, it yields no dependencies.
     pub(super) is_incompatible: bool,
-    /// Whether a read contains elements of failed transactions, which are not versions.
+    /// Whether a read contains elements from failed transactions, which are not versions.
     pub(super) has_aborted: bool,
     pub(super) is_list: bool,
-    /// Whether it was deleted. A read of an absent key then identifies no version.
+    /// Whether the object was deleted. If so, a read that finds it absent identifies no version.
     is_deleted: bool,
     longest: Option<LongestRead<'h>>,
 }
 
-/// The first of the longest reads of a list.
+/// A list's longest read, or the first one if there is a tie.
 #[derive(Clone, Copy)]
 struct LongestRead<'h> {
     reader: Node,
@@ -91,7 +93,7 @@ struct LongestRead<'h> {
 }
 
 impl Object<'_> {
-    /// Returns the transaction whose read gives the order of this list.
+    /// Returns the transaction whose read gives this list's order.
     pub(super) fn read_by(&self) -> Option<OperationId> {
         self.longest.map(|longest| OperationId(longest.reader))
     }
@@ -102,8 +104,8 @@ impl Object<'_> {
     }
 }
 
-/// The committed transactions of a history, including those of unknown outcome whose writes were
-/// read.
+/// A history's committed transactions, including transactions with unknown outcomes whose writes
+/// were read.
 pub(super) struct Transactions<'h> {
     pub(super) history: &'h History,
     pub(super) objects: Vec<Object<'h>>,
@@ -111,30 +113,31 @@ pub(super) struct Transactions<'h> {
     /// The versions that each transaction read from other transactions.
     pub(super) reads: Rows<Version>,
     pub(super) writes: Rows<Version>,
-    /// The readers of each version.
+    /// Each version's readers.
     pub(super) readers: Rows<Node>,
-    /// Whether an operation is one of the transactions.
+    /// For each operation, whether we include it as a transaction.
     pub(super) is_included: Vec<bool>,
     pub(super) begins: Vec<LogicalTime>,
     pub(super) ends: Vec<LogicalTime>,
-    /// The trial schedule of [`super::schedule`], and the index of each transaction in it.
+    /// The trial schedule from [`super::schedule`]. `schedule_index` holds each transaction's index
+    /// in it.
     pub(super) schedule: Vec<Node>,
     pub(super) schedule_index: Vec<u32>,
     pub(super) budget: Budget<'h>,
-    /// The dependency graph. Computed on first use, which must follow the schedule.
+    /// The dependency graph. It is computed on first use, which must come after scheduling.
     pub(super) dependencies: OnceCell<Dependencies>,
     /// The writes that their own transaction saw overwritten, sorted.
     pub(super) overwritten: Vec<Overwrite>,
-    /// Why some reads do not identify their writer. They are left out, so the rest can prove only a
-    /// violation.
+    /// Why some reads do not identify their writer. We leave those reads out, so the rest can only
+    /// prove a violation.
     pub(super) ambiguity: Option<String>,
-    /// Why some answers were left out, so that no pass is possible.
+    /// Why we left out some responses, which rules out a pass.
     pub(super) no_pass_reason: Option<String>,
-    /// Whether objects were left out, because their reads are ambiguous.
+    /// Whether we left out any objects because their reads are ambiguous.
     pub(super) has_left_out_objects: bool,
     /// The number of transactions that succeeded.
     pub(super) answered: u64,
-    /// The number of reads in them.
+    /// The number of reads in the transactions that succeeded.
     pub(super) answered_reads: u64,
 }
 
@@ -168,13 +171,13 @@ impl<'h> Transactions<'h> {
         self.object_of(version).is_list
     }
 
-    /// Returns the first version of an object that a transaction wrote.
+    /// Returns the first version that a transaction wrote to an object.
     pub(super) fn first_write(&self, node: Node, object: u32) -> Option<Version> {
         let mut writes = self.writes.get(node).iter().copied();
         writes.find(|version| self.object_index(*version) == object)
     }
 
-    /// Returns the readers of a version, and then its writer, which may be [`NO_TRANSACTION`].
+    /// Returns a version's readers, followed by its writer, which may be [`NO_TRANSACTION`].
     pub(super) fn readers_and_writer(&self, version: Version) -> impl Iterator<Item = Node> {
         self.readers.get(version).iter().copied().chain([self.writer(version)])
     }
@@ -183,23 +186,23 @@ impl<'h> Transactions<'h> {
 /// The evidence for an anomaly: a cycle, or a single read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TxnEvidence {
-    /// Index of the cycle.
+    /// The cycle's index.
     Cycle(usize),
-    /// A read of a value that was never written.
+    /// A read returned a value that was never written.
     Phantom { object: u32, value: Value },
     /// A list that holds an element twice.
     Twice { object: u32, value: Value, by: OperationId },
-    /// Two reads of a list, neither of which is a prefix of the other.
+    /// Two reads of one list, where neither is a prefix of the other.
     Forked { object: u32, other: OperationId, values: [Value; 2] },
-    /// A read of a failed transaction's write (G1a).
+    /// A read saw a failed transaction's write (G1a).
     Aborted { object: u32, value: Value, by: OperationId },
-    /// A read of a value that its writer later replaced in the same transaction (G1b).
+    /// A read saw a value that its writer later replaced in the same transaction (G1b).
     Intermediate { object: u32, value: Value, then: Value, by: OperationId },
-    /// A read that contradicts the earlier steps of its own transaction.
+    /// A read contradicts earlier steps in its own transaction.
     Internal { object: u32, between: [Option<OperationId>; 2], misses_own_write: bool },
     /// Two elements that one transaction appended, read in the opposite order.
     Swapped { object: u32, values: [Value; 2], by: OperationId, read: OperationId },
-    /// A read of a value that its own transaction wrote only later.
+    /// A read saw a value that its own transaction only wrote later.
     Ahead { object: u32, value: Value },
 }
 
@@ -223,7 +226,7 @@ struct Writer {
     version: Option<Version>,
 }
 
-/// The effect of the current transaction's steps on one object. It is kept up to date because a
+/// What the current transaction's steps did to one object. We update this as we go, because a
 /// transaction can have a million steps.
 #[derive(Clone, Copy)]
 struct OwnSteps {
@@ -236,7 +239,7 @@ struct OwnSteps {
 impl OwnSteps {
     const NONE: OwnSteps = OwnSteps { node: NO_TRANSACTION, held: None, wrote: None };
 
-    /// Returns the entry of an object, reset if it belongs to another transaction.
+    /// Returns an object's entry, resetting it first if it belongs to another transaction.
     fn for_node(entry: &mut OwnSteps, node: Node) -> &mut OwnSteps {
         if entry.node != node {
             *entry = OwnSteps { node, ..OwnSteps::NONE };
@@ -244,38 +247,38 @@ impl OwnSteps {
         entry
     }
 
-    /// Records a write, and returns the one before it.
+    /// Records a write, and returns the previous write.
     fn write(&mut self, value: Value) -> Option<Value> {
         self.held = Some(Some(value));
         self.wrote.replace(value)
     }
 }
 
-/// The state while a history is parsed.
+/// The state that we need while parsing a history.
 #[derive(Default)]
 struct Parser<'h> {
-    /// The index in `objects` of each key.
+    /// Each key's index in `objects`.
     index: FxHashMap<&'h str, u32>,
     objects: Vec<Object<'h>>,
-    /// The steps of all operations, each with the index of its object.
+    /// All operations' steps, each with its object's index.
     steps: Vec<(u32, MicroOp<'h>)>,
     /// The index in `steps` at which each operation begins.
     starts: Vec<usize>,
-    /// For each object, the writer of each value.
+    /// For each object, who wrote each value.
     written: Vec<FxHashMap<Value, Writer>>,
-    /// For an object and an intermediate value, the next value that its transaction wrote there. Few writes
-    /// have one, so it is not a field of each.
+    /// For an object and an intermediate value, the next value that the same transaction wrote
+    /// there. Few writes have one, so we don't store it with every write.
     next_values: FxHashMap<(u32, Value), Value>,
     versions: Vec<VersionInfo>,
     is_included: Vec<bool>,
-    /// The effect of the current transaction on each object, indexed by object.
+    /// What the current transaction did to each object, indexed by object.
     own: Vec<OwnSteps>,
     overwritten: Vec<Overwrite>,
     ambiguity: Option<String>,
     /// Whether two transactions wrote the same value to a register.
     has_repeated: bool,
-    /// The objects whose reads are ambiguous: lists to which an element was appended twice, and those that
-    /// a transaction may have written without saying which of its branches ran.
+    /// The objects whose reads are ambiguous: lists that had the same element appended twice, and
+    /// objects that a transaction may have written without saying which branch it ran.
     left_out: FxHashSet<u32>,
     no_pass_reason: Option<String>,
     deleted: Vec<&'h Key>,
@@ -283,8 +286,8 @@ struct Parser<'h> {
     answered_reads: u64,
 }
 
-/// Parses a history into transactions, and returns the anomalies of single reads. Fails if the
-/// history has anything but registers and append-only lists.
+/// Parses a history into transactions, and returns the single-read anomalies. Fails if the history
+/// has anything other than registers and append-only lists.
 pub(super) fn parse<'h>(
     history: &'h History,
     budget: Budget<'h>,
@@ -293,7 +296,7 @@ pub(super) fn parse<'h>(
     for operation in &history.operations {
         parser.record_operation(operation)?;
     }
-    // One more entry marks where the steps of the last operation end.
+    // An extra entry marks where the last operation's steps end.
     parser.starts.push(parser.steps.len());
 
     // Set aside the objects whose reads cannot identify a version.
@@ -334,7 +337,7 @@ impl<'h> Parser<'h> {
     ) -> Transactions<'h> {
         self.overwritten.sort_unstable();
 
-        // The largest parts of the parser are freed before the rows are built.
+        // Free the parser's largest parts before building the rows.
         drop(self.steps);
         drop(self.written);
 

@@ -1,4 +1,9 @@
-//! Finds the version that a read saw, and the anomalies that a single read shows under any order.
+//! Finds the version that each read saw, and the anomalies that a single read shows under any
+//! order.
+//!
+//! For example, a read that returns `[7 3]` saw the version that appended 3. If the transaction
+//! that appended 3 failed, the read is an aborted read (G1a), no matter how the transactions are
+//! ordered.
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::operation::{Op, Outcome, Value};
@@ -15,23 +20,24 @@ use crate::support::findings::{Candidate, Findings, Rank};
 #[derive(Clone, Copy)]
 struct ReadStep {
     reader: OperationId,
-    /// The index of the step within its transaction.
+    /// The step's index within its transaction.
     index: usize,
     object: u32,
-    /// Whether the request has an idempotency key, so that this may be a retry.
+    /// Whether the request has an idempotency key, in which case this may be a retry.
     may_be_retry: bool,
 }
 
 impl Parser<'_> {
-    /// Checks every read, and returns the versions that each transaction read from others. Also counts
-    /// the answered transactions and reads.
+    /// Checks every read, and returns the versions that each transaction read from others. Also
+    /// counts the successful transactions and reads.
     pub(super) fn check_reads(
         &mut self,
         history: &History,
         findings: &mut Findings<TxnEvidence>,
     ) -> Vec<(Node, Version)> {
-        // `own` has what the current transaction last read and wrote of each object, so that its next read
-        // can be compared with that. It still has entries from the recording of the steps.
+        // `own` tracks what the current transaction last read and wrote for each object, so that we
+        // can compare its next read with that. Clear the entries left over from recording the
+        // steps.
         self.own.fill(OwnSteps::NONE);
         let mut reads = Vec::new();
 
@@ -42,8 +48,8 @@ impl Parser<'_> {
             }
             self.answered += u64::from(matches!(operation.outcome, Outcome::Ok(_)));
 
-            // A request with an idempotency key may be a retry, whose reads may show the appends of its
-            // first attempt.
+            // A request with an idempotency key may be a retry, whose reads may show its first
+            // attempt's appends.
             let may_be_retry = matches!(operation.op, Op::Once { .. });
             let first = self.starts[node as usize];
             for index in 0..self.steps_of(node).len() {
@@ -66,11 +72,11 @@ impl Parser<'_> {
         reads
     }
 
-    /// Reports the anomalies of a read of a list that returned `values`. Returns the version on which the
-    /// read depends: its last element that another transaction appended, or else the empty list.
+    /// Reports the anomalies in a list read that returned `values`. Returns the version that the
+    /// read depends on: its last element that another transaction appended, or else the empty list.
     ///
-    /// The longest read of a list gives the order of its elements, so every other read must be a prefix of
-    /// that one. If this read is not, the list is marked as incompatible, and no version is returned.
+    /// A list's longest read gives its element order, so every other read must be a prefix of the
+    /// longest. If this read is not, we mark the list as incompatible and return no version.
     fn check_list_read(
         &mut self,
         read: ReadStep,
@@ -80,10 +86,10 @@ impl Parser<'_> {
         self.check_against_later_appends(read, values, findings);
         self.check_against_earlier_steps(read, values, findings);
 
-        // `known` counts the initial version and the valid elements of the longest read. If all of them
-        // are valid, the elements of a prefix of that read need no check.
+        // `known` counts the initial version and the longest read's valid elements. If they are all
+        // valid, we don't need to check the elements in any prefix of that read.
         let Object { known, longest, .. } = self.objects[read.object as usize];
-        // This read was a candidate for the longest one, so there is one.
+        // This read was a candidate for the longest read, so a longest read exists.
         let longest = longest?;
         let is_longest_valid = known > longest.values.len();
         let prefix_length = if is_longest_valid && longest.values.starts_with(values) {
@@ -100,21 +106,22 @@ impl Parser<'_> {
             return None;
         };
 
-        // `order` has the version of the empty list, and then one for each element. It can be too short
-        // only if the longest read has an element that was never written, or has one twice.
+        // `order` has a version for the empty list, and then one for each element. It can only be
+        // too short if the longest read has an element that was never written, or has an element
+        // twice.
         let seen = object.order.get(..=prefix_length)?;
         let is_own = |version: Version| self.versions[version as usize].by == read.reader.0;
         seen.iter().copied().rfind(|version| !is_own(*version))
     }
 
-    /// Reports a read of an element that its own transaction appended only later.
+    /// Reports a read that saw an element that its own transaction only appended later.
     fn check_against_later_appends(
         &self,
         read: ReadStep,
         values: &[Value],
         findings: &mut Findings<TxnEvidence>,
     ) {
-        // A retried request may return the effect of its first attempt.
+        // A retried request may return its first attempt's effects.
         if read.may_be_retry {
             return;
         }
@@ -126,7 +133,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Reports a read of a list that contradicts what its own transaction read or appended before.
+    /// Reports a list read that contradicts what its own transaction read or appended earlier.
     fn check_against_earlier_steps(
         &self,
         read: ReadStep,
@@ -154,9 +161,9 @@ impl Parser<'_> {
         if writer.failed { None } else { Some(OperationId(writer.by)) }
     }
 
-    /// Returns whether all elements of a read of a list are valid. Reports each that was never written or
-    /// occurs twice. Of those that failed transactions wrote, it reports only the first, and sets the
-    /// list's `has_aborted`.
+    /// Returns whether all elements in a list read are valid. Reports each element that was never
+    /// written or occurs twice. If failed transactions wrote some elements, reports only the first,
+    /// and sets the list's `has_aborted`.
     fn check_elements(
         &mut self,
         read: ReadStep,
@@ -192,8 +199,8 @@ impl Parser<'_> {
         are_valid
     }
 
-    /// Compares a read with the longest one, both without the elements of failed transactions. Returns
-    /// its length if it is a prefix. A difference is reported only if the elements `are_valid`.
+    /// Compares a read with the longest read, ignoring elements from failed transactions in both.
+    /// Returns its length if it is a prefix. Only reports a difference if the elements `are_valid`.
     fn compare_with_longest(
         &self,
         read: ReadStep,
@@ -219,13 +226,13 @@ impl Parser<'_> {
         if length <= longest_length { Some(length) } else { None }
     }
 
-    /// Returns the elements of a read that did not come from a failed transaction.
+    /// Returns the elements in a read that did not come from a failed transaction.
     fn committed<'v>(&self, object: u32, values: &'v [Value]) -> impl Iterator<Item = &'v Value> {
         let written = &self.written[object as usize];
         values.iter().filter(|value| !written.get(value).is_some_and(|writer| writer.failed))
     }
 
-    /// Reports a read that ends between two appends of another transaction (G1b).
+    /// Reports a read that stops between two appends from another transaction (G1b).
     fn check_last_element(
         &self,
         read: ReadStep,
@@ -243,7 +250,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Checks a read of a register, and returns the version that it saw.
+    /// Checks a register read, and returns the version that it saw.
     fn check_register_read(
         &mut self,
         read: ReadStep,
@@ -260,7 +267,7 @@ impl Parser<'_> {
             self.check_against_held_value(read, earlier, value, findings);
         }
 
-        // An absent register has its initial version, whose index is that of the object.
+        // An absent register is at its initial version, which has the same index as the object.
         let Some(value) = value else { return if is_deleted { None } else { Some(object) } };
         let source = self.check_register_value(read, value, findings)?;
 
@@ -270,7 +277,7 @@ impl Parser<'_> {
         source.version
     }
 
-    /// Reports a read of a register that differs from what its own transaction last read or wrote.
+    /// Reports a register read that differs from what its own transaction last read or wrote.
     fn check_against_held_value(
         &self,
         read: ReadStep,
@@ -290,8 +297,9 @@ impl Parser<'_> {
         report(findings, reader, TxnEvidence::Internal { object, between, misses_own_write });
     }
 
-    /// Reports an anomaly if no read of the register may return `value` at this step. Returns where the
-    /// value came from, if exactly one other transaction wrote it and did not fail.
+    /// Reports an anomaly if it is never legal to read `value` from the register at this step.
+    /// Returns where the value came from, if exactly one other transaction wrote it and did not
+    /// fail.
     fn check_register_value(
         &self,
         read: ReadStep,
@@ -309,7 +317,7 @@ impl Parser<'_> {
             report(findings, reader, TxnEvidence::Aborted { object, value, by });
             return None;
         }
-        // Several transactions wrote the value, so it is unknown which of them the read saw.
+        // Several transactions wrote the value, so we don't know which of them the read saw.
         if writer.is_repeated {
             return None;
         }
@@ -320,7 +328,8 @@ impl Parser<'_> {
             return None;
         }
 
-        // The writer replaced the value within its own transaction, so no other may see it (G1b).
+        // The writer replaced the value within its own transaction, so no other transaction may see
+        // it (G1b).
         if writer.is_intermediate {
             let then = self.next_values[&(object, value)];
             report(findings, reader, TxnEvidence::Intermediate { object, value, then, by });
@@ -337,13 +346,13 @@ impl Parser<'_> {
         after.iter().any(writes_value) && !before.iter().any(writes_value)
     }
 
-    /// Whether `value` is the last one that the reader writes to the register.
+    /// Whether `value` is the last value that the reader writes to the register.
     fn is_last_write(&self, read: ReadStep, value: Value) -> bool {
         let writer = self.written[read.object as usize].get(&value);
         writer.is_some_and(|writer| writer.by == read.reader.0 && !writer.is_intermediate)
     }
 
-    /// Finds internal inconsistencies in the lists that are left out.
+    /// Finds internal inconsistencies in the lists that we left out.
     pub(super) fn check_left_out_lists(&self, findings: &mut Findings<TxnEvidence>) {
         if self.left_out.is_empty() {
             return;
@@ -364,8 +373,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Finds elements of one transaction that the longest read has in another order than its steps.
-    /// `writes` has the writes of each transaction together, in step order.
+    /// Finds elements that the longest read shows in a different order than their transaction
+    /// appended them. `writes` holds the writes grouped by transaction, in step order.
     pub(super) fn check_append_orders(
         &self,
         writes: &[(Node, Version)],
@@ -380,9 +389,9 @@ impl Parser<'_> {
         }
     }
 
-    /// Checks `element` against the next one that its transaction appended to the same list, and
-    /// returns the evidence if the longest read has that one without `element` before it. `later_writes`
-    /// are the transaction's writes after `element`.
+    /// Checks `element` against the next element that its transaction appended to the same list.
+    /// Returns the evidence if the longest read has the next element without `element` before it.
+    /// `later_writes` holds the transaction's writes after `element`.
     fn swapped_with_next(
         &self,
         element: Version,
@@ -393,11 +402,12 @@ impl Parser<'_> {
         let list = &self.objects[object as usize];
         let reader = list.longest?.reader;
 
-        // The reads of the list contradict each other, so the longest one proves no order.
+        // The list's reads contradict each other, so the longest read proves no order.
         if list.is_incompatible {
             return None;
         }
-        // A read of the transaction's own elements is compared with its steps in `check_list_read`.
+        // If a transaction reads its own elements, `check_list_read` compares the read with its
+        // steps.
         if by == reader {
             return None;
         }
@@ -405,8 +415,9 @@ impl Parser<'_> {
         let mut later = later_writes.iter().map(|(_, version)| *version);
         let next = later.find(|version| self.versions[*version as usize].object == object)?;
 
-        // Version numbers grow along the list. That order is certain only for the first `known` versions,
-        // which the longest read has shown. Elements that it lacks have higher numbers.
+        // Version numbers increase along the list. That order is only certain for the first `known`
+        // versions, which the longest read showed. Elements that are missing from that read have
+        // higher numbers.
         let is_swapped = next < element && list.order[..list.known].contains(&next);
         if !is_swapped {
             return None;
@@ -422,10 +433,10 @@ impl Parser<'_> {
     }
 }
 
-/// The write that a read of a register saw.
+/// The write that a register read saw.
 struct Source {
     node: Node,
-    /// `None` if the value was not installed.
+    /// The version written; `None` if the value was not installed.
     version: Option<Version>,
 }
 
@@ -443,8 +454,8 @@ fn report(findings: &mut Findings<TxnEvidence>, culprit: OperationId, proof: Txn
         TxnEvidence::Cycle(_) => unreachable!("parsing finds no cycles"),
     };
 
-    // Only one internal anomaly per transaction is kept, so the one that more levels forbid ranks
-    // first.
+    // We only keep one internal anomaly per transaction, so rank first the anomaly that more levels
+    // forbid.
     let span = u64::from(matches!(proof, TxnEvidence::Internal { misses_own_write: false, .. }));
     findings.push(Candidate { kind, culprit, rank: Rank { operations, span }, proof });
 }
@@ -457,8 +468,8 @@ fn appends(steps: &[(u32, MicroOp<'_>)], list: u32) -> impl Iterator<Item = Valu
     })
 }
 
-/// Compares a read of a list with the transaction's earlier steps, and returns the first (expected,
-/// actual) elements that differ. Before its first read, a transaction knows only how the list ends.
+/// Compares a list read with the transaction's earlier steps, and returns the first (expected,
+/// actual) elements that differ. Before its first read, a transaction only knows how the list ends.
 fn first_difference(
     earlier_steps: &[(u32, MicroOp<'_>)],
     list: u32,

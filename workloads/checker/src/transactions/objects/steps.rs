@@ -1,4 +1,5 @@
-//! Breaks operations into reads and writes of single objects, and records who wrote each value.
+//! Breaks operations into reads and writes on single objects, and records who wrote each value. For
+//! example, a successful `cas x 1->2` becomes two steps: read `x=1`, and write `x=2`.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::Operation;
@@ -9,8 +10,8 @@ use splitbrain_history::operation::{
 use super::{MicroOp, NO_TRANSACTION, Node, Object, OwnSteps, Parser, VersionInfo, Writer};
 
 impl<'h> Parser<'h> {
-    /// Records the steps of an operation, and that it is the writer of its values. It is included as a
-    /// transaction if it was acknowledged and has steps. One of unknown outcome is included later, if a
+    /// Records an operation's steps, and that it wrote its values. We include it as a transaction
+    /// if it was acknowledged and has steps. If its outcome is unknown, we include it later if a
     /// read saw its writes.
     pub(super) fn record_operation(&mut self, operation: &'h Operation) -> Result<(), String> {
         let node = operation.id.0;
@@ -23,8 +24,8 @@ impl<'h> Parser<'h> {
 
         self.record_steps(&operation.op, &operation.outcome)?;
 
-        // The writer of a failed write is recorded too, so that a read of its value is recognized as an
-        // aborted read. Only its steps are dropped.
+        // Record the writer even if the write failed, so that we can recognize reading its value as
+        // an aborted read. We only drop its steps.
         let failed = matches!(operation.outcome, Outcome::Fail(_));
         for index in first..self.steps.len() {
             if let (object, MicroOp::Append(value) | MicroOp::Write(value)) = self.steps[index] {
@@ -41,7 +42,7 @@ impl<'h> Parser<'h> {
         Ok(())
     }
 
-    /// Notes that `by` writes `value`, which makes its earlier write to the same object only an
+    /// Notes that `by` writes `value`, which makes its earlier write to the same object an
     /// intermediate value.
     fn mark_previous_write_intermediate(&mut self, object: u32, value: Value, by: Node) {
         let previous = OwnSteps::for_node(&mut self.own[object as usize], by).write(value);
@@ -54,24 +55,25 @@ impl<'h> Parser<'h> {
         }
     }
 
-    /// Records `by` as the writer of a value, or notes that the value has several writers.
+    /// Records `by` as a value's writer, or notes that the value has several writers.
     fn record_writer(&mut self, object: u32, value: Value, by: Node, failed: bool) {
         let new = Writer { by, failed, is_repeated: false, is_intermediate: false, version: None };
         match self.written[object as usize].get_mut(&value) {
             None => {
                 self.written[object as usize].insert(value, new);
             }
-            // A read of this value cannot have come from the failed write.
+            // A read can't have gotten this value from the failed write.
             Some(old) if old.failed => *old = new,
             Some(_) if failed => {}
             Some(_) if self.objects[object as usize].is_list => {
-                // Reads of this list are ambiguous, but other objects are not affected.
+                // Reads on this list are ambiguous, but other objects are not affected.
                 self.left_out.insert(object);
                 let list = &self.objects[object as usize];
                 let why = format!("{value} was appended to {} twice: undecided", list.key);
                 self.rule_out_pass(why);
             }
-            // A transaction that writes an earlier value again installs it after all.
+            // If a transaction writes one of its earlier values again, it installs that value after
+            // all.
             Some(old) if old.by == by => old.is_intermediate = false,
             Some(old) => {
                 old.is_repeated = true;
@@ -80,7 +82,7 @@ impl<'h> Parser<'h> {
         }
     }
 
-    /// Records the steps of an operation. One of unknown outcome is treated as successful.
+    /// Records an operation's steps. If its outcome is unknown, we treat it as successful.
     fn record_steps(&mut self, op: &'h Op, outcome: &'h Outcome) -> Result<(), String> {
         let reply = match outcome {
             Outcome::Ok(reply) => Some(reply),
@@ -97,7 +99,7 @@ impl<'h> Parser<'h> {
             (Op::Read { key, .. }, Some(Reply::Read(value))) => {
                 self.push(key, MicroOp::Read(*value))
             }
-            // A read without an answer shows nothing.
+            // A read with no response tells us nothing.
             (Op::Read { .. } | Op::ReadList { .. }, _) => Ok(()),
             (Op::CompareAndSet { key, expect, value }, _) => {
                 self.record_compare_and_set(key, *expect, *value, outcome)
@@ -109,7 +111,7 @@ impl<'h> Parser<'h> {
                 self.record_delete(key, outcome);
                 Ok(())
             }
-            // An unsupported operation does no harm if it certainly had no effect.
+            // An unsupported operation doesn't matter if it certainly had no effect.
             _ if matches!(outcome, Outcome::Fail(_)) => Ok(()),
             _ => Err(format!("\"{op}\" is neither a read nor a write of a register or a list")),
         }
@@ -138,21 +140,21 @@ impl<'h> Parser<'h> {
         Ok(())
     }
 
-    /// Records the conditions that held as reads, and then the steps that may have run.
+    /// Records the conditions that held, as reads, followed by the steps that may have run.
     fn record_transaction(
         &mut self,
         transaction: &'h Transaction,
         reply: Option<&'h Reply>,
         outcome: &Outcome,
     ) -> Result<(), String> {
-        // A transaction of unknown outcome is included only if a read saw one of its writes. That shows that
-        // its conditions held, unless its other branch writes too.
+        // We only include a transaction with an unknown outcome if a read saw one of its writes.
+        // That shows that its conditions held, unless its other branch writes too.
         let is_write = |step: &Step| !matches!(step, Step::Read(_) | Step::ReadList(_));
         let is_branch_unknown =
             matches!(outcome, Outcome::Info(_)) && transaction.otherwise.iter().any(is_write);
         let first = self.steps.len();
 
-        // Without a reply, the results of its reads are unknown.
+        // Without a reply, we don't know what it read.
         let (succeeded, results) = match reply {
             Some(Reply::Transacted { succeeded, results }) => (*succeeded, results.as_slice()),
             _ => (true, [].as_slice()),
@@ -196,7 +198,7 @@ impl<'h> Parser<'h> {
         Ok(())
     }
 
-    /// Notes that the objects which the steps from the index `first` on write cannot be judged.
+    /// Notes that we can't judge the objects written by the steps from index `first` on.
     fn leave_out_written_objects(&mut self, first: usize) {
         for (object, step) in &self.steps[first..] {
             if matches!(step, MicroOp::Append(_) | MicroOp::Write(_)) {
@@ -205,7 +207,7 @@ impl<'h> Parser<'h> {
         }
     }
 
-    /// Records a delete, after which a read of an absent key is ambiguous.
+    /// Records a delete. After that, a read that finds the key absent is ambiguous.
     fn record_delete(&mut self, key: &'h Key, outcome: &Outcome) {
         if !matches!(outcome, Outcome::Fail(_)) {
             self.deleted.push(key);
@@ -253,7 +255,8 @@ impl<'h> Parser<'h> {
         object
     }
 
-    /// Drops all steps on the objects that are left out. That cannot create a violation among the others.
+    /// Drops all steps on the objects that we left out. This cannot create a violation among the
+    /// other objects.
     pub(super) fn drop_left_out_steps(&mut self) {
         if self.left_out.is_empty() {
             return;
@@ -269,7 +272,7 @@ impl<'h> Parser<'h> {
         *self.starts.last_mut().expect("the end of the last operation") = self.steps.len();
     }
 
-    /// Marks the registers that were deleted. Fails if a list was.
+    /// Marks the registers that were deleted. Fails if a list was deleted.
     pub(super) fn mark_deleted(&mut self) -> Result<(), String> {
         for key in &self.deleted {
             let Some(index) = self.index.get(key.as_str()) else { continue };

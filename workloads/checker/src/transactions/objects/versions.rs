@@ -1,4 +1,7 @@
-//! Decides which transactions took effect, and gives each value that they installed a version.
+//! Decides which transactions took effect, and assigns a version to each value that they installed.
+//!
+//! For example, suppose T1 timed out after writing `x=1` and then `x=2`. If a read saw 2, T1 must
+//! have committed, so we include it. Only 2 gets a version, because 1 was an intermediate value.
 
 use splitbrain_history::operation::Value;
 
@@ -21,11 +24,11 @@ impl Parser<'_> {
         }
     }
 
-    /// Includes in the checked transactions each one of unknown outcome whose write was read, because that
-    /// proves that it took effect. If a read saw a value that has several writers, it proves nothing about
-    /// any of them, which is noted in `self.ambiguity`.
+    /// Includes each transaction with an unknown outcome whose write was read, because the read
+    /// proves that it took effect. If a read saw a value that has several writers, it proves
+    /// nothing about any of them, and we note that in `self.ambiguity`.
     pub(super) fn include_observed_writers(&mut self) {
-        // Most histories have nothing to find, and looking up every read takes long.
+        // Most histories have nothing to find, and looking up every read is slow.
         let may_find_any = self.has_repeated || self.has_unknown_outcomes();
         if !may_find_any {
             return;
@@ -51,8 +54,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Whether an operation has steps but is not included. Its outcome is then unknown, because the steps
-    /// of failed operations were dropped.
+    /// Returns whether any operation has steps but is not included. Its outcome must be unknown,
+    /// because we dropped the failed operations' steps.
     fn has_unknown_outcomes(&self) -> bool {
         (0..self.is_included.len())
             .any(|node| !self.is_included[node] && !self.steps_of(node as Node).is_empty())
@@ -75,7 +78,7 @@ impl Parser<'_> {
         observed
     }
 
-    /// Collects the values that a transaction read, except those in the longest read of a list.
+    /// Collects the values that a transaction read, except for values in a list's longest read.
     fn collect_values_read(&self, node: Node, observed: &mut Vec<(u32, Value)>) {
         for (object, step) in self.steps_of(node) {
             match step {
@@ -93,8 +96,8 @@ impl Parser<'_> {
         longest.is_some_and(|longest| longest.values.starts_with(values))
     }
 
-    /// Assigns a version to each installed value, and returns the writes of each transaction in
-    /// step order.
+    /// Assigns a version to each installed value, and returns each transaction's writes in step
+    /// order.
     pub(super) fn number_versions(&mut self) -> Vec<(Node, Version)> {
         self.number_longest_reads();
 
@@ -113,7 +116,8 @@ impl Parser<'_> {
         writes
     }
 
-    /// Numbers the elements of each list in the order of its longest read. That order is certain.
+    /// Numbers each list's elements in the order its longest read shows them. That order is
+    /// certain.
     fn number_longest_reads(&mut self) {
         for (object, written) in self.objects.iter_mut().zip(&mut self.written) {
             let Some(longest) = object.longest else { continue };
@@ -133,14 +137,15 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns the version that the transaction `node` installs with its step at `index` in `self.steps`,
-    /// if it installs one. To install a value is to leave it for other transactions to read. A transaction
-    /// installs each element that it appends, but only the last value that it writes to a register.
+    /// Returns the version that the transaction `node` installs with its step at `index` in
+    /// `self.steps`, if any. Installing a value means leaving it for other transactions to read. A
+    /// transaction installs each element that it appends, but only the last value that it writes to
+    /// a register.
     fn number_write(&mut self, node: Node, index: usize) -> Option<Version> {
         let (object, step) = self.steps[index];
         match step {
             MicroOp::Append(value) => Some(self.number_append(node, object, value)),
-            // `self.written` has one record for each value, that of its first writer.
+            // `self.written` has one record per value, which describes its first writer.
             MicroOp::Write(value) if self.written[object as usize][&value].by == node => {
                 self.number_write_of_first_writer(node, object, value)
             }
@@ -149,10 +154,11 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns the version of an element that `node` appended. [`Parser::number_longest_reads`] has created
-    /// it if the longest read of the list has the element. Otherwise it is created now.
+    /// Returns the version of an element that `node` appended. If the list's longest read has the
+    /// element, [`Parser::number_longest_reads`] already created the version. Otherwise we create
+    /// it now.
     ///
-    /// The element has no other writer, because the lists with repeated elements were left out.
+    /// The element has no other writer, because we left out the lists with repeated elements.
     fn number_append(&mut self, node: Node, list: u32, value: Value) -> Version {
         let object = &mut self.objects[list as usize];
         let writer = self.written[list as usize].get_mut(&value);
@@ -160,9 +166,10 @@ impl Parser<'_> {
         *writer.version.get_or_insert_with(|| add_version(&mut self.versions, object, node, value))
     }
 
-    /// Creates the version of a value that `node` was the first to write to a register, and stores it in
-    /// the record of the value, where reads find it. Returns `None` if `node` went on to leave another
-    /// value there, or if it wrote this one twice and its earlier step has created the version.
+    /// Creates the version for a value that `node` was the first to write to a register, and stores
+    /// it in the value's record, where reads will find it. Returns `None` if `node` went on to
+    /// leave a different value there, or if it wrote this value twice and its earlier step already
+    /// created the version.
     fn number_write_of_first_writer(
         &mut self,
         node: Node,
@@ -180,9 +187,10 @@ impl Parser<'_> {
         writer.version
     }
 
-    /// Creates a further version of a value that another transaction wrote to the register before `node`
-    /// did with its step at `index`. Returns `None` if `node` writes the register again. The record of the
-    /// value says that only of the first writer, so the later steps are searched.
+    /// Creates an additional version for a value that another transaction wrote to the register
+    /// before `node` did, with its step at `index`. Returns `None` if `node` writes the register
+    /// again. The value's record only tracks that for the first writer, so we have to search the
+    /// later steps.
     fn number_write_of_later_writer(
         &mut self,
         node: Node,
@@ -202,7 +210,7 @@ impl Parser<'_> {
         Some(add_version(&mut self.versions, object, node, value))
     }
 
-    /// Orders the writes of the first `count` transactions, the initial state, before all others.
+    /// Orders the writes from the first `count` transactions (the initial state) before all others.
     pub(super) fn order_initial_writes_first(&mut self, count: Node) {
         for object in self.objects.iter_mut().filter(|object| !object.is_list) {
             let is_initial = |version: &Version| self.versions[*version as usize].by < count;
@@ -213,7 +221,7 @@ impl Parser<'_> {
     }
 }
 
-/// Creates a version, and appends it to the version order of its object.
+/// Creates a version, and appends it to its object's version order.
 fn add_version(
     versions: &mut Vec<VersionInfo>,
     object: &mut Object<'_>,

@@ -1,9 +1,12 @@
-//! A directed acyclic graph that keeps a topological order while edges are added and removed.
+//! A directed acyclic graph that maintains a topological order while edges are added and removed.
 //!
-//! An edge that contradicts the order moves its source, and the ancestors of that, in front of its target
-//! (A. Marchetti-Spaccamela, U. Nanni and H. Rohnert, "Maintaining a topological order under edge
-//! insertions", 1996). Every search stays between its two ends in the order, so its cost does not grow
-//! with the length of the history.
+//! When a new edge contradicts the order, we move its source and the source's ancestors in front of
+//! its target (A. Marchetti-Spaccamela, U. Nanni and H. Rohnert, "Maintaining a topological order
+//! under edge insertions", 1996). For example, given the order a, b, c and no edges, adding c->a
+//! changes the order to c, a, b.
+//!
+//! Every search stays between the edge's two ends in the order, so its cost does not grow with the
+//! history's length.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -13,7 +16,7 @@ use rustc_hash::FxHashMap;
 use crate::support::rows::Rows;
 use crate::transactions::graph::Dependency;
 
-/// The index of a vertex.
+/// A vertex's index.
 pub(super) type Vertex = u32;
 
 /// An edge: `from` must precede `to`.
@@ -21,9 +24,10 @@ pub(super) type Vertex = u32;
 pub(super) struct Edge {
     pub(super) from: Vertex,
     pub(super) to: Vertex,
-    /// `None` if the edge only helps to encode another one, as that from a start to its commit does.
+    /// The dependency, or `None` for a helper edge, such as the edge from a start to its commit.
     pub(super) how: Option<Dependency>,
-    /// The index of the assignment that added it; `None` if it holds under every version order.
+    /// The index of the assignment that added the edge; `None` if the edge holds under every
+    /// version order.
     pub(super) assignment: Option<u32>,
 }
 
@@ -32,8 +36,8 @@ impl Edge {
         matches!(self.how, Some(Dependency::Rw(_)))
     }
 
-    /// Returns the edge's weight in the search for a short cycle. An assigned edge weighs more, because a
-    /// report must also explain its version order.
+    /// Returns the edge's weight when searching for a short cycle. An assigned edge weighs more,
+    /// because a report must also explain its version order.
     fn cost(&self) -> u32 {
         match (self.assignment, self.how) {
             (Some(_), _) => 3,
@@ -43,7 +47,7 @@ impl Edge {
     }
 }
 
-/// The cheapest path found so far from a vertex to the start of a backward search.
+/// The cheapest path found so far from a vertex to where the backward search started.
 struct Path {
     cost: u32,
     first: Edge,
@@ -51,14 +55,14 @@ struct Path {
 
 /// The graph and its order.
 pub(super) struct Dag {
-    /// The edges that were given at the start, by target.
+    /// The initial edges, by target.
     known: Rows<Edge>,
-    /// The edges that were added, by target.
+    /// The edges that were added later, by target.
     added: Vec<Vec<Edge>>,
-    /// The targets of the added edges, oldest first.
+    /// The added edges' targets, oldest first.
     targets: Vec<Vertex>,
     order: Vec<Vertex>,
-    /// The index of each vertex in `order`.
+    /// Each vertex's index in `order`.
     positions: Vec<u32>,
     /// For each vertex, the last search that marked it.
     marks: Vec<u64>,
@@ -70,12 +74,12 @@ pub(super) struct Dag {
 }
 
 impl Dag {
-    /// Sorts a graph, staying as close to the order `preferred` as its edges allow. `preferred` must list
-    /// every vertex.
+    /// Sorts a graph, staying as close to the order `preferred` as its edges allow. `preferred`
+    /// must list every vertex.
     ///
     /// # Errors
     ///
-    /// A cycle, if there is one.
+    /// Returns a cycle, if there is one.
     pub(super) fn new(edges: &[Edge], preferred: &[Vertex]) -> Result<Dag, Vec<Edge>> {
         let count = preferred.len();
         let mut dag = Dag {
@@ -100,14 +104,14 @@ impl Dag {
         Ok(dag)
     }
 
-    /// Fills `self.order` so that each vertex comes after its predecessors, by a depth-first search
-    /// along incoming edges that takes its roots in the order `preferred`. The error is an edge of a
-    /// cycle.
+    /// Fills `self.order` so that each vertex comes after its predecessors. Uses a depth-first
+    /// search along incoming edges, taking roots in the `preferred` order. If there is a cycle, the
+    /// error is one of its edges.
     fn sort(&mut self, preferred: &[Vertex]) -> Result<(), Edge> {
         #[derive(Clone, Copy, PartialEq)]
         enum Visit {
             New,
-            /// On the stack, so an edge from it closes a cycle.
+            /// The vertex is on the stack, so an edge from it closes a cycle.
             Open,
             Done,
         }
@@ -142,12 +146,12 @@ impl Dag {
         self.positions[vertex as usize]
     }
 
-    /// Returns whether the current order has the source of an edge before its target.
+    /// Returns whether an edge's source comes before its target in the current order.
     pub(super) fn is_forward(&self, edge: &Edge) -> bool {
         self.position(edge.from) < self.position(edge.to)
     }
 
-    /// Begins a search, in which no vertex is marked.
+    /// Starts a new search, with no vertices marked.
     pub(super) fn clear_marks(&mut self) {
         self.search += 1;
     }
@@ -156,7 +160,7 @@ impl Dag {
         self.marks[vertex as usize] == self.search
     }
 
-    /// Marks the ancestors of a vertex, as far as their position is at least `floor`.
+    /// Marks a vertex's ancestors, going no further back than position `floor`.
     pub(super) fn mark_ancestors(&mut self, vertex: Vertex, floor: u32) {
         let mut stack = vec![vertex];
         while let Some(vertex) = stack.pop() {
@@ -189,7 +193,7 @@ impl Dag {
         }
 
         if !self.is_forward(&edge) {
-            // `closes_cycle` has marked its ancestors.
+            // `closes_cycle` already marked the source's ancestors.
             self.marks[edge.from as usize] = self.search;
             self.move_marked_to_front(self.position(edge.to), self.position(edge.from));
         }
@@ -199,7 +203,8 @@ impl Dag {
         true
     }
 
-    /// Moves the marked vertices at the positions `first..=last` in front of the others there.
+    /// Moves the marked vertices in positions `first..=last` in front of the other vertices in that
+    /// range.
     fn move_marked_to_front(&mut self, first: u32, last: u32) {
         let range = first as usize..=last as usize;
         let vertices = self.order[range.clone()].iter().copied();
@@ -215,7 +220,7 @@ impl Dag {
         self.moved.extend(marked);
     }
 
-    /// Removes the edges of all assignments from the index `first` on. The order stays as it is.
+    /// Removes the edges added by all assignments from index `first` on. The order is unchanged.
     pub(super) fn remove_from(&mut self, first: u32) {
         while let Some(target) = self.targets.last() {
             let edges = &mut self.added[*target as usize];
@@ -226,17 +231,19 @@ impl Dag {
         }
     }
 
-    /// Returns the cheapest cycle that begins with the edge `closing`, if there is one (E. Dijkstra, 1959).
+    /// Returns the cheapest cycle that starts with the edge `closing`, if there is one (E.
+    /// Dijkstra, 1959).
     ///
-    /// Its other edges are known from the start, or were added by an assignment whose index is below
-    /// `limit`. An assignment is the solver's choice of an order for two versions, and they are numbered as
-    /// they are made. So `limit` gives the graph as it was at an earlier time.
+    /// The cycle's other edges are either initial edges, or were added by an assignment whose index
+    /// is below `limit`. An assignment is the solver's choice of order for two versions, and
+    /// assignments are numbered as they are made. So `limit` gives us the graph as it was at an
+    /// earlier time.
     pub(super) fn cycle(&mut self, closing: Edge, limit: u32) -> Option<Vec<Edge>> {
         // Edges point forward in the topological order, so the cycle has no vertex before this position.
         let floor = self.position(closing.to);
 
-        // The search follows incoming edges, from `closing.from` until it reaches `closing.to`. For each
-        // vertex, `paths` has the cost and the first edge of the cheapest path from there to
+        // The search follows incoming edges from `closing.from` until it reaches `closing.to`. For
+        // each vertex, `paths` holds the cost and first edge of the cheapest path from there to
         // `closing.from`.
         let mut paths = FxHashMap::from_iter([(closing.from, Path { cost: 0, first: closing })]);
         let mut queue = BinaryHeap::from([Reverse((0, closing.from))]);
@@ -274,7 +281,7 @@ impl Dag {
     }
 }
 
-/// Returns the total weight of a cycle.
+/// Returns a cycle's total weight.
 pub(super) fn cost(cycle: &[Edge]) -> u32 {
     cycle.iter().map(Edge::cost).sum()
 }

@@ -1,5 +1,9 @@
-//! The version orders that the schedule suggests, and the pairs of versions whose order is certain without
-//! a search. They decide most histories: either they have no cycle, or one whose pairs are all certain.
+//! Guesses the version orders from the schedule, and works out which version pairs have a certain
+//! order without a search.
+//!
+//! This decides most histories: either the guessed orders have no cycle, or they have a cycle whose
+//! pairs are all certain. For example, if the transaction that wrote `x=2` first read `x=1`, then 1
+//! certainly precedes 2 at any level where wr edges count.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::level::{Cycles, Order, RwEdges};
@@ -9,7 +13,7 @@ use crate::transactions::graph::{Dependency, Step};
 use crate::transactions::objects::{NO_TRANSACTION, Node, Transactions, Version};
 use crate::transactions::schedule::Span;
 
-/// Two versions of an object, in the order that a dependency assumes.
+/// Two versions of one object, in the order that a dependency assumes.
 #[derive(Clone, Copy)]
 struct AssumedOrder {
     earlier: Version,
@@ -17,7 +21,7 @@ struct AssumedOrder {
 }
 
 impl Transactions<'_> {
-    /// Adopts a schedule, and sorts the versions of unknown order as it wrote them.
+    /// Adopts a schedule, and sorts the versions with unknown order into the order it wrote them.
     pub(in crate::transactions) fn adopt_schedule(&mut self, order: Vec<Node>) {
         self.schedule_index = vec![0; self.is_included.len()];
         for (position, node) in (0..).zip(&order) {
@@ -38,7 +42,7 @@ impl Transactions<'_> {
         matches!(self.history.operations[node as usize].op, Op::CompareAndSet { .. })
     }
 
-    /// Returns the index of each version in its object's version order.
+    /// Returns each version's index in its object's version order.
     pub(in crate::transactions) fn positions(&self) -> Vec<usize> {
         let mut positions = vec![0; self.versions.len()];
         for object in &self.objects {
@@ -49,9 +53,9 @@ impl Transactions<'_> {
         positions
     }
 
-    /// Returns the further transactions that prove the version order of a cycle: the longest read
-    /// of a list, or for a register those that used one version and completed before others used
-    /// the next.
+    /// Returns the additional transactions that prove a cycle's version order. For a list, that is
+    /// the longest read. For a register, it is the transactions that used one version and completed
+    /// before others used the next.
     pub(in crate::transactions) fn witnesses(
         &self,
         steps: &[Step],
@@ -77,8 +81,8 @@ impl Transactions<'_> {
         witnesses
     }
 
-    /// Returns the writers of two versions, the first transaction to complete that used the earlier
-    /// one, and the last to be invoked that used the later one.
+    /// Returns the two versions' writers, the first transaction to complete that used the earlier
+    /// version, and the last to be invoked that used the later version.
     fn real_time_witnesses(
         &self,
         AssumedOrder { earlier, later }: AssumedOrder,
@@ -131,14 +135,14 @@ impl Transactions<'_> {
         Some(AssumedOrder { earlier, later })
     }
 
-    /// Whether the writer of the later version read the earlier one.
+    /// Whether the later version's writer read the earlier version.
     fn is_read_then_write(&self, order: AssumedOrder) -> bool {
         self.reads.get(self.writer(order.later)).contains(&order.earlier)
     }
 
-    /// Whether two versions of an object must be in this order, because it is known or because the opposite
-    /// order alone would close one of the forbidden `cycles`. `positions` has the index of each version in
-    /// the order of its object.
+    /// Returns whether two versions of one object must be in this order, either because the order
+    /// is known, or because the opposite order alone would close one of the forbidden `cycles`.
+    /// `positions` holds each version's index in its object's version order.
     fn is_forced(
         &self,
         order: AssumedOrder,
@@ -150,7 +154,7 @@ impl Transactions<'_> {
         let first_writer = self.writer(earlier);
         let second_writer = self.writer(later);
 
-        // The first `known` versions of an object certainly precede the rest. So does the initial
+        // An object's first `known` versions certainly precede the rest. So does the initial
         // version, which no transaction wrote.
         let is_known = positions[earlier as usize] < self.object_of(earlier).known;
         if is_known || first_writer == NO_TRANSACTION {
@@ -167,11 +171,11 @@ impl Transactions<'_> {
                 self.client(first_writer) == self.client(second_writer)
                     && self.begins[first_writer as usize] < self.begins[second_writer as usize]
             }
-            // Without rw edges, only the times of the writers count, and not those of the readers.
+            // Without rw edges, only the writers' times count, not the readers'.
             Order::RealTime if cycles.rw_edges == RwEdges::None => {
                 self.ends[first_writer as usize] < self.begins[second_writer as usize]
             }
-            // A writer or reader of `earlier` ended before one of `later` began.
+            // A writer or reader of `earlier` ended before a writer or reader of `later` began.
             Order::RealTime => spans[earlier as usize].first_end < spans[later as usize].last_begin,
         }
     }

@@ -1,11 +1,15 @@
-//! Decides whether some order of the versions avoids every forbidden cycle.
+//! Decides whether some version order avoids every forbidden cycle.
 //!
-//! The version order of a register is not recorded, and the problem is NP-complete (C. Papadimitriou, "The
-//! serializability of concurrent database updates", 1979). The decision is exact; only the budget ends it.
+//! A register's version order is not recorded. For example, if T1 wrote `x=1` and T2 wrote `x=2`,
+//! either could have come first, and we can only report a violation if both orders lead to a
+//! forbidden cycle.
+//!
+//! The problem is NP-complete (C. Papadimitriou, "The serializability of concurrent database
+//! updates", 1979). The search is exact, and only gives up when the budget runs out.
 //!
 //! ```text
-//! guess.rs       the orders of the schedule, and which of their pairs are certain
-//! polygraph.rs   the edges of all orders
+//! guess.rs       the schedule's orders, and which of their pairs are certain
+//! polygraph.rs   the edges for all orders
 //! solver.rs      pruning and search, with trail.rs for its assignments and dag.rs for its graph
 //! ```
 
@@ -31,20 +35,20 @@ use super::graph::{Step, rotated};
 use super::objects::{Node, Transactions, Version};
 use crate::search::Budget;
 
-/// How many edges are visited in the time of one configuration of the general search.
+/// How many edges we can visit in the time that the general search takes for one configuration.
 const EDGES_PER_CONFIGURATION: u64 = 200;
 
-/// The budget of an attempt at a stronger level.
+/// The budget, per transaction, for trying a stronger level.
 const CONFIGURATIONS_PER_TRANSACTION: u64 = 5;
 
-/// The work between two looks at the time limit.
+/// How much work we do between time limit checks.
 const WORK_PER_LOOK: u64 = 100_000;
 
 /// What the version orders must avoid.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Forbidden {
     cycles: Cycles,
-    /// Whether a read has rw edges only if its transaction also writes the object.
+    /// Whether a read only gets rw edges if its transaction also writes the object.
     only_updates: bool,
 }
 
@@ -55,7 +59,7 @@ impl Forbidden {
         only_updates: true,
     };
 
-    /// Returns whether the rw edges of one read can be part of a forbidden cycle.
+    /// Returns whether one read's rw edges can be part of a forbidden cycle.
     fn counts_rw(self, transactions: &Transactions<'_>, reader: Node, read: Version) -> bool {
         if self.cycles.rw_edges == RwEdges::None {
             return false;
@@ -71,21 +75,21 @@ impl From<Cycles> for Forbidden {
     }
 }
 
-/// The result of the search for version orders.
+/// The result of searching for version orders.
 pub(super) enum OrderSearch {
-    /// Version orders without a forbidden cycle were found.
+    /// We found version orders without a forbidden cycle.
     Found,
     /// Every version order has a forbidden cycle.
     Impossible(Refutation),
-    /// The budget ended first.
+    /// The budget ran out first.
     OverBudget,
 }
 
 /// Why every version order has a forbidden cycle.
 pub(super) struct Refutation {
-    /// Transactions among which that is already so, sorted.
+    /// A set of transactions that already has a forbidden cycle under every version order, sorted.
     nodes: Vec<Node>,
-    /// `None` if pruning did not suffice, so that the proof has several cases.
+    /// The proof; `None` if pruning wasn't enough, so that the proof has several cases.
     proof: Option<Proof>,
 }
 
@@ -97,23 +101,24 @@ impl Refutation {
     }
 }
 
-/// A cycle, and the proof of each version order that it needs.
+/// A cycle, and a proof for each version order that it needs.
 struct Proof {
-    /// Each depends only on those before it.
+    /// The version orders. Each depends only on the orders before it.
     orders: Vec<ForcedOrder>,
     steps: Vec<Step>,
 }
 
-/// Two versions of an object that can only have this order.
+/// Two versions of one object that can only have this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ForcedOrder {
     pub(super) earlier: Version,
     pub(super) later: Version,
-    /// The dependencies from the writer of `earlier` to the writer of `later`, or to a reader of it.
+    /// The dependencies that lead from `earlier`'s writer to `later`'s writer, or to one of its
+    /// readers.
     pub(super) path: Vec<Step>,
 }
 
-/// Searches for version orders of transactions that have been scheduled.
+/// Searches for version orders, once the transactions have been scheduled.
 pub(super) struct Orders<'t, 'h> {
     transactions: &'t Transactions<'h>,
     positions: Vec<usize>,
@@ -124,7 +129,7 @@ impl<'t, 'h> Orders<'t, 'h> {
         Orders { transactions, positions: transactions.positions() }
     }
 
-    /// Decides whether the versions of all transactions have an order without a forbidden cycle.
+    /// Decides whether all transactions' versions can be ordered without a forbidden cycle.
     pub(super) fn decide(&self, forbidden: Forbidden) -> OrderSearch {
         let mut nodes = self.transactions.schedule.clone();
         nodes.sort_unstable();
@@ -134,8 +139,8 @@ impl<'t, 'h> Orders<'t, 'h> {
         self.solve(&nodes, forbidden, self.transactions.budget)
     }
 
-    /// Tries strong snapshot isolation, if that implies the level. Most stores with snapshots keep it, and
-    /// real time forces so many pairs that it is decided in about linear time.
+    /// Tries strong snapshot isolation first, if that implies the level. Most stores with snapshots
+    /// satisfy it, and real time forces so many pairs that we can decide it in roughly linear time.
     fn is_implied_by_real_time(&self, nodes: &[Node], forbidden: Forbidden) -> bool {
         let stronger = Cycles { reads: true, rw_edges: RwEdges::Apart, order: Order::RealTime };
         let is_implied =
@@ -155,7 +160,7 @@ impl<'t, 'h> Orders<'t, 'h> {
             return OrderSearch::OverBudget;
         }
 
-        // The budget is checked only now and then, because that calls the observer.
+        // Only check the budget occasionally, because doing so calls the observer.
         let next_look = Cell::new(WORK_PER_LOOK);
         let may_continue = |work: u64| {
             if work < next_look.get() {
@@ -169,7 +174,7 @@ impl<'t, 'h> Orders<'t, 'h> {
         solver::solve(&polygraph, Effort::FIRST, &may_continue)
     }
 
-    /// Tries to refute a few transactions by themselves.
+    /// Tries to find a refutation among just these few transactions.
     fn refute(&self, nodes: &[Node], forbidden: Forbidden) -> Option<Refutation> {
         match self.solve(nodes, forbidden, self.transactions.budget.brief()) {
             OrderSearch::Impossible(refutation) => Some(refutation),
@@ -178,9 +183,9 @@ impl<'t, 'h> Orders<'t, 'h> {
     }
 
     /// Turns a refutation, which shows that every version order has a forbidden cycle, into a
-    /// counterexample of as few transactions as possible. It is named after a class of cycles (G0, G1c and
-    /// so on) that no order of their versions avoids: the most severe one, if that fits the cycle that is
-    /// shown.
+    /// counterexample with as few transactions as possible. We name it after a cycle class (G0, G1c
+    /// and so on) that no version order avoids, choosing the most severe class if it fits the cycle
+    /// that we show.
     pub(super) fn explain(&self, refutation: Refutation, forbidden: Forbidden) -> Cycle {
         let minimal = self.minimize(refutation, forbidden);
         // Cursor stability forbids only lost updates, so there is no class to choose.
@@ -188,7 +193,7 @@ impl<'t, 'h> Orders<'t, 'h> {
             return self.counterexample(minimal, AnomalyKind::LostUpdate);
         }
 
-        // Find the forbidden classes of cycles that these transactions cannot avoid, the most severe
+        // Find the forbidden cycle classes that these transactions cannot avoid, the most severe
         // first.
         let mut refuted: Vec<(Cycles, Refutation)> = Vec::new();
         for class in classes::within(forbidden.cycles) {
@@ -196,12 +201,13 @@ impl<'t, 'h> Orders<'t, 'h> {
                 refuted.push((class, refutation));
             }
         }
-        // These searches have a small budget, so all may give up. Then the widest class gives the name.
+        // These searches have a small budget, so they may all give up. In that case, use the widest
+        // class's name.
         let Some(most_severe) = refuted.first().map(|(class, _)| *class) else {
             return self.counterexample(minimal, classes::anomaly(forbidden.cycles));
         };
 
-        // Prefer a refutation that is one cycle (it has a `proof`) to one by case distinction. It is
+        // Prefer a refutation that is a single cycle (it has a `proof`) to a proof by cases. It is
         // easier to follow, even if it needs a wider class.
         let clearest = refuted.iter().position(|(_, refutation)| refutation.proof.is_some());
         let (class, refutation) = refuted.swap_remove(clearest.unwrap_or(0));

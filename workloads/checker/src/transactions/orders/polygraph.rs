@@ -1,14 +1,17 @@
-//! The dependencies of some transactions under all version orders at once: the known edges, and for each
-//! pair of versions the edges of either order (C. Papadimitriou, "The serializability of concurrent database
-//! updates", 1979).
+//! A polygraph holds the dependencies between transactions under all version orders at once. It has
+//! the known edges and, for each pair of versions, the edges for both orders (C. Papadimitriou,
+//! "The serializability of concurrent database updates", 1979).
 //!
 //! ```text
 //!   "a before b":   writer of a --ww--> writer of b      each reader of a --rw--> writer of b
 //! ```
 //!
-//! For snapshot isolation a transaction has two vertices, its start and its commit. An rw edge leads from
-//! a start to a commit, and every other edge from a commit to a start. So no cycle can have two rw edges
-//! in a row.
+//! For example, suppose T1 wrote `x=1`, T2 wrote `x=2`, and T3 read `x=1`. The edge T1->T3 is
+//! known. Ordering 1 before 2 adds T1->T2 and T3->T2, while ordering 2 before 1 adds T2->T1.
+//!
+//! For snapshot isolation, a transaction has two vertices: its start and its commit. An rw edge
+//! leads from a start to a commit, and every other edge from a commit to a start. So no cycle can
+//! have two rw edges in a row.
 
 use std::ops::Range;
 
@@ -22,13 +25,13 @@ use crate::support::time::NEVER;
 use crate::transactions::graph::{Dependency, Step};
 use crate::transactions::objects::{Node, Transactions, Version};
 
-/// The index of a transaction among those of the polygraph.
+/// A transaction's index within the polygraph.
 type Member = u32;
 
-/// The index of a version among those of the polygraph.
+/// A version's index within the polygraph.
 pub(super) type Slot = u32;
 
-/// One order of two versions of an object.
+/// One order of two versions of the same object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Pair {
     pub(super) earlier: Slot,
@@ -44,9 +47,10 @@ impl Pair {
 /// A version whose successor is not known.
 struct OpenVersion {
     version: Version,
-    /// `None` for an initial version, and for a known one that no member wrote.
+    /// The version's writer; `None` for an initial version, or a known version that no member
+    /// wrote.
     writer: Option<Member>,
-    /// Whether it is the last version of known order, which precedes the other open ones.
+    /// Whether this is the last version with a known order, which precedes the other open versions.
     is_known: bool,
 }
 
@@ -58,28 +62,30 @@ struct OpenWrite {
     version: Version,
 }
 
-/// The polygraph of some transactions.
+/// The polygraph for a set of transactions.
 pub(super) struct Polygraph<'m> {
-    /// Its transactions, ordered by invocation.
+    /// The polygraph's transactions, ordered by invocation.
     members: &'m [Node],
     forbidden: Forbidden,
     /// The edges that hold under every version order.
     pub(super) known: Vec<Edge>,
-    /// The known rw edges, if [`Polygraph::is_rw_single`]. They are then not in `known`.
+    /// The known rw edges, if [`Polygraph::is_rw_single`]. In that case, they are not in `known`.
     pub(super) known_rw: Vec<Edge>,
-    /// All vertices, in the order of the schedule.
+    /// All vertices, in schedule order.
     pub(super) schedule: Vec<Vertex>,
-    /// The slots of each object that has versions of unknown order. The first is its last known version.
+    /// The slots of each object that has versions with unknown order. The first slot is the
+    /// object's last known version.
     pub(super) objects: Vec<Range<Slot>>,
     versions: Vec<OpenVersion>,
-    /// By slot: the readers whose rw edges count.
+    /// For each slot, the readers whose rw edges count.
     readers: Rows<Member>,
 }
 
 impl<'m> Polygraph<'m> {
-    /// Builds the polygraph of the transactions `members`, which must be sorted: the edges that hold under
-    /// every version order, and the versions whose order the solver must choose. The time for that depends
-    /// only on `members`. `positions` are those of [`Transactions::positions`].
+    /// Builds the polygraph for the transactions in `members`, which must be sorted. It has the
+    /// edges that hold under every version order, and the versions whose order the solver must
+    /// choose. The running time depends only on `members`. `positions` comes from
+    /// [`Transactions::positions`].
     pub(super) fn new(
         transactions: &Transactions<'_>,
         positions: &[usize],
@@ -127,9 +133,10 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds the writes of the members, which are the transactions of this polygraph. The first `known`
-    /// versions of an object have a certain order, so each gets a ww edge from the writer of the version
-    /// before it. Each other version gets a slot instead: a number under which the solver orders it.
+    /// Adds the writes made by the members (this polygraph's transactions). An object's first
+    /// `known` versions have a certain order, so each gets a ww edge from the previous version's
+    /// writer. Every other version gets a slot instead, which is the number that the solver knows
+    /// it by.
     ///
     /// `writer` returns the member that wrote a version, if any did.
     fn add_writes(
@@ -143,7 +150,7 @@ impl<'m> Polygraph<'m> {
             for version in transactions.writes.get(*node).iter().copied() {
                 let object = transactions.object_of(version);
                 let position = positions[version as usize];
-                // The reads of this list contradict each other, so it has no version order.
+                // This list's reads contradict each other, so it has no version order.
                 if object.is_incompatible {
                     continue;
                 }
@@ -163,14 +170,14 @@ impl<'m> Polygraph<'m> {
         self.add_slots(transactions, open, writer);
     }
 
-    /// Gives each object of these writes a range of slots: its last known version, and then the writes.
+    /// Gives each written object a range of slots: its last known version, followed by the writes.
     fn add_slots(
         &mut self,
         transactions: &Transactions<'_>,
         mut open: Vec<OpenWrite>,
         writer: &dyn Fn(Version) -> Option<Member>,
     ) {
-        // The unread elements that one transaction appended to a list follow each other.
+        // The unread elements that one transaction appended to a list are adjacent.
         open.sort_unstable();
         open.dedup_by_key(|write| (write.object, write.member));
 
@@ -187,9 +194,9 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Adds the reads of the members, which are the transactions of this polygraph. As far as the forbidden
-    /// cycles can use them, a read gets a wr edge from its writer, and an rw edge to the writer of the next
-    /// version. `writer` returns the member that wrote a version, if any did.
+    /// Adds the reads made by the members (this polygraph's transactions). A read gets a wr edge
+    /// from its writer, and an rw edge to the next version's writer, but only if the forbidden
+    /// cycles can use those edges. `writer` returns the member that wrote a version, if any did.
     fn add_reads(
         &mut self,
         transactions: &Transactions<'_>,
@@ -203,7 +210,7 @@ impl<'m> Polygraph<'m> {
         for (member, node) in (0..).zip(self.members) {
             for version in transactions.reads.get(*node).iter().copied() {
                 let object = transactions.object_of(version);
-                // The reads of this list contradict each other, so it has no version order.
+                // This list's reads contradict each other, so it has no version order.
                 if object.is_incompatible {
                     continue;
                 }
@@ -217,10 +224,10 @@ impl<'m> Polygraph<'m> {
                     continue;
                 }
 
-                // Only the first `known` versions have a certain order. If the next one is not among
-                // them, the rw edge depends on the order that the solver chooses. The reader is then kept
-                // under the solver's number for the version, its slot. A version that the solver does not
-                // order has no slot, and its readers get no rw edge.
+                // Only the first `known` versions have a certain order. If the next version is not
+                // among them, the rw edge depends on the order that the solver chooses, so we store
+                // the reader under the version's slot. A version that the solver does not order has
+                // no slot, and its readers get no rw edge.
                 let next = object.order[..object.known].get(positions[version as usize] + 1);
                 match next {
                     Some(next) => self.add_known_rw(member, writer(*next), *next),
@@ -276,8 +283,8 @@ impl<'m> Polygraph<'m> {
         }
     }
 
-    /// Whether only cycles with at most one rw edge are forbidden. An rw edge must then close no cycle, but
-    /// is not part of the graph.
+    /// Whether only cycles with at most one rw edge are forbidden. If so, rw edges are not part of
+    /// the graph, but each must still not close a cycle.
     pub(super) fn is_rw_single(&self) -> bool {
         self.forbidden.cycles.rw_edges == RwEdges::One
     }
@@ -322,7 +329,7 @@ impl<'m> Polygraph<'m> {
         self.versions[slot as usize].version
     }
 
-    /// Whether a version precedes all others of its object in the polygraph.
+    /// Whether a version precedes all of its object's other versions in the polygraph.
     pub(super) fn is_known(&self, slot: Slot) -> bool {
         self.versions[slot as usize].is_known
     }
@@ -335,12 +342,12 @@ impl<'m> Polygraph<'m> {
         self.versions[slot as usize].writer.expect("a member wrote each version of unknown order")
     }
 
-    /// Returns the start of the transaction that wrote a version of unknown order.
+    /// Returns the start vertex for the transaction that wrote a version with unknown order.
     pub(super) fn start_of_writer(&self, slot: Slot) -> Vertex {
         self.start(self.open_writer(slot))
     }
 
-    /// Returns the commit of the transaction that wrote a version of unknown order.
+    /// Returns the commit vertex for the transaction that wrote a version with unknown order.
     pub(super) fn commit_of_writer(&self, slot: Slot) -> Vertex {
         self.commit(self.open_writer(slot))
     }
@@ -349,7 +356,8 @@ impl<'m> Polygraph<'m> {
         self.readers.get(slot).iter().map(|reader| self.start(*reader))
     }
 
-    /// Returns, by vertex, the indices in `objects` of those whose edges can begin or end there.
+    /// Returns, for each vertex, the objects whose edges can begin or end there, as indices into
+    /// `objects`.
     pub(super) fn objects_by_vertex(&self) -> Rows<u32> {
         let mut pairs = Vec::new();
         for (object, slots) in (0..).zip(&self.objects) {
@@ -369,13 +377,13 @@ impl<'m> Polygraph<'m> {
         writers.into_iter().flatten().map(|member| self.members[member as usize])
     }
 
-    /// Returns the transaction of a vertex; `None` for a completion.
+    /// Returns a vertex's transaction; `None` for a completion.
     fn node(&self, vertex: Vertex) -> Option<Node> {
         self.members.get((vertex / self.vertices_per_member()) as usize).copied()
     }
 
-    /// Translates a cycle of edges to one of transactions. Consecutive steps in a session, or in real time,
-    /// become one.
+    /// Translates a cycle of edges into steps between transactions. Consecutive session steps, or
+    /// real-time steps, are merged into one.
     pub(super) fn steps(&self, cycle: &[Edge]) -> Vec<Step> {
         let last_source = cycle.iter().rev().find_map(|edge| self.node(edge.from));
         let mut from = last_source.expect("completions alone form no cycle");

@@ -1,12 +1,14 @@
-//! Chooses an order for the versions of a polygraph, or proves that every order closes a cycle.
+//! Chooses an order for a polygraph's versions, or proves that every order closes a cycle.
 //!
-//! **Pruning** needs no guess: if one order of two versions closes a cycle, the other is forced, and its edges
-//! may force more (C. Tan and others, "Cobra", 2020; K. Huang and others, "Efficient black-box checking of
-//! snapshot isolation in databases", 2023).
+//! **Pruning** needs no guessing: if ordering two versions one way closes a cycle, the other order
+//! is forced, and its edges may force more (C. Tan and others, "Cobra", 2020; K. Huang and others,
+//! "Efficient black-box checking of snapshot isolation in databases", 2023). For example, if T1
+//! wrote `x=1`, T2 wrote `x=2`, and the graph already has a path from T1 to T2, then 1 must precede
+//! 2.
 //!
-//! **The search** reads version orders off the topological order of the graph. If all their edges point
-//! forward, they have no cycle. Otherwise it assigns only the pairs whose edges point backward. In a history
-//! with times those are few, and close to each other.
+//! **The search** reads version orders off the graph's topological order. If all their edges point
+//! forward, they have no cycle. Otherwise, it only assigns the *violated* pairs, whose edges point
+//! backward. In a history with times, there are few of those, and they are close together.
 
 use super::dag::Edge;
 use super::polygraph::{Pair, Polygraph, Slot};
@@ -14,22 +16,22 @@ use super::trail::{Conflict, Reason, Trail};
 use super::{OrderSearch, Refutation};
 use crate::support::rows::Rows;
 
-/// The extent of one round of pruning and search.
+/// How much effort to spend on one round of pruning and search.
 #[derive(Clone, Copy)]
 pub(super) struct Effort {
-    /// About how many pairs are pruned.
+    /// Roughly how many pairs to prune.
     pub(super) pairs: usize,
     /// The number of conflicts after which the search restarts.
     pub(super) conflicts: usize,
 }
 
 impl Effort {
-    /// Prunes all pairs of a thousand transactions. Of a long history it prunes only those that the search
-    /// finds violated, which is mostly enough.
+    /// Enough to prune all pairs for a thousand transactions. In a long history, we only prune the
+    /// pairs that the search finds violated, which is usually enough.
     pub(super) const FIRST: Effort = Effort { pairs: 50_000, conflicts: 500 };
 }
 
-/// Why the solver ends without version orders.
+/// Why the solver stopped without finding version orders.
 enum Stop {
     Refuted(Refutation),
     OverBudget,
@@ -41,7 +43,8 @@ impl From<Refutation> for Stop {
     }
 }
 
-/// Solves a polygraph. `may_continue` gets the work so far, in edges visited, and can end the search.
+/// Solves a polygraph. `may_continue` is given the work so far, measured in edges visited, and can
+/// stop the search.
 pub(super) fn solve(
     polygraph: &Polygraph<'_>,
     effort: Effort,
@@ -71,12 +74,12 @@ struct Solver<'p> {
     trail: Trail<'p>,
     may_continue: &'p dyn Fn(u64) -> bool,
     objects_by_vertex: Rows<u32>,
-    /// The objects that had a violated pair at the last look, or were never looked at.
+    /// The objects that had a violated pair when we last checked, or that we haven't checked yet.
     unchecked: Vec<u32>,
 }
 
 impl Solver<'_> {
-    /// Prunes and searches in turn, each time with twice the effort.
+    /// Alternates between pruning and searching, doubling the effort each time.
     fn run(&mut self, first: Effort) -> Result<(), Stop> {
         let mut distance = first.pairs / self.polygraph.slot_count().max(1);
         let mut conflicts = first.conflicts;
@@ -100,7 +103,7 @@ impl Solver<'_> {
         if (self.may_continue)(self.trail.dag.work) { Ok(()) } else { Err(Stop::OverBudget) }
     }
 
-    /// Returns the last known version of an object, and then the others in the current order.
+    /// Returns an object's last known version, followed by its other versions in the current order.
     fn versions(&mut self, object: u32) -> Vec<Slot> {
         let mut slots = Vec::from_iter(self.polygraph.objects[object as usize].clone());
         let dag = &mut self.trail.dag;
@@ -137,30 +140,32 @@ impl Solver<'_> {
         Ok(has_assigned)
     }
 
-    /// Returns those of the versions `near` that must precede the version `later` of the same object,
-    /// because the opposite order would close a cycle. That is so if the graph has a path from their writer
-    /// to the writer of `later`, or to one of its readers. `near` includes `later` itself.
+    /// Returns the versions in `near` that must precede `later`, a version of the same object,
+    /// because the opposite order would close a cycle. That is the case if the graph has a path
+    /// from their writer to `later`'s writer, or to one of its readers. `near` includes `later`
+    /// itself.
     ///
-    /// In the graph, a transaction has a start and a commit, which at most levels are the same vertex.
+    /// In the graph, a transaction has a start and a commit, which at most levels are the same
+    /// vertex.
     fn forced_before(&mut self, later: Slot, near: &[Slot]) -> Vec<Slot> {
         let polygraph = self.polygraph;
         let dag = &mut self.trail.dag;
 
-        // The searches for ancestors can stop at `floor`: in topological order, no path from these
-        // writers passes a vertex before the first of them.
+        // The ancestor searches can stop at `floor`, because in topological order, no path from
+        // these writers passes through a vertex before the first of them.
         let starts = near.iter().map(|slot| dag.position(polygraph.start_of_writer(*slot)));
         let floor = starts.min().expect("a version is near itself");
 
-        // The opposite order would add a ww edge from the commit of `later`'s writer to the start of
-        // the other writer. That closes a cycle if this start is an ancestor of that commit.
+        // The opposite order would add a ww edge from the commit of `later`'s writer to the other
+        // writer's start. That closes a cycle if this start is an ancestor of that commit.
         dag.clear_marks();
         dag.mark_ancestors(polygraph.commit_of_writer(later), floor);
         let precedes_writer: Vec<bool> =
             near.iter().map(|slot| dag.is_marked(polygraph.start_of_writer(*slot))).collect();
 
-        // It would also add an rw edge from the start of each reader of `later` to the other writer's
-        // commit. That closes a cycle if this commit is an ancestor of such a start. The marks from above
-        // stay, but only affect versions that are forced already.
+        // It would also add an rw edge from the start of each transaction that read `later` to the
+        // other writer's commit. That closes a cycle if this commit is an ancestor of any such
+        // start. The marks from above remain, but only affect versions that are already forced.
         for reader in polygraph.starts_of_readers(later) {
             dag.mark_ancestors(reader, floor);
         }
@@ -175,8 +180,8 @@ impl Solver<'_> {
         forced
     }
 
-    /// Orders the versions `forced` before `later`, except where that follows by transitivity, which would
-    /// only add edges. Returns whether it assigned any.
+    /// Orders the `forced` versions before `later`, skipping pairs that follow by transitivity,
+    /// since they would only add edges. Returns whether it assigned any.
     fn assign_forced(&mut self, forced: &[Slot], later: Slot) -> Result<bool, Stop> {
         let mut has_assigned = false;
         for (index, earlier) in forced.iter().copied().enumerate().rev() {
@@ -192,8 +197,8 @@ impl Solver<'_> {
         Ok(has_assigned)
     }
 
-    /// Assigns violated pairs until none is left, and then returns `true`. Returns `false` once there have
-    /// been `conflicts_max` conflicts.
+    /// Assigns violated pairs until none is left, and then returns `true`. Returns `false` after
+    /// `conflicts_max` conflicts.
     fn search(&mut self, conflicts_max: usize) -> Result<bool, Stop> {
         while self.trail.conflicts() < conflicts_max {
             self.expect_budget()?;
@@ -243,7 +248,7 @@ impl Solver<'_> {
             objects.extend(self.objects_by_vertex.get(vertex));
         }
         if self.polygraph.is_rw_single() {
-            // There, undoing an assignment violates its pair, although no vertex moves.
+            // In this mode, undoing an assignment violates its pair even though no vertex moves.
             objects = (0..self.polygraph.objects.len() as u32).collect();
         }
         objects.sort_unstable();
@@ -266,15 +271,16 @@ impl Solver<'_> {
         versions.windows(2).map(|slots| Pair { earlier: slots[0], later: slots[1] }).collect()
     }
 
-    /// Returns whether a pair needs an assignment, because the topological order does not vouch for its edges.
-    /// It never does if rw edges may point backward.
+    /// Returns whether a pair needs an assignment, because the topological order does not vouch for
+    /// its edges. If rw edges may point backward, the order never vouches for them.
     fn is_violated(&self, pair: Pair) -> bool {
         let mut edges = self.polygraph.edges(pair);
         let has_backward_edge = edges.any(|edge| !self.trail.dag.is_forward(&edge));
         (has_backward_edge || self.polygraph.is_rw_single()) && self.trail.is_open(pair)
     }
 
-    /// Finds a cycle with one rw edge, where those are not part of the graph. All neighbors must be assigned.
+    /// Finds a cycle with one rw edge, for when rw edges are not part of the graph. All neighbors
+    /// must be assigned.
     fn single_rw_cycle(&mut self) -> Option<Vec<Edge>> {
         if !self.polygraph.is_rw_single() {
             return None;

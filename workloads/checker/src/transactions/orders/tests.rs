@@ -1,4 +1,5 @@
-//! Compares the solver with the brute force. It gets every history here, also those that the schedule decides.
+//! Compares the solver with the brute-force checker. Here the solver gets every history, even those
+//! that the schedule would decide.
 
 use std::fmt::Write as _;
 
@@ -16,7 +17,7 @@ use crate::transactions::Analysis;
 
 const CASES: usize = 3000;
 
-/// No pruning at first, and a restart after the first conflicts.
+/// Skips pruning at first, and restarts after the first few conflicts.
 const SEARCH_FIRST: Effort = Effort { pairs: 0, conflicts: 2 };
 
 static LEVELS: [&LevelSpec; 9] = [
@@ -38,7 +39,7 @@ fn forbidden_by(level: &LevelSpec) -> Forbidden {
     }
 }
 
-/// Runs transactions one after the other, and lists them in random order. A read is old with the
+/// Runs transactions one after another, and lists them in random order. Each read is stale with
 /// probability `stale`.
 fn shuffled(stream: &mut Stream, count: u32, keys: usize, stale: f64) -> History {
     let mut values = vec![vec![String::new()]; keys];

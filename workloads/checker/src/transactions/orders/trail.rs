@@ -1,8 +1,10 @@
-//! The pairs of versions that have been given an order, each with its reason, and what was learned from
-//! orders that failed.
+//! Tracks which version pairs the solver has ordered and why, and what it learned from orders that
+//! failed.
 //!
-//! This is conflict-driven clause learning (J. Marques-Silva and K. Sakallah, "GRASP", 1999). A pair is a
-//! literal, and a cycle is a conflict.
+//! This is conflict-driven clause learning (J. Marques-Silva and K. Sakallah, "GRASP", 1999). A
+//! pair is a literal, and a cycle is a conflict. For example, if guessing "`x=1` before `x=2`" and
+//! then "`y=1` before `y=2`" closes a cycle, we record the two pairs as a *nogood*. We then undo
+//! the second guess, and the nogood forces "`y=2` before `y=1`".
 
 use std::collections::BTreeSet;
 
@@ -16,20 +18,20 @@ use crate::transactions::objects::Node;
 /// Why a pair has its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// The earlier version is the last one of known order.
+    /// The earlier version is the last version with a known order.
     Known,
     /// The opposite order would close a cycle.
     Cycle,
     /// The opposite order would complete the nogood with this index.
     Nogood(usize),
-    /// It is a guess.
+    /// The solver guessed the order.
     Decision,
 }
 
 /// Why the assignments cannot all hold.
 pub(super) enum Conflict {
     Cycle(Vec<Edge>),
-    /// The nogood with this index is complete.
+    /// All pairs in the nogood with this index hold.
     Nogood(usize),
 }
 
@@ -37,44 +39,46 @@ pub(super) enum Conflict {
 struct Assignment {
     pair: Pair,
     reason: Reason,
-    /// The number of decisions up to and including this assignment. At level 0 it is proven.
+    /// The number of decisions up to and including this assignment. An assignment at level 0 is
+    /// proven.
     level: u32,
 }
 
 /// What a conflict or an assignment follows from.
 #[derive(Clone, Default)]
 struct Premises {
-    /// Indices in the trail.
+    /// The assignments, as indices into the trail.
     assignments: BTreeSet<u32>,
     nogoods: Vec<usize>,
-    /// The transactions of the cycles that were used.
+    /// The transactions in the cycles that were used.
     nodes: Vec<Node>,
 }
 
 /// Pairs that cannot all hold.
 struct Nogood {
     pairs: Vec<Pair>,
-    /// Its assignments are all at level 0, so they are never undone.
+    /// What the nogood follows from. These assignments are all at level 0, so they are never
+    /// undone.
     premises: Premises,
 }
 
-/// The assignments in the order in which they were made, and the graph that they give.
+/// The assignments in the order they were made, and the resulting graph.
 pub(super) struct Trail<'p> {
     polygraph: &'p Polygraph<'p>,
     pub(super) dag: Dag,
     assignments: Vec<Assignment>,
     indices: FxHashMap<Pair, u32>,
     nogoods: Vec<Nogood>,
-    /// The indices of the nogoods that contain each pair.
+    /// For each pair, the nogoods that contain it, by index.
     occurrences: FxHashMap<Pair, Vec<usize>>,
 }
 
 impl<'p> Trail<'p> {
-    /// Begins without assignments.
+    /// Creates a trail with no assignments.
     ///
     /// # Errors
     ///
-    /// If the known edges have a cycle.
+    /// Fails if the known edges have a cycle.
     pub(super) fn new(polygraph: &'p Polygraph<'p>) -> Result<Self, Refutation> {
         let dag = Dag::new(&polygraph.known, &polygraph.schedule).map_err(|cycle| {
             let steps = polygraph.steps(&cycle);
@@ -101,7 +105,7 @@ impl<'p> Trail<'p> {
         self.indices.contains_key(&pair)
     }
 
-    /// Returns whether neither order of two versions is assigned.
+    /// Returns whether two versions are still unordered, in either direction.
     pub(super) fn is_open(&self, pair: Pair) -> bool {
         !self.holds(pair) && !self.holds(pair.reversed())
     }
@@ -120,12 +124,13 @@ impl<'p> Trail<'p> {
     ///
     /// # Errors
     ///
-    /// If a conflict does not depend on any decision.
+    /// Fails if a conflict does not depend on any decision.
     pub(super) fn assign(&mut self, pair: Pair, reason: Reason) -> Result<(), Refutation> {
         self.propagate(pair, reason).or_else(|conflict| self.recover(conflict))
     }
 
-    /// Learns from a conflict, and from those that follow, until none is left. Fails like [`Trail::assign`].
+    /// Learns from a conflict, and from any conflicts that follow, until none is left. Fails like
+    /// [`Trail::assign`].
     pub(super) fn recover(&mut self, mut conflict: Conflict) -> Result<(), Refutation> {
         loop {
             let (pair, reason) = self.learn(&conflict)?;
@@ -136,7 +141,7 @@ impl<'p> Trail<'p> {
         }
     }
 
-    /// Undoes the decisions after the first `level`, and what followed from them.
+    /// Undoes all but the first `level` decisions, along with everything that followed from them.
     pub(super) fn backtrack(&mut self, level: u32) {
         let kept = self.assignments.partition_point(|assignment| assignment.level <= level);
         for assignment in self.assignments.drain(kept..) {
@@ -145,7 +150,7 @@ impl<'p> Trail<'p> {
         self.dag.remove_from(kept as u32);
     }
 
-    /// Assigns a pair, and all that the nogoods then force.
+    /// Assigns a pair, and everything that the nogoods then force.
     fn propagate(&mut self, pair: Pair, reason: Reason) -> Result<(), Conflict> {
         let mut next = self.assignments.len();
         self.push(pair, reason)?;
@@ -160,7 +165,7 @@ impl<'p> Trail<'p> {
         Ok(())
     }
 
-    /// If all pairs of a nogood but one hold, reverses that one.
+    /// If all but one pair in a nogood hold, reverses the remaining pair.
     fn apply_nogood(&mut self, nogood: usize) -> Result<(), Conflict> {
         let pairs = &self.nogoods[nogood].pairs;
         self.dag.work += pairs.len() as u64;
@@ -199,19 +204,20 @@ impl<'p> Trail<'p> {
         Ok(())
     }
 
-    /// Learns from a conflict, as a SAT solver does. An assignment gives a pair of versions an order, and
+    /// Learns from a conflict, as a SAT solver does. An assignment orders a pair of versions, and
     /// its level is the number of guesses up to and including it.
     ///
-    /// Records a nogood, a set of assignments that cannot all hold, of which only one is at the highest
-    /// level. Then backtracks to the highest level of the others, where they force the opposite of that
-    /// one. Returns this opposite, for the caller to assign. The error is the refutation, if the conflict
-    /// depends on no guess.
+    /// We record a nogood: a set of assignments that cannot all hold, only one of which is at the
+    /// highest level. We then backtrack to the highest level among the other assignments, where
+    /// they force that one to be reversed. Returns the reversed pair, for the caller to assign. If
+    /// the conflict depends on no guess, the error is the refutation.
     fn learn(&mut self, conflict: &Conflict) -> Result<(Pair, Reason), Refutation> {
         let mut premises = Premises::default();
         self.add_conflict(conflict, &mut premises);
 
-        // The premises are the assignments that cause the conflict. Replace the latest by those that forced
-        // it, until it is the only one of its level (the first unique implication point).
+        // The premises are the assignments that cause the conflict. Replace the latest premise with
+        // the assignments that forced it, until it is the only one at its level (the first unique
+        // implication point).
         let (last, level_of_others) = loop {
             let mut latest_first = premises.assignments.iter().rev().copied();
             let last = latest_first.next();
@@ -238,7 +244,8 @@ impl<'p> Trail<'p> {
         self.assignments[index as usize].level
     }
 
-    /// Records that the assignments of `premises` above level 0 cannot all hold. Returns the nogood's index.
+    /// Records that the assignments in `premises` above level 0 cannot all hold. Returns the
+    /// nogood's index.
     fn add_nogood(&mut self, mut premises: Premises) -> usize {
         let proven = self.assignments.partition_point(|assignment| assignment.level == 0);
         let guessed = premises.assignments.split_off(&(proven as u32));
@@ -292,7 +299,8 @@ impl<'p> Trail<'p> {
         self.add_conflict(&conflict, premises);
     }
 
-    /// Returns the cycle that forced an assignment. Few are ever needed, so they are not stored.
+    /// Returns the cycle that forced an assignment. We rarely need these cycles, so we don't store
+    /// them.
     fn cycle_of_opposite(&mut self, index: u32) -> Vec<Edge> {
         let opposite = self.assignments[index as usize].pair.reversed();
         let cycles = self.polygraph.edges(opposite).filter_map(|edge| self.dag.cycle(edge, index));
@@ -303,7 +311,7 @@ impl<'p> Trail<'p> {
     /// needs, follows its `premises` back to their own premises. A premise is an assignment (the order of
     /// two versions) or a nogood (assignments that an earlier conflict has shown to be incompatible).
     fn refute(&mut self, conflict: &Conflict, mut premises: Premises) -> Refutation {
-        // `premises` serves as the work list, and these sets have what was already followed.
+        // `premises` serves as the work list, and these sets track what we already followed.
         let mut assignments = BTreeSet::new();
         let mut nogoods = BTreeSet::new();
         loop {
@@ -323,8 +331,8 @@ impl<'p> Trail<'p> {
             }
         }
 
-        // A nogood stands for a case distinction, so with one the proof cannot be shown as a single
-        // cycle.
+        // A nogood stands for a case distinction, so if we used one, we can't show the proof as a
+        // single cycle.
         let proof = match conflict {
             Conflict::Cycle(cycle) if nogoods.is_empty() => Some(self.prove(cycle, assignments)),
             _ => None,
@@ -332,7 +340,8 @@ impl<'p> Trail<'p> {
         Refutation::new(premises.nodes, proof)
     }
 
-    /// Writes down a proof that needs no search: each of `assignments` with its cycle, and then `cycle`.
+    /// Builds a proof that needs no search: each of `assignments` with its cycle, followed by
+    /// `cycle`.
     fn prove(&mut self, cycle: &[Edge], mut assignments: BTreeSet<u32>) -> Proof {
         assignments.retain(|index| self.assignments[*index as usize].reason == Reason::Cycle);
         let mut orders: Vec<(Pair, Vec<Edge>)> = Vec::new();
@@ -340,8 +349,8 @@ impl<'p> Trail<'p> {
             orders.push((self.assignments[index as usize].pair, self.cycle_of_opposite(index)));
         }
 
-        // Both orders of the last pair close a cycle. The one with more rw edges is the anomaly that a
-        // reader expects to see, and the other is the reason for the order.
+        // Both orders of the last pair close a cycle. The cycle with more rw edges is the anomaly
+        // that a user expects to see, so we use the other as the reason for the order.
         let mut cycle = cycle.to_vec();
         let last = assignments.last().copied();
         let rw_edges = |cycle: &[Edge]| cycle.iter().filter(|edge| edge.is_rw()).count();

@@ -1,10 +1,13 @@
-//! Jepsen's bank test: every read of all accounts has the same total, and every balance is within
-//! the range that the transfers so far allow.
+//! Jepsen's bank test: reading all accounts must always give the same total, and every balance must
+//! be within the range that the transfers so far allow.
 //!
-//! Reads may be stale and need not agree with each other. In the built-in workload a read may
-//! therefore find no accounts, as before they were opened. Such a read proves nothing unless it is
-//! a final read. The expected total is that of the transaction that opened the accounts, which can
-//! succeed only once.
+//! For example, suppose two accounts open with 50 each, and a client transfers 10 between them. A
+//! read may return 50 and 50, or 40 and 60. But 40 and 50 means that it saw half a transfer.
+//!
+//! Reads may be stale, and need not agree with each other. In the built-in workload, a read may
+//! therefore find no accounts, because it sees the state before they were opened. That proves
+//! nothing unless it is a final read. The expected total comes from the transaction that opened the
+//! accounts, which can only succeed once.
 
 pub(crate) mod transfers;
 
@@ -30,15 +33,16 @@ pub fn check(history: &History) -> Judgement {
     judge(history, false)
 }
 
-/// Judges a bank in which no balance may be negative or `nil`. That is the default of
+/// Judges a bank in which no balance may be negative or `nil`. This is the default in
 /// `jepsen.tests.bank`.
 pub fn check_solvent(history: &History) -> Judgement {
     judge(history, true)
 }
 
-/// Checks that every read of all accounts has the opening total, and only balances that the transfers
-/// allow. With `is_solvent`, no balance may be negative or `nil` either. The *opening* is the transaction
-/// that creates the accounts. Several clients may try it, all with the same balances; only one may succeed.
+/// Checks that every read of all accounts has the opening total, and only balances that the
+/// transfers allow. If `is_solvent` is set, no balance may be negative or `nil` either. The
+/// *opening* is the transaction that creates the accounts. Several clients may attempt it, all with
+/// the same balances, but only one may succeed.
 fn judge(history: &History, is_solvent: bool) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -55,7 +59,7 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
     }
     let TotalChecker { mut findings, reads, .. } = checker;
 
-    // Single balances can be wrong although every total is right.
+    // Individual balances can be wrong even if every total is right.
     if findings.is_empty()
         && let Some((culprit, balance)) = find_impossible_balance(history, opening.id)
     {
@@ -69,7 +73,7 @@ fn judge(history: &History, is_solvent: bool) -> Judgement {
         .with_counts(&[("reads", reads)])
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(opening: Opening, reads: u64) -> (Verdict, String) {
     if reads == 0 {
         let why = "no read found the accounts, so nothing can be checked";
@@ -85,19 +89,19 @@ fn summarize(opening: Opening, reads: u64) -> (Verdict, String) {
 #[derive(Clone, Copy)]
 pub(crate) struct Opening {
     pub(crate) id: OperationId,
-    /// The sum of the initial balances.
+    /// The initial balances, added up.
     total: i128,
     accounts: usize,
 }
 
-/// Compares the total of each read with that of the opening, in one pass over the history.
+/// Compares each read's total with the opening total, in one pass over the history.
 struct TotalChecker<'h> {
     history: &'h History,
     /// The first attempt to open the accounts.
     opening: Opening,
     /// Whether no balance may be negative or `nil`.
     is_solvent: bool,
-    /// Whether the history is imported. Its accounts then exist from the start.
+    /// Whether the history is imported. If so, its accounts exist from the start.
     is_imported: bool,
     /// The first successful opening.
     opened_by: Option<OperationId>,
@@ -141,15 +145,16 @@ impl<'h> TotalChecker<'h> {
     /// Reports an operation that reads all accounts and finds a wrong total or an overdraft.
     fn check_read(&mut self, operation: &Operation) {
         let Some(read) = totals(operation) else { return };
-        // Skip a read of only some accounts. In an imported history, every read is meant to list all.
+        // Skip a read that only covers some accounts. In an imported history, every read is meant
+        // to list them all.
         let is_partial = !self.is_imported && read.accounts != self.opening.accounts;
         if is_partial {
             return;
         }
 
-        // A read that finds no balance may just be stale, and show the state before the accounts were
-        // opened. That is wrong only in an imported history, whose accounts exist from the start, and
-        // for a final read that began when they were known to exist.
+        // A read that finds no balance may just be stale, showing the state before the accounts
+        // were opened. That is only wrong in an imported history, whose accounts exist from the
+        // start, or for a final read that began after they were known to exist.
         let found_no_balance = read.absent == read.accounts;
         if found_no_balance && !self.must_find_accounts(operation) {
             return;
@@ -159,8 +164,8 @@ impl<'h> TotalChecker<'h> {
         }
         self.reads += 1;
 
-        // A solvent bank has stricter rules: no account lacks a balance (`absent`), there is none besides
-        // the opened ones (`unknown`), and no balance is negative.
+        // A solvent bank has stricter rules: every account has a balance (`absent`), only the
+        // opened accounts exist (`unknown`), and no balance is negative.
         let proof = self.compare_with_opening(operation, read);
         let accounts_differ = proof.absent + proof.unknown > 0;
         if proof.sum != self.opening.total
@@ -173,24 +178,25 @@ impl<'h> TotalChecker<'h> {
         }
     }
 
-    /// Returns what a read found, and how its accounts differ from the opened ones. That is the proof
-    /// if the read turns out to be wrong.
+    /// Returns what a read found, and how its accounts differ from the opened accounts. This
+    /// becomes the proof if the read turns out to be wrong.
     fn compare_with_opening(&self, operation: &Operation, read: ReadTotals) -> BankViolation {
         let opening = self.history.operation(self.opening.id);
         let unknown = if self.is_imported { unknown_accounts(operation, opening) } else { 0 };
-        // The absent accounts are those that were read without a balance, and the opened ones that the
-        // read does not list. It lists `read.accounts - unknown` of the opened ones.
+        // An account is absent if it was read without a balance, or if it was opened but the read
+        // does not list it. The read lists `read.accounts - unknown` opened accounts.
         let absent = (read.absent + self.opening.accounts + unknown).saturating_sub(read.accounts);
         let ReadTotals { sum, lowest, .. } = read;
         BankViolation { sum, lowest, absent, unknown, ..BankViolation::new(self.opening) }
     }
 
-    /// Returns whether a read may not show the state from before the opening.
+    /// Returns whether a read must find the accounts, rather than the state from before the
+    /// opening.
     fn must_find_accounts(&self, read: &Operation) -> bool {
         self.is_imported || (read.is_final && self.open_since < read.invoked.seq)
     }
 
-    /// Records that the accounts existed by the end of an operation.
+    /// Records that the accounts existed by the time an operation ended.
     fn record_accounts_exist(&mut self, operation: &Operation) {
         self.open_since = self.open_since.min(operation.ended().unwrap_or(SEQ_MAX));
     }
@@ -201,16 +207,17 @@ impl<'h> TotalChecker<'h> {
     }
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 struct BankViolation {
     opening: OperationId,
     /// The total with which the accounts were opened.
     total: i128,
-    /// The sum and the lowest of the balances that were read.
+    /// The total of the balances that were read. `lowest` is the lowest balance.
     sum: i128,
     lowest: i64,
-    /// The number of accounts without a balance, and of accounts that were never opened.
+    /// The number of accounts without a balance. `unknown` counts the accounts that were never
+    /// opened.
     absent: usize,
     unknown: usize,
     balance: Option<ImpossibleBalance>,
@@ -234,7 +241,7 @@ impl BankViolation {
 /// A balance outside the range that the transfers allow.
 #[derive(Clone, Copy, Debug)]
 struct ImpossibleBalance {
-    /// The index of the account among the steps of the read.
+    /// The account's index among the read's steps.
     account: usize,
     held: i128,
     min: i128,
@@ -249,17 +256,17 @@ struct BalanceRange {
     deposited: i128,
 }
 
-/// Returns the first read of a balance outside its possible range: from the initial balance minus all
-/// withdrawals so far, to the initial balance plus all deposits so far. `opening` is the transaction
-/// that wrote the initial balances.
+/// Returns the first read that saw a balance outside its possible range. The range goes from the
+/// initial balance minus all withdrawals so far, to the initial balance plus all deposits so far.
+/// `opening` is the transaction that wrote the initial balances.
 fn find_impossible_balance(
     history: &History,
     opening: OperationId,
 ) -> Option<(OperationId, ImpossibleBalance)> {
     let mut balances = PossibleBalances::new(history, opening)?;
-    // An imported history has no real opening: its initial balances were taken from its first read.
-    // They may or may not include the transfers before that read, so `start_from_read` widens the ranges.
-    // Without such a read there is nothing to check.
+    // An imported history has no real opening; its initial balances were taken from its first read.
+    // They may or may not include the transfers before that read, so `start_from_read` widens the
+    // ranges. If there is no such read, there is nothing to check.
     if history.operation(opening).client == ClientId::INITIAL {
         let reads = history.operations.iter().filter(|operation| totals(operation).is_some());
         let first_read = reads.min_by_key(|read| read.ended())?;
@@ -271,12 +278,14 @@ fn find_impossible_balance(
         let Some(Reply::Transacted { results, succeeded }) = operation.reply() else { continue };
         let Op::Transaction(transaction) = &operation.op else { continue };
 
-        // A read can have seen the transfers that began before it ended. `balances` cannot drop a
-        // transfer again, so a read that ends before an earlier one gets the wider ranges of that one.
+        // A read could have seen any transfer that began before it ended. `balances` can't remove a
+        // transfer once it is included, so a read that ends before an earlier read gets the earlier
+        // read's wider ranges.
         latest_end = latest_end.max(operation.ended().unwrap_or(SEQ_MAX));
         balances.include_transfers_before(latest_end);
 
-        // `side` has the steps that ran: one branch if the conditions held, and else the other.
+        // `side` returns the steps that ran: one branch if the conditions held, and the other if
+        // not.
         if let Some(balance) = balances.find_impossible(transaction.side(*succeeded), results) {
             return Some((operation.id, balance));
         }
@@ -284,7 +293,7 @@ fn find_impossible_balance(
     None
 }
 
-/// The balances that the accounts can have, given the transfers that are included so far.
+/// The balances that the accounts can have, given the transfers included so far.
 struct PossibleBalances<'h> {
     ranges: BTreeMap<&'h Key, BalanceRange>,
     /// The operations that are not included yet, in order of invocation.
@@ -320,8 +329,8 @@ impl<'h> PossibleBalances<'h> {
         }
     }
 
-    /// Allows for an imported history, which takes its initial balances from the first read.
-    /// Returns `None` if `read` is not an answered transaction.
+    /// Adjusts the ranges for an imported history, which takes its initial balances from the first
+    /// read. Returns `None` if `read` is not a transaction with a reply.
     fn start_from_read(&mut self, read: &Operation) -> Option<()> {
         // Transfers before that read may or may not be included in the initial balances, so they
         // widen the range in both directions.
@@ -342,7 +351,7 @@ impl<'h> PossibleBalances<'h> {
         Some(())
     }
 
-    /// Returns the first balance that the steps of a transaction read, and that is out of range.
+    /// Returns the first out-of-range balance that a transaction's steps read.
     fn find_impossible(&self, steps: &[Step], results: &[StepReply]) -> Option<ImpossibleBalance> {
         for (account, (step, seen)) in steps.iter().zip(results).enumerate() {
             let (Step::Read(key), StepReply::Read(Some(held))) = (step, seen) else { continue };
@@ -376,7 +385,7 @@ pub(crate) fn balance_changes(operation: &Operation) -> impl Iterator<Item = (&K
     })
 }
 
-/// Returns the account that a step of a transfer changes, and the amount that it adds.
+/// Returns the account that a transfer step changes, and the amount that it adds.
 fn balance_change<'t>(transfer: &Transaction, step: &'t Step) -> Option<(&'t Key, i128)> {
     match step {
         Step::Increment(key, by) => Some((key, i128::from(*by))),
@@ -389,7 +398,7 @@ fn balance_change<'t>(transfer: &Transaction, step: &'t Step) -> Option<(&'t Key
     }
 }
 
-/// Recognizes a transaction that opens the accounts. All openings of a run write the same balances.
+/// Recognizes a transaction that opens the accounts. All openings in a run write the same balances.
 pub(crate) fn as_opening(operation: &Operation) -> Option<Opening> {
     let Op::Transaction(transaction) = &operation.op else { return None };
     let must_be_absent = transaction.conditions.iter().all(|condition| condition.1.is_none());
@@ -404,7 +413,7 @@ pub(crate) fn as_opening(operation: &Operation) -> Option<Opening> {
     Some(Opening { id: operation.id, total: amounts.clone().sum(), accounts: amounts.count() })
 }
 
-/// Counts the accounts of a read that the opening did not create.
+/// Counts the accounts in a read that the opening did not create.
 fn unknown_accounts(read: &Operation, opening: &Operation) -> usize {
     let (Op::Transaction(read), Op::Transaction(opening)) = (&read.op, &opening.op) else {
         return 0;
@@ -426,8 +435,8 @@ struct ReadTotals {
     absent: usize,
 }
 
-/// Adds up a transaction that only read. An opening whose condition was false is such a
-/// transaction.
+/// Adds up the balances in a transaction that only read. This includes an opening whose condition
+/// was false.
 fn totals(operation: &Operation) -> Option<ReadTotals> {
     let Some(Reply::Transacted { results, .. }) = operation.reply() else { return None };
     let mut read = ReadTotals { sum: 0, lowest: i64::MAX, accounts: 0, absent: 0 };
@@ -456,7 +465,7 @@ fn explain(history: &History, candidate: &Candidate<BankViolation>) -> Anomaly {
     candidate.anomaly(read.op.key(), [candidate.proof.opening], explanation)
 }
 
-/// Explains why a single balance of a read is impossible.
+/// Explains why one balance in a read is impossible.
 fn explain_balance(read: &Operation, balance: ImpossibleBalance) -> String {
     let ImpossibleBalance { account: index, held, min, max } = balance;
     let step = match &read.op {

@@ -1,7 +1,10 @@
-//! The rule of durability for a bank: every acknowledged transfer is in the final state.
+//! The durability rule for a bank: every acknowledged transfer must be in the final state.
 //!
-//! A transfer is lost if its receipt is gone or changed. If all receipts are there, each final balance must be the
-//! opening one plus the acknowledged transfers, give or take those of unknown outcome.
+//! A transfer is lost if its receipt (an extra key that it writes) is gone or changed. If all
+//! receipts are there, each final balance must equal the opening balance plus the acknowledged
+//! transfers, give or take the transfers with unknown outcomes. For example, if an account opened
+//! with 50, received an acknowledged 10, and was sent 5 in a transfer that timed out, it must end
+//! between 60 and 65.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +22,7 @@ use crate::types::bank::{Opening, as_opening, balance_changes};
 /// The proof that a transfer is lost.
 #[derive(Clone, Copy)]
 enum Loss<'h> {
-    /// This final read did not find its receipt.
+    /// This final read did not find the transfer's receipt.
     Receipt(&'h Operation),
     /// A final read found a balance that the transfers do not explain.
     Balance { read: &'h Operation, account: &'h Key, held: i64, expected: Balance },
@@ -30,11 +33,11 @@ enum Loss<'h> {
 struct Balance {
     min: i128,
     max: i128,
-    /// The last acknowledged transfer of the account, or else the opening.
+    /// The account's last acknowledged transfer, or else the opening.
     last_change: OperationId,
 }
 
-/// Judges the transfers of the workload `bank`.
+/// Judges the transfers in the `bank` workload.
 pub(crate) fn check(history: &History) -> Judgement {
     let is_transfer = |write: &&Operation| balance_changes(write).next().is_some();
     let transfers = history.operations.iter().filter(is_transfer);
@@ -61,8 +64,8 @@ pub(crate) fn check(history: &History) -> Judgement {
     tally.judge(NAME, findings, |found| explain(history, found))
 }
 
-/// Counts an acknowledged transfer as observed or lost, by whether the final read found its receipt:
-/// the key that it writes besides its accounts.
+/// Counts an acknowledged transfer as observed or lost, depending on whether the final read found
+/// its receipt. The receipt is the key that a transfer writes besides its accounts.
 fn check_receipt<'h>(
     transfer: &'h Operation,
     finals: &FinalReads<'h>,
@@ -73,14 +76,14 @@ fn check_receipt<'h>(
     let Some(Step::Write(receipt, value)) =
         steps(transfer).iter().find(|step| !is_account(step.key()))
     else {
-        // Without a receipt, the final reads cannot verify this transfer by itself. `superseded` counts
-        // the writes that are neither verified nor proven lost.
+        // Without a receipt, the final reads cannot verify this transfer on its own. `superseded`
+        // counts the writes that are neither verified nor proven lost.
         tally.superseded += 1;
         return;
     };
 
     match finals.reads_of(receipt.as_str()) {
-        // No usable final read of the receipt: the transfer counts as unjudged.
+        // The receipt has no usable final read, so the transfer counts as unjudged.
         Err(why) => tally.skip(1, why),
         Ok([read, ..]) if read.reply() != Some(&Reply::Read(Some(*value))) => {
             tally.lost += 1;
@@ -116,7 +119,8 @@ fn expected_balances(history: &History) -> BTreeMap<&Key, Balance> {
                 balance.max += change;
                 balance.last_change = transfer.id;
             } else {
-                // The outcome is unknown: `balance_changes` returns nothing for a transfer that failed.
+                // The outcome must be unknown, since `balance_changes` returns nothing for a failed
+                // transfer.
                 balance.min += change.min(0);
                 balance.max += change.max(0);
             }
@@ -125,7 +129,7 @@ fn expected_balances(history: &History) -> BTreeMap<&Key, Balance> {
     balances
 }
 
-/// Returns the first balance of a read that is out of range. The checker `bank` reports absent ones.
+/// Returns the first out-of-range balance in a read. The `bank` checker reports absent balances.
 fn wrong_balance<'h>(read: &'h Operation, balances: &BTreeMap<&Key, Balance>) -> Option<Loss<'h>> {
     let Reply::Transacted { results, .. } = read.reply()? else { return None };
 

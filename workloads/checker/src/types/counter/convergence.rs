@@ -1,6 +1,9 @@
-//! The level `eventual` for imported counters. Every read returns the sum of some additions that had been
-//! sent. The last final reads of all clients agree, and return the acknowledged additions plus a subset of
-//! the unanswered ones.
+//! Checks imported counters at the `eventual` level.
+//!
+//! Every read must return the sum of some additions that had been sent. All clients' last final
+//! reads must agree, and must return the acknowledged additions plus some subset of those that got
+//! no response. For example, if adding 5 was acknowledged and adding 3 timed out, a counter that
+//! started at 0 must end at 5 or 8.
 
 use std::collections::BTreeMap;
 
@@ -18,16 +21,16 @@ pub(crate) enum Objection {
     Undecided(String),
 }
 
-/// The calls of one counter.
+/// One counter's calls.
 #[derive(Default)]
 struct CounterCalls {
-    /// The index and the amount of each addition, in order of invocation.
+    /// Each addition's index and amount, in invocation order.
     additions: Vec<(usize, i64)>,
-    /// The index of each answered read, and its sum less the initial value.
+    /// Each successful read's index, and its sum minus the initial value.
     reads: Vec<(usize, i128)>,
 }
 
-/// Judges all counters. A violation takes precedence over a doubt.
+/// Judges all counters. A violation takes precedence over an undecided result.
 pub(crate) fn check(history: &Calls<Counter>) -> Result<(), Objection> {
     let mut doubt = history.final_doubt.clone();
     let is_acknowledged = |output| output == Some(Output::Done);
@@ -73,8 +76,8 @@ impl CounterCalls {
         let mut sums = SubsetSums::new(self.additions.iter().map(|(_, amount)| *amount));
         let mut result = Ok(());
 
-        // Reads are visited in the order of their ends, so the set of possible sums only grows. `added` is
-        // the sum that a read returned, less the initial value.
+        // We visit reads in the order they ended, so the set of possible sums only grows. `added`
+        // is the sum that a read returned, minus the initial value.
         for (read, added) in reads {
             let ended = history.calls[read].ended.unwrap_or(u64::MAX);
             while let Some((_, amount)) =
@@ -92,14 +95,15 @@ impl CounterCalls {
                     );
                     return Err(violation(AnomalyKind::Phantom, read, Vec::new(), sentence));
                 }
-                // Undecided. Go on, because a later read may still prove a violation.
+                // This read is undecided. Keep going, because a later read may still prove a
+                // violation.
                 None => result = Err(too_many_sums()),
             }
         }
         result
     }
 
-    /// Returns each client's last final read, in the form of [`CounterCalls::reads`].
+    /// Returns each client's last final read, in the same form as [`CounterCalls::reads`].
     fn last_final_reads(&self, history: &Calls<Counter>) -> BTreeMap<ClientId, (usize, i128)> {
         let mut last = BTreeMap::new();
         for (read, added) in self.reads.iter().copied() {
@@ -110,7 +114,7 @@ impl CounterCalls {
         last
     }
 
-    /// Checks that the last final reads of all clients agree, and include every acknowledged addition.
+    /// Checks that all clients' last final reads agree, and include every acknowledged addition.
     fn check_final_reads(&self, history: &Calls<Counter>) -> Result<(), Objection> {
         let last = self.last_final_reads(history);
         let last_addition =
@@ -135,8 +139,8 @@ impl CounterCalls {
         Ok(())
     }
 
-    /// Checks that final reads, in the form of [`CounterCalls::reads`], differ only by unanswered additions
-    /// that can have taken effect between them.
+    /// Checks that final reads (in the same form as [`CounterCalls::reads`]) only differ by
+    /// additions that got no response, and could have taken effect between them.
     fn check_agreement(
         &self,
         history: &Calls<Counter>,
@@ -170,8 +174,9 @@ impl CounterCalls {
         Ok(())
     }
 
-    /// Checks that `added`, the sum of the call `read` less the initial value, consists of the additions
-    /// that were acknowledged before the read began and a subset of the others.
+    /// Checks that `added` (the sum that the call `read` returned, minus the initial value)
+    /// consists of the additions that were acknowledged before the read began, plus some subset of
+    /// the others.
     fn check_final_sum(
         &self,
         history: &Calls<Counter>,
@@ -211,8 +216,8 @@ impl CounterCalls {
         Err(violation(self.classify_wrong_sum(added), read, Vec::new(), sentence))
     }
 
-    /// Names the anomaly of a wrong final sum. `added` is that sum less the initial value. It is a phantom
-    /// if no subset of the additions has that sum, because lost writes cannot explain it then.
+    /// Names the anomaly for a wrong final sum. `added` is that sum minus the initial value. If no
+    /// subset of the additions has that sum, lost writes can't explain it, so it is a phantom.
     fn classify_wrong_sum(&self, added: i128) -> AnomalyKind {
         let amounts: Vec<i64> = self.additions.iter().map(|(_, amount)| *amount).collect();
         let is_phantom = SubsetSums::from_amounts(&amounts).contains(added) == Some(false);

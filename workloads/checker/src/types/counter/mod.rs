@@ -1,6 +1,6 @@
-//! Linearizability of counters whose increments add one and return the new sum.
+//! Checks linearizability for counters whose increments add one and return the new sum.
 //!
-//! The sums number the increments. That forces the order of all operations, except among reads of
+//! The sums number the increments. That forces the order of all operations, except among reads with
 //! the same value:
 //!
 //! ```text
@@ -9,14 +9,17 @@
 //!
 //! Two increments that return the same sum are a lost update. A sum that no increment returned must
 //! come from an increment whose result is unknown, and which began before any operation that saw at
-//! least this sum ended. The checker assigns the candidate that ended first, since the others can
-//! wait. Each such increment can take a contiguous range of positions, so earliest deadline first
-//! is exact (F. Glover, "Maximum matching in a convex bipartite graph", 1967). The history is
-//! linearizable exactly if every sum gets an increment, and no operation ended before one at an
+//! least this sum ended. For example, if one increment returns 1, another times out, and a read
+//! returns 3, we are one increment short, so the read is a phantom.
+//!
+//! We assign each such sum to the candidate that ended first, since the others can wait. Each
+//! candidate can take a contiguous range of positions, so earliest deadline first is exact (F.
+//! Glover, "Maximum matching in a convex bipartite graph", 1967). The history is linearizable if
+//! and only if every sum gets an increment, and no operation ended before an operation at an
 //! earlier position began.
 //!
 //! [`check`] judges the built-in workload. [`additions`] judges imported counters, whose increments
-//! return no sum, and [`totals`] the workload without sums.
+//! return no sum, and [`totals`] judges the workload without sums.
 
 pub mod sums;
 
@@ -41,8 +44,8 @@ pub mod totals;
 
 pub(crate) const NAME: &str = "counter";
 
-/// Judges all counters of a history. The verdict is `unknown` if an increment adds anything but
-/// one, because attributing a sum to increments is then the subset-sum problem.
+/// Judges all counters in a history. The verdict is `unknown` if an increment adds anything other
+/// than one, because attributing a sum to increments is then the subset-sum problem.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -96,32 +99,33 @@ struct SumObservation {
     is_final: bool,
 }
 
-/// The first end of an operation that saw at least some sum. All increments up to that sum must have
-/// begun by then.
+/// The earliest end among the operations that saw at least a given sum. All increments up to that
+/// sum must have begun by then.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Deadline {
     end: LogicalTime,
     by: OperationId,
 }
 
-/// The proof of an anomaly.
+/// An anomaly's proof.
 #[derive(Clone, Copy, Debug)]
 enum CounterViolation {
-    /// Two increments made the same sum.
+    /// Two increments returned the same sum.
     SameSum { first: OperationId, second: OperationId },
     /// A sum exceeds the number of increments sent so far.
     TooHigh { seen: OperationId, sent: u64 },
     /// A sum is negative, or an increment returned zero.
     TooLow { seen: OperationId },
-    /// A sum is lower than one that an earlier operation returned.
+    /// A sum is lower than the sum that an earlier operation returned.
     Decrease { earlier: OperationId, later: OperationId },
-    /// A sum is lower than the number of increments that had ended before.
+    /// A sum is lower than the number of increments that had already ended.
     MissedIncrement { seen: OperationId },
 }
 
 impl CounterHistory {
-    /// Files an operation under the sum that it returned, or as an increment of unknown sum. Failed
-    /// operations and unanswered reads are ignored. Fails for anything but reads and increments by one.
+    /// Files an operation under the sum that it returned, or as an increment with an unknown sum.
+    /// Ignores failed operations, and reads with no response. Fails for anything other than reads
+    /// and increments by one.
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
         let time = Interval::for_operation(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
@@ -160,16 +164,18 @@ impl CounterHistory {
         let mut unassigned = UnassignedIncrements::new(&self.unnumbered);
         let mut order = ForcedOrder::new();
         let mut previous_sum = 0;
-        // Once the sums contradict the increments, no more increments are assigned.
+        // Once the sums contradict the increments, we stop assigning increments.
         let mut is_broken = false;
 
-        // The deadline of a sum is the first completion of an operation that saw at least that sum.
+        // A sum's deadline is the earliest completion among the operations that saw at least that
+        // sum.
         for ((&sum, observations), deadline) in self.by_sum.iter().zip(self.deadlines()) {
             // No two increments may return the same sum, none may return zero, and no sum may be negative.
             is_broken |= report_same_sum(observations, findings);
             is_broken |= report_too_low(sum, observations, findings);
 
-            // If 5 follows 2, then 3 and 4 need an increment, and so does 5 if it was only read.
+            // If 5 follows 2, then 3 and 4 each need an increment, and so does 5 if it was only
+            // read.
             let has_increment = observations.iter().any(|observation| !observation.is_read);
             let missing = sum.saturating_sub(previous_sum).saturating_sub(has_increment.into());
             for assigned in 0..missing {
@@ -184,15 +190,15 @@ impl CounterHistory {
             extend_order(&mut order, observations, findings);
         }
 
-        // The unassigned increments come after all observed sums, so none of them may have ended before
-        // an operation with such a sum began. It is enough to check the one that ended first; the deadline
-        // `NEVER` excludes none.
+        // The unassigned increments come after all observed sums, so none of them may have ended
+        // before an operation with an observed sum began. It is enough to check the increment that
+        // ended first; passing `NEVER` as the deadline includes them all.
         if !is_broken && let Some(end) = unassigned.take_first_ended(NEVER) {
             report_missed(&order, end, findings);
         }
     }
 
-    /// Returns the deadline of each sum, in the order of `by_sum`.
+    /// Returns each sum's deadline, in the same order as `by_sum`.
     fn deadlines(&self) -> Vec<Deadline> {
         let mut deadlines = Vec::new();
         let mut first = Deadline { end: NEVER, by: OperationId(0) };
@@ -208,11 +214,11 @@ impl CounterHistory {
     }
 }
 
-/// The increments of unknown sum that have not been assigned a sum yet.
+/// The increments with unknown sums that we haven't assigned a sum yet.
 struct UnassignedIncrements {
-    /// Those that have not begun, in order of invocation.
+    /// The increments that have not begun, in invocation order.
     upcoming: Peekable<vec::IntoIter<Interval>>,
-    /// Those that have begun, earliest end first.
+    /// The increments that have begun, earliest end first.
     begun: BinaryHeap<Reverse<(LogicalTime, OperationId)>>,
 }
 
@@ -223,8 +229,8 @@ impl UnassignedIncrements {
         UnassignedIncrements { upcoming: upcoming.into_iter().peekable(), begun: BinaryHeap::new() }
     }
 
-    /// Assigns an increment that raised the counter from `old_sum`, after all operations in `order`.
-    /// Returns whether that is possible, and reports why if not.
+    /// Assigns an increment that raised the counter from `old_sum`, after all operations in
+    /// `order`. Returns whether that is possible, and reports the reason if it isn't.
     fn assign_next(
         &mut self,
         old_sum: i64,
@@ -242,8 +248,8 @@ impl UnassignedIncrements {
         !was_missed
     }
 
-    /// Of the increments that had begun by `deadline`, removes the one that ended first, and returns
-    /// its end. Deadlines must not decrease from call to call.
+    /// Removes the increment that ended first, among those that had begun by `deadline`, and
+    /// returns its end. Deadlines must not decrease from call to call.
     fn take_first_ended(&mut self, deadline: LogicalTime) -> Option<LogicalTime> {
         while let Some(increment) = self.upcoming.next_if(|next| next.begin <= deadline) {
             self.begun.push(Reverse((increment.end, increment.by)));
@@ -252,7 +258,7 @@ impl UnassignedIncrements {
     }
 }
 
-/// Reports a lost update if several observations of one sum are increments. Returns whether they are.
+/// Reports a lost update if several increments returned the same sum. Returns whether it did.
 fn report_same_sum(
     observations: &[SumObservation],
     findings: &mut Findings<CounterViolation>,
@@ -269,8 +275,8 @@ fn report_same_sum(
     times.len() > 1
 }
 
-/// Reports a sum that is negative, or that is zero although an increment returned it. Returns
-/// whether it is.
+/// Reports a sum that is negative, or that is zero even though an increment returned it. Returns
+/// whether it reported anything.
 fn report_too_low(
     sum: i64,
     observations: &[SumObservation],
@@ -292,20 +298,20 @@ fn report_too_low(
     true
 }
 
-/// Reports that the operation `seen` returned more than the increments that were `sent`.
+/// Reports that the operation `seen` returned a sum above the number of increments `sent`.
 fn report_too_high(seen: OperationId, sent: i64, findings: &mut Findings<CounterViolation>) {
     let proof = CounterViolation::TooHigh { seen, sent: u64::try_from(sent).unwrap_or(0) };
     findings.add(AnomalyKind::Phantom, seen, Rank::operations(1), proof);
 }
 
-/// Appends the observations of one sum to `order`, and reports those that ended before one of a
-/// lower sum began. `order` remembers of each operation whether it is final.
+/// Appends one sum's observations to `order`, and reports any that ended before an observation with
+/// a lower sum began. `order` remembers whether each operation is final.
 fn extend_order(
     order: &mut ForcedOrder<bool>,
     observations: &[SumObservation],
     findings: &mut Findings<CounterViolation>,
 ) {
-    // The increment to a value comes before the reads of it.
+    // The increment to a value comes before the reads that return it.
     for is_read in [false, true] {
         let group = observations.iter().filter(|observation| observation.is_read == is_read);
         let members = group.map(|member| (member.time, member.is_final));
@@ -322,8 +328,8 @@ fn extend_order(
     }
 }
 
-/// Reports an operation in `order` that began after an increment that it does not include had ended
-/// at `end`. Returns whether there is one.
+/// Reports an operation in `order` that missed an increment, even though it began after the
+/// increment ended at `end`. Returns whether there is such an operation.
 fn report_missed(
     order: &ForcedOrder<bool>,
     end: LogicalTime,

@@ -1,21 +1,24 @@
-//! The sums that subsets of some additions give, as ranges of multiples of their greatest common divisor.
-//! The small amounts of real tests soon merge into a few ranges.
+//! Tracks which sums can be formed from subsets of some additions.
+//!
+//! We store the sums as ranges, in multiples of the amounts' greatest common divisor. Real tests
+//! use small amounts, which soon merge into a few ranges. For example, the amounts 2, 4 and 10 give
+//! the sums 0 to 6 and 10 to 16, in steps of 2.
 
-/// The number of ranges beyond which the sums are given up. The problem is NP-complete.
+/// We stop tracking the sums beyond this many ranges, since the problem is NP-complete.
 const RANGES_MAX: usize = 10_000;
 
-/// The sums of all subsets of the amounts that were included so far.
+/// The sums of all subsets of the amounts included so far.
 #[derive(Clone, Debug)]
 pub struct SubsetSums {
     divisor: i128,
-    /// The first and the last multiple of each range, sorted. `None` if there were too many.
+    /// Each range's first and last multiple, sorted. `None` if there were too many ranges.
     ranges: Option<Vec<(i128, i128)>>,
-    /// The least and the greatest sum.
+    /// The lowest and highest sums.
     bounds: (i128, i128),
 }
 
 impl SubsetSums {
-    /// Begins with the empty sum. `amounts` must list all that may be included later.
+    /// Starts with the empty sum. `amounts` must list every amount that may be included later.
     pub fn new(amounts: impl IntoIterator<Item = i64>) -> Self {
         let divisor = amounts.into_iter().map(i128::from).fold(0, greatest_common_divisor).max(1);
         SubsetSums { divisor, ranges: Some(vec![(0, 0)]), bounds: (0, 0) }
@@ -30,9 +33,9 @@ impl SubsetSums {
         sums
     }
 
-    /// Adds an amount to those from which the subsets are formed. Beyond `RANGES_MAX` ranges of sums,
-    /// only the least and the greatest sum are tracked. `amount` must be one of those given to `new`, which
-    /// chose `divisor` as their greatest common divisor.
+    /// Includes another amount that subsets can use. Beyond `RANGES_MAX` ranges, we only track the
+    /// lowest and highest sums. `amount` must have been passed to `new`, which chose `divisor` as
+    /// the amounts' greatest common divisor.
     pub fn include(&mut self, amount: i64) {
         let amount = i128::from(amount);
         assert_eq!(amount % self.divisor, 0, "every amount was announced");
@@ -40,8 +43,8 @@ impl SubsetSums {
         self.bounds = (least + amount.min(0), greatest + amount.max(0));
 
         let Some(ranges) = &mut self.ranges else { return };
-        // A subset either leaves the amount out, or includes it, which shifts its sum. The ranges count
-        // in multiples of `divisor`, which divides all amounts.
+        // A subset either leaves the amount out, or includes it, which shifts its sum. The ranges
+        // are measured in multiples of `divisor`, which divides all amounts.
         let shift = amount / self.divisor;
         for index in 0..ranges.len() {
             let (first, last) = ranges[index];
@@ -63,7 +66,7 @@ impl SubsetSums {
         }
     }
 
-    /// Returns the least and the greatest sum.
+    /// Returns the lowest and highest sums.
     pub fn bounds(&self) -> (i128, i128) {
         self.bounds
     }

@@ -1,6 +1,8 @@
-//! The rule of durability for counters: the final total includes all acknowledged adds and increments.
+//! The durability rule for counters: the final total must include all acknowledged adds and
+//! increments.
 //!
-//! A total does not say which adds are missing, so each counter has at most one anomaly.
+//! For example, if 10 adds were acknowledged and all replicas end at 8, at least two were lost. A
+//! total does not say which adds are missing, so each counter has at most one anomaly.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +17,20 @@ use crate::support::explanation;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::types::counter::totals::total;
 
-/// The name of this checker in judgements.
+/// This checker's name in judgements.
 pub const NAME: &str = "final-total";
 
-/// The updates of one counter.
+/// One counter's updates.
 #[derive(Default)]
 struct Counter<'h> {
     acknowledged: Vec<&'h Operation>,
-    /// Whether an add without a sum has an unknown outcome. If it took effect, it hides a lost one.
+    /// Whether an add without a sum has an unknown outcome. If it took effect, it can hide a lost
+    /// add.
     has_unanswered_add: bool,
 }
 
-/// Checks that the final total of each counter includes all acknowledged updates, which must all add
-/// one. An update is an increment, which returns the new sum, or an add, which returns none.
+/// Checks that each counter's final total includes all acknowledged updates, which must all add
+/// one. An update is either an increment, which returns the new sum, or an add, which doesn't.
 pub(crate) fn check(history: &History) -> Judgement {
     let counters = match counters(history) {
         Ok(counters) => counters,
@@ -42,29 +45,29 @@ pub(crate) fn check(history: &History) -> Judgement {
         // Without usable final reads, the tally counts these updates as unjudged.
         let Some(reads) = tally.admit(&acknowledged, reads) else { continue };
 
-        // The final total must be at least the greatest sum that an update returned, and at least the
-        // number of acknowledged updates.
+        // The final total must be at least the highest sum that an update returned, and at least
+        // the number of acknowledged updates.
         let last = acknowledged.iter().max_by_key(|add| sum(add)).expect("an add was admitted");
         let least = sum(last).unwrap_or(0).max(acknowledged.len() as i64);
 
         let is_total_reached = reads.iter().any(|read| total(read) >= least);
         let replicas_agree = reads.iter().all(|read| total(read) == total(reads[0]));
         if is_total_reached && has_unanswered_add {
-            // The unanswered add may have made up for a lost one, so the total verifies no update.
-            // `superseded` counts the writes that are neither verified nor proven lost.
+            // The add with no response may have made up for a lost add, so the total verifies no
+            // update. `superseded` counts the writes that are neither verified nor proven lost.
             tally.superseded += acknowledged.len() as u64;
         } else if is_total_reached {
             tally.observed += acknowledged.len() as u64;
         } else if replicas_agree {
-            // At least one update is lost, even if the total is below only a returned sum and not the
-            // number of updates.
+            // At least one update is lost, even if the total only falls short of a returned sum,
+            // and matches the number of updates.
             let shortfall = acknowledged.len() as i64 - total(reads[0]).max(0);
             tally.lost += shortfall.max(1) as u64;
             tally.is_loss_inexact = true;
             let proof = LeastTotal { least, last: last.id };
             findings.add(AnomalyKind::LostWrite, reads[0].id, Rank::operations(2), proof);
         } else {
-            // Each add may still be on one of the replicas, so none is proven lost.
+            // Each add may still be on some replica, so none is proven lost.
             tally.skip(acknowledged.len(), format!("the replicas of {key} have different totals"));
         }
     }
@@ -76,7 +79,7 @@ pub(crate) fn check(history: &History) -> Judgement {
 #[derive(Clone, Copy)]
 struct LeastTotal {
     least: i64,
-    /// The increment that returned the greatest sum, or else the last add.
+    /// The increment that returned the highest sum, or else the last add.
     last: OperationId,
 }
 

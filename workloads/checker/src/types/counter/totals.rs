@@ -1,11 +1,14 @@
-//! Checks counters whose adds return no sum ([`Op::Add`]), as those of a CRDT do. Every add is of
-//! one, so a total is a number of adds.
+//! Checks counters whose adds return no sum ([`Op::Add`]), such as CRDT counters. Every add adds
+//! one, so a total just counts adds.
 //!
 //! | level | a read returns |
 //! |---|---|
 //! | `eventual` | no more than the adds that were sent before it ended |
 //! | `regular` | also no less than the adds that were acknowledged before it began |
-//! | linearizable | what one order of all operations gives; see [`super::additions`] |
+//! | linearizable | what a single order of all operations gives; see [`super::additions`] |
+//!
+//! For example, if three adds were acknowledged before a read began, and five were sent before it
+//! ended, `eventual` allows 0 to 5, and `regular` allows 3 to 5.
 //!
 //! The checks take O(n log n) time.
 
@@ -25,7 +28,7 @@ use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::support::time::{LogicalTime, begin, end};
 use crate::support::{explanation, unjudged};
 
-/// The number of adds that a counterexample shows. Its explanation counts all of them.
+/// How many adds a counterexample shows. Its explanation counts all of them.
 const ADDS_SHOWN: usize = 4;
 
 /// The operations on one counter, in order of invocation.
@@ -33,7 +36,7 @@ const ADDS_SHOWN: usize = 4;
 struct CounterOperations<'h> {
     /// The adds that did not fail.
     adds: Vec<&'h Operation>,
-    /// The reads that were answered.
+    /// The reads that got a response.
     reads: Vec<&'h Operation>,
 }
 
@@ -62,8 +65,8 @@ pub(crate) fn total(read: &Operation) -> i64 {
     }
 }
 
-/// Checks the reads of counters whose adds return no sum, at the level in the header if that is
-/// *convergent* (`eventual` or `regular`), and else for linearizability.
+/// Checks the reads on counters whose adds return no sum. Uses the level in the header if it is
+/// *convergent* (`eventual` or `regular`), and linearizability otherwise.
 pub fn check(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -86,8 +89,9 @@ pub fn check(history: &History) -> Judgement {
         adds += counter.acknowledged().count() as u64;
         reads += counter.reads.len() as u64;
 
-        // Check each read by itself first: its total is at most the adds that were sent and, unless it
-        // may be stale, at least the acknowledged ones. Only if all pass, check for a common order.
+        // First check each read on its own: its total must be at most the adds that were sent and,
+        // unless it may be stale, at least the acknowledged adds. Only look for a common order if
+        // all reads pass.
         let found_before = findings.count();
         counter.check_bounds(level, &mut findings);
         let are_within_bounds = findings.count() == found_before;
@@ -101,7 +105,7 @@ pub fn check(history: &History) -> Judgement {
     with_anomalies(judgement, non_linearizable).with_counts(&[("adds", adds), ("reads", reads)])
 }
 
-/// What the reads of a counter must satisfy.
+/// What a counter's reads must satisfy.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CounterLevel {
     Eventual,
@@ -112,13 +116,13 @@ enum CounterLevel {
 /// The bound that a total violates.
 #[derive(Clone, Copy)]
 struct ViolatedBound {
-    /// The number of adds that had been sent, or for a stale read acknowledged.
+    /// The number of adds that had been sent or, for a stale read, acknowledged.
     adds: usize,
-    /// The last of these adds.
+    /// The last add counted in `adds`.
     last: Option<OperationId>,
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(level: CounterLevel, adds: u64, reads: u64) -> (Verdict, String) {
     let all = format!("{} and {}", counted(adds, "add"), counted(reads, "read"));
     if adds == 0 || reads == 0 {
@@ -150,8 +154,8 @@ impl<'h> CounterOperations<'h> {
         self.adds.iter().copied().filter(|add| add.reply().is_some())
     }
 
-    /// Compares each total with the adds that were sent before its read ended, and with those that
-    /// were acknowledged before it began.
+    /// Compares each total with the adds that were sent before its read ended, and with the adds
+    /// that were acknowledged before it began.
     fn check_bounds(&self, level: CounterLevel, findings: &mut Findings<ViolatedBound>) {
         let mut acknowledged: Vec<(LogicalTime, OperationId)> =
             self.acknowledged().map(|add| (end(add), add.id)).collect();
@@ -175,15 +179,15 @@ impl<'h> CounterOperations<'h> {
         }
     }
 
-    /// Returns the proof that no order of the operations explains all totals, if none does.
+    /// If no operation order explains all totals, returns the proof.
     fn find_non_linearizable(&self) -> Option<Anomaly> {
         let reads = self.reads.iter().filter(|read| !read.op.is_local());
         let mut operations: Vec<&Operation> = self.adds.iter().chain(reads).copied().collect();
         operations.sort_unstable_by_key(|operation| operation.id);
         let calls: Vec<CallOf<Counter>> = operations.iter().copied().map(as_call).collect();
 
-        // Every add is of 1, and `decide` needs no search for equal amounts. So the budget is not used,
-        // and there is always a decision.
+        // Every add adds 1, and `decide` needs no search for equal amounts. So it doesn't use the
+        // budget, and always reaches a decision.
         let model = Counter { initial: 0 };
         let Decision::Impossible(dead_end) = additions::decide(&model, &calls, Budget::default())
         else {
@@ -191,7 +195,7 @@ impl<'h> CounterOperations<'h> {
         };
         let proof = additions::explain(&model, &calls, &dead_end).expect("the amounts are equal");
 
-        // The anomaly shows all reads of the proof, but only its first few adds.
+        // The anomaly shows all the proof's reads, but only its first few adds.
         let involved = proof.calls.iter().map(|index| operations[*index]);
         let shown_reads = involved.clone().filter(|operation| operation.op.is_read());
         let shown_adds = involved.filter(|operation| !operation.op.is_read()).take(ADDS_SHOWN);

@@ -1,15 +1,18 @@
 //! Checks that every accepted job runs exactly once, even if workers crash.
 //!
-//! A worker that crashes leaves a run of unknown outcome, and another worker retries the job. That
-//! is correct as long as the work is done once, which is why a job must keep its ID (Helland, "Life
-//! beyond distributed transactions", 2007). Google's "Distributed periodic scheduling with cron"
-//! (2015) calls the two errors double launches and skipped launches.
+//! A worker that crashes leaves a run with an unknown outcome, and another worker retries the job.
+//! That is correct as long as the work is only done once, which is why a job must keep its ID
+//! (Helland, "Life beyond distributed transactions", 2007). Google's "Distributed periodic
+//! scheduling with cron" (2015) calls the two errors double launches and skipped launches.
 //!
-//! Reads list the completed runs. If no job was added or run after the last read began, a job that
-//! it lacks never ran (`lost-write`). A job that ran twice is a `duplicate`, and one that ran during
-//! or after the last read is undecided. Without any read, each acknowledged run counts as one
-//! execution, and a job with no such run or with an unanswered one is undecided. The check is linear
-//! in the jobs, runs and lengths of the reads.
+//! Reads list the completed runs. For example, suppose jobs 1, 2 and 3 were added, and the last
+//! read returns `[1 1 2]`. Job 1 ran twice, which is a `duplicate`. Job 3 never ran (`lost-write`),
+//! as long as no job was added or run after that read began. A job that ran during or after the
+//! last read is undecided.
+//!
+//! If there are no reads, each acknowledged run counts as one execution. A job is then undecided if
+//! it has no acknowledged run, or has a run that got no response. The check is linear in the number
+//! of jobs and runs, and the read lengths.
 
 mod run;
 
@@ -26,34 +29,35 @@ pub use run::check_run;
 
 pub(crate) const NAME: &str = "jobs";
 
-/// One operation on jobs.
+/// One job operation.
 pub type Operation = Observation<Action>;
 
-/// A request on jobs and its result.
+/// A job request and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// A job was submitted.
     Add(Value),
     /// A worker ran a job.
     Run(Value),
-    /// A read listed the job of each completed run. Empty if it was not answered.
+    /// A read listed the job for each completed run. Empty if the read got no response.
     Read(Vec<Value>),
 }
 
 /// The evidence about one job.
 #[derive(Default)]
 struct Job {
-    /// The first add that may have succeeded, or else one that failed.
+    /// The first add that may have succeeded, or else an add that failed.
     added: Option<OperationId>,
-    /// The acknowledged run, or read that listed the job, that ended first.
+    /// The first operation to end that shows the job as done: an acknowledged run, or a read that
+    /// listed it.
     done: Option<OperationId>,
     /// The last read that listed the job.
     last_listed_by: Option<OperationId>,
-    /// Whether the job has a run of unknown outcome.
+    /// Whether the job has a run with an unknown outcome.
     is_in_doubt: bool,
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum JobViolation {
     /// Two runs were acknowledged.
@@ -64,12 +68,12 @@ enum JobViolation {
     NotAdded { failed: Option<OperationId> },
     /// The job ran before it was added.
     RunBeforeAdd { added: OperationId },
-    /// The job was added, run or listed, but the last read lacks it.
+    /// The job was added, run or listed, but is missing from the last read.
     NeverRun { last: OperationId },
 }
 
-/// Judges all jobs. The verdict is `unknown` if no job is known to have run, or if the fate of one
-/// is open.
+/// Judges all jobs. The verdict is `unknown` if no job is known to have run, or if we can't tell
+/// what happened to some job.
 pub fn check(operations: &[Operation]) -> Judgement {
     let mut checker = JobChecker::new(operations);
     for (id, operation) in numbered(operations).filter(|(_, operation)| operation.is_done()) {
@@ -92,7 +96,7 @@ pub fn check(operations: &[Operation]) -> Judgement {
     checker.findings.judge(NAME, verdict, summary, |candidate| explain(operations, candidate))
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(jobs: &FxHashMap<Value, Job>, undecided: u64) -> (Verdict, String) {
     if jobs.values().all(|job| job.done.is_none()) {
         let why = "no job was reported as done, so nothing can be checked";
@@ -115,7 +119,7 @@ struct JobChecker<'o> {
     jobs: FxHashMap<Value, Job>,
     /// Whether the history records adds. If not, any job may run.
     has_adds: bool,
-    /// The last read that was answered.
+    /// The last read that got a response.
     last_read: Option<OperationId>,
     findings: Findings<(Value, JobViolation)>,
 }
@@ -137,9 +141,9 @@ impl<'o> JobChecker<'o> {
         JobChecker { operations, jobs, has_adds, last_read, findings: Findings::new() }
     }
 
-    /// Records that the acknowledged operation `id` shows the job `value` as done: it is a run of the job,
-    /// or a read, for which this is called once per listed run. Reports the job if it had not been added,
-    /// or was done twice.
+    /// Records that the acknowledged operation `id` shows the job `value` as done. The operation
+    /// either ran the job, or is a read, in which case this is called once per listed run. Reports
+    /// the job if it had not been added, or was done twice.
     fn record_done(&mut self, value: Value, id: OperationId) {
         let operations = self.operations;
         let operation = &operations[id.0 as usize];
@@ -161,19 +165,20 @@ impl<'o> JobChecker<'o> {
         } else if let Some(first) = job.done
             && self.last_read.is_none()
         {
-            // A worker may run a job again, as long as the work is done once, and a read shows whether it
-            // was. Only in a history without a read does each acknowledged run count as doing the work.
+            // A worker may run a job again as long as the work is only done once, and a read shows
+            // whether it was. We only count each acknowledged run as doing the work if the history
+            // has no reads.
             report(&mut self.findings, id, value, JobViolation::RunTwice { first });
         }
 
-        // Of the operations that show the job as done, keep the one that ended first.
+        // Among the operations that show the job as done, keep whichever ended first.
         if job.done.is_none_or(|done| operations[done.0 as usize].ended > operation.ended) {
             job.done = Some(id);
         }
     }
 
-    /// Reports the jobs that the read `last` lacks, although it must list them. Returns the number of
-    /// jobs that it lacks, but that may have run later.
+    /// Reports the jobs that the read `last` should list but doesn't. Returns how many other jobs
+    /// are missing from it, but may have run later.
     fn check_last_read(&mut self, last: OperationId) -> u64 {
         let operations = self.operations;
         let read = &operations[last.0 as usize];
@@ -225,7 +230,7 @@ impl Job {
         self.added.filter(|id| operations[id.0 as usize].is_done())
     }
 
-    /// Returns the violation if this job cannot have been added before `run` ended.
+    /// Returns a violation if this job can't have been added before `run` ended.
     fn check_added_before(
         &self,
         run: &Operation,
@@ -248,7 +253,8 @@ fn is_read(operation: &Operation) -> bool {
     matches!(operation.what, Action::Read(_))
 }
 
-/// Returns whether an operation ended before `read` began or, if it got no answer, was sent before.
+/// Returns whether an operation ended before `read` began or, if it got no response, was sent
+/// before then.
 fn precedes(operation: &Operation, read: &Operation) -> bool {
     operation.began < read.began && operation.ended.is_none_or(|ended| ended < read.began)
 }
@@ -288,7 +294,7 @@ impl JobViolation {
         }
     }
 
-    /// Returns the operation that proves the violation together with the culprit.
+    /// Returns the operation that, together with the culprit, proves the violation.
     fn other(self) -> Option<OperationId> {
         match self {
             JobViolation::RunTwice { first } => Some(first),
@@ -300,7 +306,7 @@ impl JobViolation {
     }
 }
 
-/// Builds the anomaly of a job, with the operations that prove it and one sentence.
+/// Builds a job's anomaly, with the operations that prove it and a one-sentence explanation.
 fn explain(operations: &[Operation], candidate: &Candidate<(Value, JobViolation)>) -> Anomaly {
     let (job, proof) = candidate.proof;
     let client = |id: OperationId| operations[id.0 as usize].client;

@@ -1,7 +1,10 @@
-//! Converts the history of the workload `jobs` for the checker, and decides whether it tested enough.
+//! Converts a `jobs` workload history for the checker, and decides whether the test exercised
+//! enough.
 //!
-//! The first request for the lease of a job adds the job. A run can end while any job is open, so only a
-//! job with an acknowledged run must be in its final list.
+//! The first request for a job's lease counts as adding the job. The test can end while any job is
+//! open, so a job only has to be in its final list if it has an acknowledged run. For example,
+//! suppose c1 takes job 7's lease and crashes, and c2 takes over and finishes the job. The final
+//! list must then contain 7 exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +18,19 @@ use crate::support::findings::{restore_ids, with_anomalies};
 use crate::support::observation::observe;
 use crate::support::unjudged;
 
-/// The multiple of its time to live after which a lease counts as never expiring. A store may restart the
-/// time at each change of leader.
+/// A lease counts as never expiring after this many times its time to live. A store may restart the
+/// timer whenever the leader changes.
 const STUCK_AFTER_TTLS: u64 = 10;
 
-/// The lease changes and the executions of one job.
+/// One job's lease changes and executions.
 #[derive(Default)]
 struct Attempts {
-    /// The client of the first run that may have taken effect.
+    /// The client that made the first run that may have taken effect.
     worker: Option<ClientId>,
-    /// Whether a run of another client was acknowledged.
+    /// Whether a run by a different client was acknowledged.
     is_repeated: bool,
-    /// The token in the last denial of the lease, and the time of the first denial with it.
+    /// The token from the last time the lease was denied, and when it was first denied with that
+    /// token.
     denied: Option<(Token, Micros)>,
     is_stuck: bool,
 }
@@ -69,7 +73,7 @@ struct JobProgress {
 }
 
 impl JobProgress {
-    /// Records an operation, and returns what it is to the checker, if anything.
+    /// Records an operation, and returns the checker's action for it, if any.
     fn convert(&mut self, operation: &history::Operation) -> Option<Action> {
         match (&operation.op, operation.reply()) {
             (Op::Acquire { lock, ttl_ms, .. }, _) => {
@@ -94,12 +98,11 @@ impl JobProgress {
     }
 }
 
-/// Judges the history of the workload `jobs`, in which a worker takes the lease of a job and runs it. If it
-/// crashes, a *successor* takes the lease and runs the job again, and the work must still be done only
-/// once.
+/// Judges a `jobs` workload history. A worker takes a job's lease and runs the job. If it crashes,
+/// a *successor* takes the lease and runs the job again, but the work must still only be done once.
 ///
-/// A pass also needs final reads, no job that is stuck behind its lease, and a job that a successor ran
-/// again.
+/// To pass, the history also needs final reads, no job that is stuck behind its lease, and at least
+/// one job that a successor ran again.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -109,9 +112,9 @@ pub fn check_run(history: &History) -> Judgement {
     let (mut operations, original_ids) = observe(history, |operation| progress.convert(operation));
     let JobProgress { jobs, done } = progress;
 
-    // The first request for the lease of a job counts as adding it. The checker requires an acknowledged
-    // add to lead to a run, but the test can end while any job is open. So give every add an unknown
-    // outcome.
+    // The first request for a job's lease counts as adding it. The checker requires an acknowledged
+    // add to lead to a run, but the test can end while any job is open. So give every add an
+    // unknown outcome.
     for add in operations.iter_mut().filter(|operation| matches!(operation.what, Action::Add(_))) {
         add.ended = None;
         add.is_failed = false;
@@ -143,16 +146,16 @@ pub fn check_run(history: &History) -> Judgement {
     Judgement { summary, ..judgement }
 }
 
-/// Runs the checker of jobs on each list separately. A run of a job appends the job to a list, so the final
-/// read of that list shows how often it was done. `original_ids` has the ID in `history` of each of the
+/// Runs the job checker on each list separately. Running a job appends it to a list, so that list's
+/// final read shows how often it was done. `original_ids` holds the ID in `history` of each of the
 /// `operations`.
 fn check_each_list(
     history: &History,
     operations: &[Operation],
     original_ids: &[OperationId],
 ) -> Judgement {
-    // Indices into `operations`: the add of each job, and for each list its reads, its runs and the adds of
-    // their jobs.
+    // These hold indices into `operations`: each job's add, and each list's reads, runs and their
+    // jobs' adds.
     let mut adds: BTreeMap<&Value, usize> = BTreeMap::new();
     let mut lists: BTreeMap<&Key, BTreeSet<usize>> = BTreeMap::new();
     for (index, operation) in operations.iter().enumerate() {
@@ -172,11 +175,12 @@ fn check_each_list(
         }
     }
 
-    // A pass, unless a list is undecided or has an anomaly. The caller writes the summary of a pass.
+    // Pass, unless a list is undecided or has an anomaly. The caller writes the summary for a pass.
     let mut judgement = Judgement { verdict: Verdict::Pass, ..Judgement::unknown(NAME, "") };
     let mut anomalies = Vec::new();
     for (list, mut indices) in lists {
-        // The checker reports a job that was never added only if it gets at least one add. Any will do.
+        // The checker only reports a job that was never added if it gets at least one add. Any add
+        // will do.
         indices.extend(adds.values().next());
         let of_list: Vec<Operation> =
             indices.iter().map(|index| operations[*index].clone()).collect();
@@ -188,8 +192,8 @@ fn check_each_list(
             continue;
         }
 
-        // The checker also says `unknown` if no job is known to have run. That is harmless for a list
-        // without an acknowledged run, which may rightly be empty.
+        // The checker also says `unknown` if no job is known to have run. That is harmless for a
+        // list without an acknowledged run, which may legitimately be empty.
         let checked = restore_ids(super::check(&of_list), &ids);
         if checked.verdict == Verdict::Unknown && of_list.iter().any(is_acknowledged_run) {
             judgement = Judgement::unknown(NAME, checked.summary);

@@ -1,18 +1,19 @@
 //! Checks that a resource applies all writes with an older fencing token before any with a newer
-//! one.
+//! token. For example, once a write with token 7 is acknowledged, a write with token 5 that is sent
+//! later must be refused.
 //!
-//! The greatest token that a resource has seen never decreases. An accepted write shows that it
-//! equaled the writer's token at some moment, a read shows the same for the write that it saw, and
-//! a refusal shows that it was greater than the refused token. One pass compares each write and
-//! read with the greatest token shown by the operations that ended before it began.
+//! The highest token that a resource has seen never decreases. An accepted write shows that it
+//! equaled the writer's token at some moment. A read shows the same for the write that it saw, and
+//! a refusal shows that it was higher than the refused token. In one pass, we compare each write
+//! and read with the highest token shown by the operations that ended before it began.
 //!
-//! Together with the linearizability of the register this is exact, as long as an operation with a
-//! greater token ended before each refusal did. The operations can then be ordered by token, and
-//! within a token as the register requires. If only a longer or unanswered write can explain a
-//! refusal, the general search decides the whole resource ([`FencedRegister`]).
+//! Together with the register's linearizability, this is exact, as long as each refusal ended after
+//! some operation with a higher token did. The operations can then be ordered by token, and within
+//! a token as the register requires. If a refusal can only be explained by a write that ended later
+//! or got no response, the general search decides the whole resource ([`FencedRegister`]).
 //!
-//! If a read returns the value of a write that ended before the newer write began, the read is
-//! stale and no token was ignored. The register checker reports that.
+//! If a read returns a value whose write ended before the newer write began, the read is just
+//! stale, and no token was ignored. The register checker reports that.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,7 @@ struct FencedWrite {
     time: Interval,
 }
 
-/// Evidence that the resource's greatest token was at least `token` at some moment of `time`.
+/// Evidence that the resource's highest token was at least `token` at some moment during `time`.
 #[derive(Clone, Copy, Debug)]
 struct TokenObservation {
     token: Token,
@@ -63,20 +64,22 @@ struct Resource {
     observations: Vec<TokenObservation>,
 }
 
-/// The result of [`check`], apart from its findings.
+/// What [`check`] returns, in addition to its findings.
 pub(super) struct FencingResult {
-    /// The numbers of accepted and of refused writes.
+    /// How many writes were accepted, and how many were refused.
     pub(super) counts: [(&'static str, u64); 2],
     /// The anomalies that the general search found.
     pub(super) search_anomalies: Vec<Anomaly>,
-    /// A reason for each resource on which the search gave up.
+    /// For each resource on which the search gave up, the reason why.
     pub(super) undecided: Vec<String>,
 }
 
-/// Checks that each resource refuses a write exactly if it has already accepted a greater fencing token.
+/// Checks that each resource refuses a write if and only if it already accepted a higher fencing
+/// token.
 ///
-/// Fast checks come first, and report to `findings`. The general search decides a resource that they leave
-/// open. Its anomalies are returned, with the numbers of accepted and of refused writes.
+/// The fast checks run first, and report to `findings`. The general search then decides any
+/// resource that they leave open. Returns the search's anomalies, along with the accepted and
+/// refused write counts.
 pub(super) fn check(
     history: &History,
     findings: &mut Findings<LockViolation>,
@@ -98,8 +101,8 @@ pub(super) fn check(
             continue;
         }
 
-        // A write was refused before any operation with a greater token had ended. Whether a write that
-        // was still open explains that depends on the order of all operations.
+        // A write was refused before any operation with a higher token had ended. A write that was
+        // still open may explain that, but it depends on how all the operations are ordered.
         match adapter::search_key(&FencedRegister, history, budget, key, translate) {
             SearchResult::Linearizable => {}
             SearchResult::Violation(anomaly) => search_anomalies.push(anomaly),
@@ -181,7 +184,7 @@ impl Resource {
         self.report_spurious_refusals(findings);
     }
 
-    /// Adds an observation for each read: the token of the write that it saw.
+    /// Adds an observation for each read, with the token from the write that it saw.
     fn observe_reads(&mut self) {
         for (value, read) in &self.reads {
             // The register checker reports phantoms and future reads.
@@ -201,21 +204,23 @@ impl Resource {
         }
     }
 
-    /// Reports the accepted writes and the reads that show a smaller token than the resource had already
+    /// Reports accepted writes and reads that show a lower token than the resource had already
     /// seen.
     ///
-    /// An *observation* is an operation that shows a token of the resource. An accepted write shows its own
-    /// token, a read that of the write whose value it returned, and a refusal that the resource had a
-    /// greater token than the refused one. Each is compared with those that ended before it began.
+    /// An *observation* is an operation that reveals something about the resource's token. An
+    /// accepted write shows its own token. A read shows the token of the write whose value it
+    /// returned. A refusal shows that the resource had a higher token than the refused one. We
+    /// compare each observation with the observations that ended before it began.
     fn report_stale_tokens(&mut self, findings: &mut Findings<LockViolation>) {
         let mut by_end = self.observations.clone();
         by_end.sort_unstable_by_key(|observation| observation.time.end);
         self.observations.sort_unstable_by_key(|observation| observation.time.begin);
 
         let mut by_end = by_end.iter().peekable();
-        // Of the observations that ended before the current one began, the one with the greatest token.
+        // The observation with the highest token, among those that ended before the current one
+        // began.
         let mut greatest: Option<&TokenObservation> = None;
-        // Reads of the values of these writes need no second report.
+        // Reads that return these writes' values don't need a second report.
         let mut reported_writes = FxHashSet::default();
         for &TokenObservation { token, time, write, source } in &self.observations {
             while let Some(ended) = by_end.next_if(|other| other.time.end < time.begin) {
@@ -224,15 +229,16 @@ impl Resource {
                 }
             }
 
-            // A refusal gives only a lower bound, so a greater token does not contradict it.
+            // A refusal only gives a lower bound, so a higher token does not contradict it.
             if source == Source::RefusedWrite {
                 continue;
             }
             let Some(newer) = greatest.filter(|greatest| greatest.token > token) else { continue };
 
             let span = time.begin - newer.time.begin;
-            // The write that gave the resource the greater token. A refusal does not say which one that
-            // was, so it gets the write with the greatest token that had been sent by its end.
+            // Find the write that gave the resource the higher token. A refusal does not say which
+            // write that was, so we use the write with the highest token that had been sent by the
+            // time it ended.
             let written = self.written(newer);
             if source == Source::AcceptedWrite {
                 reported_writes.insert(time.by);
@@ -241,10 +247,10 @@ impl Resource {
                 continue;
             }
 
-            // A read returned the value of `write`, so that has overwritten a value with a greater token,
-            // if it can have come later. If it had ended before the write of `newer` began (for a refusal,
-            // the refused write), this is an ordinary stale read, which is left to the checker of
-            // registers.
+            // A read returned the value from `write`. If `write` could have come later, it
+            // overwrote a value with a higher token. But if it ended before `newer`'s write began
+            // (for a refusal, the refused write), this is an ordinary stale read, which we leave to
+            // the register checker.
             let can_follow_newer = newer.write.begin < write.end;
             if can_follow_newer && !reported_writes.contains(&write.by) {
                 let proof =
@@ -254,12 +260,12 @@ impl Resource {
         }
     }
 
-    /// Returns whether, for each refusal, an operation with a greater token ended before it did.
+    /// Returns whether each refusal ended after some operation with a higher token did.
     fn are_refusals_explained(&self) -> bool {
         let mut by_end: Vec<&TokenObservation> = self.observations.iter().collect();
         by_end.sort_unstable_by_key(|observation| observation.time.end);
 
-        // The token of a refusal is the refused one plus one.
+        // A refusal's token is the refused token plus one.
         let mut greatest = Token(0);
         for observation in by_end {
             if observation.source != Source::RefusedWrite {
@@ -271,7 +277,8 @@ impl Resource {
         true
     }
 
-    /// Returns the write whose token an observation showed; for a refusal, the greatest token sent.
+    /// Returns the write whose token an observation showed. For a refusal, returns the write with
+    /// the highest token sent.
     fn written(&self, observation: &TokenObservation) -> OperationId {
         if observation.source != Source::RefusedWrite {
             return observation.write.by;
@@ -282,12 +289,12 @@ impl Resource {
         greatest.map_or(observation.time.by, |write| write.time.by)
     }
 
-    /// Reports writes that were refused although no greater token had been sent.
+    /// Reports writes that were refused even though no higher token had been sent.
     fn report_spurious_refusals(&self, findings: &mut Findings<LockViolation>) {
         let mut writes: Vec<&FencedWrite> = self.writes.values().collect();
         writes.sort_unstable_by_key(|write| write.time.begin);
 
-        // For each prefix of `writes`, the greatest token.
+        // The highest token in each prefix of `writes`.
         let mut greatest = Vec::with_capacity(writes.len());
         for write in &writes {
             let before = greatest.last().copied().unwrap_or(Token(0));

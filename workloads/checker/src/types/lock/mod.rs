@@ -1,16 +1,20 @@
-//! Checks locks with a time to live: mutual exclusion, increasing fencing tokens, and resources
+//! Checks locks with a time to live, for mutual exclusion, increasing fencing tokens, and resources
 //! that honor the tokens.
+//!
+//! For example, suppose c1 requests a lock at 1 s, and gets it for 5 s. Unless c1 releases it, it
+//! certainly holds the lock until 6 s. If c2 is granted the same lock at 3 s, we report
+//! `two-holders`.
 //!
 //! | question | anomalies |
 //! |---|---|
 //! | did two clients certainly hold one lock at the same time? | `two-holders` |
 //! | was a lock lost before it expired? | `lock-lost` |
-//! | does a later grant have a smaller token, or the same one? | `token-order`, `duplicate` |
-//! | did a write under an older token take effect after one under a newer? | `stale-token` |
-//! | does an answer name a holder that never asked, or that had released the lock? | `phantom`, `future-read`, `stale-read`, `resurrected` |
+//! | does a later grant have a lower token, or the same one? | `token-order`, `duplicate` |
+//! | did a write under an older token take effect after one under a newer token? | `stale-token` |
+//! | does a response name a holder that never asked, or that had released the lock? | `phantom`, `future-read`, `stale-read`, `resurrected` |
 //! | was a request refused without cause? | `spurious-mismatch` |
 //!
-//! All of this is decided exactly, within the budget of the search where one is needed. [`tenure`]
+//! We decide all of this exactly, within the search budget where a search is needed. [`tenure`]
 //! compares grants in pairs, [`succession`] orders all of them, and [`fencing`] checks the
 //! resources. [`check_values`] and [`check_lost`] judge the protected values as registers.
 
@@ -37,8 +41,9 @@ use succession::{Blocker, EndReason};
 
 pub(crate) const NAME: &str = "lock";
 
-/// Judges all locks of a history, and the fencing of the resources that they protect. Without an anomaly,
-/// the verdict is `unknown` if no lock was granted, or if a lock or a resource could not be decided.
+/// Judges all locks in a history, and fencing on the resources that they protect. If there is no
+/// anomaly, the verdict is `unknown` if no lock was granted, or if we couldn't decide some lock or
+/// resource.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -77,7 +82,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     Judgement { counts, ..with_anomalies(judgement, fenced.search_anomalies) }
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(granted: u64, locks: usize, undecided: &[String]) -> (Verdict, String) {
     if granted == 0 {
         return (Verdict::Unknown, "no lock was granted, so nothing can be checked".to_string());
@@ -101,14 +106,14 @@ pub fn check_lost(history: &History) -> Judgement {
     lost_write::check_registers(&as_registers(history))
 }
 
-/// Translates fenced writes and reads to plain ones, and keeps all IDs.
+/// Translates fenced writes and reads to plain writes and reads, keeping all IDs.
 fn as_registers(history: &History) -> History {
     let operations = history.operations.iter().map(as_register_operation).collect();
     history.translated(history.header.kind.clone(), operations)
 }
 
-/// Translates one operation for [`as_registers`]. A refused write becomes a failed one. A lock
-/// operation becomes a read of unknown outcome, which constrains nothing.
+/// Translates one operation for [`as_registers`]. A refused write becomes a failed write. A lock
+/// operation becomes a read with an unknown outcome, which constrains nothing.
 fn as_register_operation(operation: &Operation) -> Operation {
     let mut operation = operation.clone();
     match operation.op {
@@ -132,8 +137,8 @@ fn as_register_operation(operation: &Operation) -> Operation {
 
 /// A map from clock times to logical times.
 struct Clock {
-    /// The events in logical order. A clock time that goes backwards is raised to the greatest
-    /// before it, which can only shorten the time for which a lock counts as held.
+    /// The events in logical order. If a clock time goes backward, we raise it to the latest time
+    /// before it, which can only shorten how long a lock counts as held.
     events: Vec<(LogicalTime, u64)>,
 }
 
@@ -156,7 +161,8 @@ impl Clock {
         Clock { events }
     }
 
-    /// Returns the logical time of the first event at which a time to live has passed, or [`NEVER`].
+    /// Returns the logical time of the first event at which a time to live has run out, or
+    /// [`NEVER`].
     fn expiry(&self, start: SendTime, ttl_ms: u32) -> LogicalTime {
         let expires_at = start.at.saturating_add(u64::from(ttl_ms) * 1000);
         let index = self.events.partition_point(|(_, at)| *at < expires_at);
@@ -164,7 +170,7 @@ impl Clock {
     }
 }
 
-/// The moment at which a request for a lock or a renewal was sent. A time to live counts from then.
+/// The moment at which a lock request or renewal was sent. The time to live counts from then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct SendTime {
     /// The clock time in microseconds.
@@ -177,10 +183,10 @@ struct SendTime {
 struct CertainHold {
     holder: ClientId,
     token: Token,
-    /// The operation by whose end the lock was held.
+    /// The lock was held by the time this operation ended.
     first: OperationId,
-    /// The operation at whose invocation the lock was still held, or which started its time to
-    /// live.
+    /// The lock was still held when this operation was invoked, or this operation started its time
+    /// to live.
     last: OperationId,
     /// The time to live in milliseconds, if `last` started it.
     ttl_ms: Option<u32>,
@@ -190,39 +196,40 @@ struct CertainHold {
     acquire: Option<OperationId>,
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum LockViolation {
     /// Two holds overlap.
     Overlap(CertainHold, CertainHold),
-    /// The lock was reported as not held during a hold.
+    /// The lock was reported as not held while it was certainly held.
     LostEarly(CertainHold),
-    /// Two grants with one token.
+    /// Two grants have the same token.
     SameToken(CertainHold, CertainHold),
-    /// A greater token had been granted before this one was requested.
+    /// A higher token had been granted before the `later` grant was requested.
     SmallerToken { earlier: CertainHold, later: CertainHold },
-    /// An answer names a holder that had not requested the lock.
+    /// A response names a holder that had not requested the lock.
     NoRequest { holder: ClientId, token: Token, asked: Option<OperationId> },
-    /// An answer names a holder that had released the lock.
+    /// A response names a holder that had released the lock.
     Released { holder: ClientId, token: Token, acquire: Option<OperationId>, released: OperationId },
-    /// A write was accepted although `newer` had shown a greater token; `written` is the write under
-    /// that token, if `newer` is a read.
+    /// A write was accepted even though `newer` had shown a higher token. If `newer` is a read,
+    /// `written` is the write under that token.
     Accepted { newer: OperationId, written: OperationId },
-    /// A read saw the value of an older token after a newer token had taken effect.
+    /// A read saw a value from an older token after a newer token had taken effect.
     Overwrote { newer: OperationId, written: OperationId, older: OperationId },
-    /// A write was refused although no greater token had been sent.
+    /// A write was refused even though no higher token had been sent.
     Refused,
     /// A lock was denied to its own holder.
     DeniedOwnLock,
     /// Two releases with the same token succeeded.
     ReleasedTwice { first: OperationId },
-    /// A holder had the lock before the tenure of a smaller token can have ended.
+    /// A holder had the lock before a lower token's tenure could have ended.
     Succession { blocker: Blocker, acquire: Option<OperationId>, holder: ClientId, token: Token },
-    /// The lock was reported as not held during a tenure, whichever request started that.
+    /// The lock was reported as not held during a tenure, no matter which request started the
+    /// tenure.
     HeldThroughout { blocker: Blocker },
     /// A holder has more tenures than requests.
     TooFewRequests { holder: ClientId, token: Token },
-    /// No assignment of unanswered requests to tenures explains all answers.
+    /// No way of assigning the requests that got no response to tenures explains all responses.
     NoOrder,
 }
 
@@ -231,8 +238,8 @@ fn explain(history: &History, found: &Candidate<LockViolation>) -> Anomaly {
     found.anomaly(key, proof_operations(history, found), proof_sentences(history, found))
 }
 
-/// Returns the operations that prove an anomaly together with its *culprit*, the operation whose answer is
-/// reported as wrong.
+/// Returns the operations that prove an anomaly together with its *culprit*, the operation whose
+/// response we report as wrong.
 fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<OperationId> {
     match found.proof {
         LockViolation::Overlap(earlier, later)
@@ -253,8 +260,8 @@ fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<
             acquire.into_iter().chain(blocker.operations()).collect()
         }
         LockViolation::HeldThroughout { blocker } => blocker.operations().collect(),
-        // These two have no short proof. Show the operations on the lock that may concern the culprit's
-        // token or a smaller one: those of one holder, or of all.
+        // These two have no short proof. Show the lock operations that may involve the culprit's
+        // token or a lower one, either for one holder or for all.
         LockViolation::TooFewRequests { holder, .. } => {
             related_operations(history, found.culprit, Some(holder))
         }
@@ -262,11 +269,11 @@ fn proof_operations(history: &History, found: &Candidate<LockViolation>) -> Vec<
     }
 }
 
-/// Returns the sentences that explain an anomaly. Its *culprit* is the operation whose answer is reported
-/// as wrong.
+/// Returns the sentences that explain an anomaly. Its *culprit* is the operation whose response we
+/// report as wrong.
 fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<String> {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
-    // Also says when the operation began, to show that it followed another one.
+    // This also says when the operation began, to show that it followed another operation.
     let describe_later = |id: OperationId| explanation::later(history.operation(id));
     let culprit = describe(found.culprit);
 
@@ -302,7 +309,7 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
             earlier.token
         )],
 
-        // Answers without a cause.
+        // Responses without a cause.
         LockViolation::NoRequest { asked: Some(asked), .. } => {
             vec![format!("{culprit}; only then {}.", describe_later(asked))]
         }
@@ -324,8 +331,9 @@ fn proof_sentences(history: &History, found: &Candidate<LockViolation>) -> Vec<S
             vec![format!("{}; {culprit}: the same lock was released twice.", describe(first))]
         }
 
-        // Fencing. `newer` showed that the resource had a greater token, and `written` is the write with
-        // that token. They are one operation, unless `newer` is a read or a refused write.
+        // Fencing. `newer` showed that the resource had a higher token, and `written` is the write
+        // with that token. They are the same operation, unless `newer` is a read or a refused
+        // write.
         LockViolation::Accepted { newer, written } if newer == written => {
             vec![format!("{}; only then {}.", describe(newer), describe_later(found.culprit))]
         }
@@ -354,8 +362,8 @@ fn explain_overlap(history: &History, earlier: CertainHold, later: CertainHold) 
     ]
 }
 
-/// Explains that `holder` had the lock under `token` too early: `blocker`, the holding of the lock under a
-/// smaller token, cannot have ended by then. The culprit is the operation that first showed `token`.
+/// Explains that `holder` had the lock under `token` too early, because `blocker` (a tenure with a
+/// lower token) can't have ended by then. The culprit is the operation that first showed `token`.
 fn explain_succession(
     history: &History,
     found: &Candidate<LockViolation>,
@@ -387,7 +395,7 @@ fn explain_succession(
 }
 
 /// Explains that the write `older` took effect after `written`: `newer` shows the newer token in
-/// effect, and `read` later saw the value of `older`.
+/// effect, and `read` later saw `older`'s value.
 fn explain_overwrite(
     history: &History,
     [older, written, newer, read]: [OperationId; 4],
@@ -406,7 +414,7 @@ fn explain_overwrite(
     let clauses: Vec<String> =
         evidence.iter().map(|id| explanation::operation(operation(*id))).collect();
 
-    // A refusal shows that there was a greater token, but not which.
+    // A refusal shows that there was a higher token, but not which one.
     let was_refused = operation(newer).reply() == Some(&Reply::StaleToken);
     let greater = if was_refused {
         "a write with a greater token".to_string()
@@ -424,8 +432,8 @@ fn explain_overwrite(
     ]
 }
 
-/// Returns the operations on the culprit's lock that may concern its token or a smaller one, for
-/// one holder or for all.
+/// Returns the operations on the culprit's lock that may involve its token or a lower one, either
+/// for one holder or for all.
 fn related_operations(
     history: &History,
     culprit: OperationId,
@@ -449,8 +457,8 @@ fn related_operations(
     related
 }
 
-/// Returns the holder and the token that an operation on a lock is about. An unanswered request for
-/// the lock has no token.
+/// Returns the holder and token that a lock operation refers to. A lock request with no response
+/// has no token.
 fn named_tenure(operation: &Operation) -> Option<(ClientId, Option<Token>)> {
     match (&operation.op, operation.reply()) {
         (Op::Acquire { .. }, Some(Reply::Denied { holder, token })) => {
@@ -475,12 +483,12 @@ impl Blocker {
             .flatten()
     }
 
-    /// Explains why this *tenure*, the time for which `holder` had the lock under `token`, cannot have
-    /// ended earlier. The operation `by` shows that it had not ended yet, and `first` shows that it
-    /// existed.
+    /// Explains why this *tenure* (the period in which `holder` had the lock under `token`) can't
+    /// have ended earlier. The operation `by` shows that it had not ended yet, and `first` shows
+    /// that it existed.
     ///
-    /// The text is one part of an explanation. An "Only then" at its beginning refers to the answer that
-    /// contradicts the tenure, which the caller describes.
+    /// The text is only part of an explanation. If it starts with "Only then", that refers to the
+    /// response that contradicts the tenure, which the caller describes.
     fn explain(&self, history: &History) -> String {
         let Blocker { holder, token, by, first, begun, .. } = *self;
         let not_ended = explanation::operation(history.operation(by));
@@ -492,7 +500,8 @@ impl Blocker {
             EndReason::Requested => format!("Only then {not_ended}, and {first_seen}"),
             // `by` found the lock still held.
             EndReason::StillHeld => format!("Only then {not_ended}"),
-            // `by` was answered "not held" too early to lie after the tenure, so it lies before.
+            // `by` got the response "not held" too early to come after the tenure, so it must come
+            // before.
             EndReason::NotYetHeld => {
                 format!(
                     "Only then {not_ended}: it cannot have held the lock under {token} before, \
@@ -501,8 +510,8 @@ impl Blocker {
             }
             // `by` is the first release that may have taken effect.
             EndReason::Released => format!("{first_seen}; only then {not_ended}"),
-            // `by` is the request or renewal from which the time to live counts, and `begun` the request
-            // that started the tenure.
+            // `by` is the request or renewal that the time to live counts from, and `begun` is the
+            // request that started the tenure.
             EndReason::TimeToLive(ttl_ms) => {
                 let hold = CertainHold {
                     holder,
@@ -527,9 +536,9 @@ impl CertainHold {
             .collect()
     }
 
-    /// Describes the evidence that `holder` had the lock for a certain time: from the operation `first` to
-    /// the invocation of `last`, or, if there is a `ttl_ms`, to the end of the time to live that `last`
-    /// began.
+    /// Describes the evidence that `holder` certainly had the lock for some period. The period runs
+    /// from the operation `first` until `last` was invoked or, if there is a `ttl_ms`, until the
+    /// time to live that `last` started ran out.
     fn explain(&self, history: &History) -> String {
         let first = explanation::operation(history.operation(self.first));
         let last = history.operation(self.last);
@@ -550,8 +559,9 @@ impl CertainHold {
             }
             None if self.first == self.last => first,
             None => {
-                // If `last` is a release, `renewed` is the request whose time to live lasted until then.
-                // It needs no mention if it is `first` or `acquire`, the holder's request for the lock.
+                // If `last` is a release, `renewed` is the request whose time to live lasted until
+                // then. We don't need to mention it if it is `first`, or `acquire` (the holder's
+                // request for the lock).
                 let renewal = match self.renewed {
                     Some(id) if id != self.first && Some(id) != self.acquire => {
                         format!("{}; ", explanation::operation(history.operation(id)))

@@ -1,7 +1,8 @@
-//! Checks that all tenures of a lock fit one after the other.
+//! Checks that all of a lock's tenures fit one after another. A tenure is the period in which one
+//! holder has the lock under one token.
 //!
-//! Tokens increase from grant to grant, so they give the order of the tenures. It only remains to
-//! choose where each begins and ends:
+//! Tokens increase from grant to grant, so they give the tenure order. All that remains is to
+//! choose where each tenure begins and ends:
 //!
 //! ```text
 //!  token 3  |--granted--|      |--denied: c1 holds it--|
@@ -12,25 +13,26 @@
 //!                                                F7
 //! ```
 //!
-//! A tenure begins no earlier than its request and the end of all earlier tenures. It can end once
-//! its last observation has been invoked, and its time to live has passed or it may have been
-//! released. Beginning and ending as early as possible is never worse, because later tenures only
-//! wait for it. So one pass in token order finds a schedule, or the first tenure that must begin
-//! before its predecessors can end.
+//! A tenure can't begin before its request, or before all earlier tenures have ended. It can end
+//! once its last observation has been invoked, and either its time to live has passed or it may
+//! have been released. Beginning and ending as early as possible is never worse, because later
+//! tenures only wait for it. So one pass in token order either finds a schedule, or finds the first
+//! tenure that must begin before its predecessors can end.
 //!
-//! *An answer that the lock is not held* with a token must fall before or after that tenure. It
-//! falls after the tenure if it completes late enough. Otherwise it falls before, and the tenure
-//! begins no earlier than its invocation. That may delay the tenure's end, so the step repeats
-//! until nothing changes. Each delay is forced, so the result is the earliest beginning. Such an
-//! answer constrains no other tenure.
+//! *A response that the lock is not held* with some token must fall before or after that token's
+//! tenure. It falls after the tenure if it completes late enough. Otherwise it falls before, and
+//! the tenure can't begin before that request's invocation. That may delay the tenure's end, so we
+//! repeat this step until nothing changes. Each delay is forced, so the result is the earliest
+//! possible beginning. These responses constrain no other tenure.
 //!
-//! *An unanswered request* may have started one tenure. A tenure that no answer names explains
-//! nothing and is ignored, and so is a renewal of unknown outcome. Of two unanswered requests with
-//! the same time to live, the earlier one is never worse. If the times differ, the pass follows
-//! every assignment that no other dominates. With more than [`ASSIGNMENTS_MAX`] at once the lock is
+//! *An unanswered request* (one that got no response) may have started one tenure. A tenure that no
+//! response names explains nothing, so we ignore it, and we also ignore renewals with unknown
+//! outcomes. Given two unanswered requests with the same time to live, using the earlier one is
+//! never worse. If the times differ, we follow every assignment of requests to tenures that no
+//! other assignment dominates. If there are more than [`ASSIGNMENTS_MAX`] at once, the lock is
 //! undecided.
 //!
-//! With a single assignment the check takes O(n log n) time.
+//! With a single assignment, the check takes O(n log n) time.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::OperationId;
@@ -41,8 +43,9 @@ use super::{Clock, LockViolation, SendTime};
 use crate::search::Budget;
 use crate::support::time::{Interval, LogicalTime};
 
-/// The limit on assignments that are followed at once. The built-in workload needs one: its clients
-/// always request the same time to live, and take a new ID after an unanswered request.
+/// The most assignments that we follow at once. The built-in workload only needs one, because its
+/// clients always request the same time to live, and take a new ID after a request gets no
+/// response.
 const ASSIGNMENTS_MAX: usize = 1000;
 
 /// A request that may have started a tenure.
@@ -60,14 +63,14 @@ impl AcquireRequest {
     }
 }
 
-/// A tenure with all evidence about it.
+/// A tenure, with all the evidence about it.
 #[derive(Clone, Debug)]
 pub(super) struct TenureSummary {
     pub(super) holder: ClientId,
     pub(super) token: Token,
-    /// The operation by whose completion the tenure had begun.
+    /// The tenure had begun by the time this operation completed.
     pub(super) first: Interval,
-    /// The operation at whose invocation the tenure had not ended.
+    /// The tenure had not ended when this operation was invoked.
     pub(super) last: Interval,
     /// The last acknowledged grant or renewal.
     pub(super) renewed: Option<SendTime>,
@@ -76,9 +79,9 @@ pub(super) struct TenureSummary {
     pub(super) acknowledged_release: Option<Interval>,
     /// The first release that may have taken effect.
     pub(super) possible_release: Option<Interval>,
-    /// Answers that the lock was not held with this token.
+    /// Responses saying that the lock was not held with this token.
     pub(super) not_held: Vec<Interval>,
-    /// The tenure does not end before this time, whichever request started it.
+    /// The tenure does not end before this time, no matter which request started it.
     pub(super) until: LogicalTime,
     /// A request that may have started the tenure.
     pub(super) acquire: Option<OperationId>,
@@ -89,14 +92,14 @@ pub(super) struct TenureSummary {
 pub(super) struct Blocker {
     pub(super) holder: ClientId,
     pub(super) token: Token,
-    /// The reason why the tenure cannot end earlier, and the operation that shows it.
+    /// Why the tenure cannot end earlier. `by` is the operation that shows this.
     pub(super) why: EndReason,
     pub(super) by: OperationId,
     /// The request that started the tenure.
     pub(super) begun: OperationId,
     /// The first operation that observed the tenure.
     pub(super) first: OperationId,
-    /// Further operations that show that the tenure lasted.
+    /// Additional operations that show that the tenure lasted.
     pub(super) evidence: [Option<OperationId>; 2],
 }
 
@@ -104,9 +107,9 @@ pub(super) struct Blocker {
 pub(super) enum Succession {
     /// An order exists.
     Possible,
-    /// No order exists; the anomaly concerns the first tenure that does not fit.
+    /// No order exists. The anomaly is about the first tenure that does not fit.
     Impossible(AnomalyKind, OperationId, LockViolation),
-    /// There were too many assignments, or the time limit has passed.
+    /// There were too many assignments, or time ran out.
     Undecided,
 }
 
@@ -114,7 +117,7 @@ pub(super) enum Succession {
 #[derive(Clone, Copy, Debug)]
 struct EarliestEnd {
     at_least: LogicalTime,
-    /// The index of the tenure.
+    /// The tenure's index.
     tenure: usize,
     /// The request that started the tenure.
     begun: OperationId,
@@ -125,34 +128,35 @@ struct EarliestEnd {
 /// The reason why a tenure cannot end earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndReason {
-    /// Its request was sent only then.
+    /// The tenure's request was only sent at that time.
     Requested,
-    /// An operation invoked then found that the tenure had not begun.
+    /// An operation invoked at that time found that the tenure had not begun.
     NotYetHeld,
-    /// An operation invoked then found the lock still held.
+    /// An operation invoked at that time found the lock still held.
     StillHeld,
-    /// Its time to live, in milliseconds, had to pass.
+    /// The tenure's time to live, in milliseconds, had to pass.
     TimeToLive(u32),
-    /// The first release that may have taken effect was sent only then.
+    /// The first release that may have taken effect was only sent at that time.
     Released,
 }
 
 /// The reason why a tenure does not fit.
 #[derive(Clone, Copy, Debug)]
 enum Conflict {
-    /// It must have begun before an earlier tenure can end.
+    /// The tenure must have begun before an earlier tenure can end.
     Before(EarliestEnd),
-    /// It must cover an answer that the lock was not held.
+    /// The tenure must overlap an entire operation that found the lock not held.
     Held { not_held: Interval, earliest_end: EarliestEnd },
-    /// No request is left that can have started it.
+    /// No request is left that could have started the tenure.
     NoRequest,
 }
 
 /// An assignment of requests to the tenures so far.
 struct Assignment {
-    /// The earliest time at which all of them can have ended.
+    /// The earliest time at which all the tenures so far can have ended.
     earliest_end: Option<EarliestEnd>,
-    /// The unanswered requests that are used up, for holders that have later tenures.
+    /// The unanswered requests that are used up. We only track them for holders that have later
+    /// tenures.
     used: Vec<OperationId>,
 }
 
@@ -166,18 +170,20 @@ impl Assignment {
         self.at_least() <= other.at_least() && self.used.iter().all(|id| other.used.contains(id))
     }
 
-    /// Removes these requests from those that are used up.
+    /// Removes these requests from the used-up list.
     fn forget(&mut self, requests: &[AcquireRequest]) {
         self.used.retain(|id| requests.iter().all(|request| request.time.by != *id));
     }
 }
 
-/// Decides whether the tenures of one lock can follow each other. A *tenure* is the time for which one
-/// holder has the lock under one token. `tenures` are sorted by token and have distinct tokens.
+/// Decides whether one lock's tenures can follow each other. A *tenure* is the period in which one
+/// holder has the lock under one token. `tenures` must be sorted by token, and have distinct
+/// tokens.
 ///
-/// Each tenure needs a request that started it: one that was granted its token, or one of its holder's
-/// `unanswered` requests, which are in order of invocation and can start only one tenure each. An
-/// *assignment* is one choice of requests for the tenures so far. Several are followed at once.
+/// Each tenure needs a request that started it: either a request that was granted its token, or one
+/// of its holder's `unanswered` requests. Those are in invocation order, and can each start only
+/// one tenure. An *assignment* is one choice of requests for the tenures so far. We follow several
+/// at once.
 pub(super) fn schedule(
     tenures: &[TenureSummary],
     unanswered: &FxHashMap<ClientId, Vec<AcquireRequest>>,
@@ -187,8 +193,8 @@ pub(super) fn schedule(
     let last_tenure_of: FxHashMap<ClientId, usize> =
         tenures.iter().enumerate().map(|(index, tenure)| (tenure.holder, index)).collect();
     let mut assignments = vec![Assignment { earliest_end: None, used: Vec::new() }];
-    // Whether there has been only one assignment so far. Only then does its conflict explain a failure:
-    // several assignments may each fail for another reason.
+    // Whether there has only been one assignment so far. Only then does its conflict explain a
+    // failure, since several assignments may each fail for a different reason.
     let mut is_forced = true;
 
     for (index, tenure) in tenures.iter().enumerate() {
@@ -218,12 +224,12 @@ pub(super) fn schedule(
     Succession::Possible
 }
 
-/// Extends each assignment, a choice of the requests that started the earlier tenures of a lock, by each
-/// request that can have started `tenure`, the tenure at `index`. That is a request that was granted its
-/// token, or one of the `unanswered` requests of its holder that the assignment has not used up.
+/// Extends each assignment (a choice of requests for the earlier tenures) with each request that
+/// could have started `tenure`, the tenure at `index`. That can be a request that was granted its
+/// token, or any of its holder's `unanswered` requests that the assignment has not used up.
 ///
-/// Returns the new assignments, except those that are no better than another. If there are none, fails with
-/// the last reason why a request did not fit.
+/// Returns the new assignments, except any that are no better than another. If there are none,
+/// fails with the last reason why a request did not fit.
 fn extend_assignments(
     assignments: &[Assignment],
     index: usize,
@@ -281,9 +287,9 @@ fn insert_undominated(assignments: &mut Vec<Assignment>, assignment: Assignment)
 }
 
 impl TenureSummary {
-    /// Returns the earliest end of this tenure, the time for which one holder has the lock under one token,
-    /// if `request` started it. `index` is its position among the tenures of the lock, and those before it
-    /// cannot end before `previous_end`. Fails if it cannot have begun by the time it was first observed.
+    /// Returns the earliest time at which this tenure can end, if `request` started it. `index` is
+    /// its position among the lock's tenures, and the tenures before it cannot end before
+    /// `previous_end`. Fails if the tenure can't have begun by the time it was first observed.
     fn schedule_after(
         &self,
         index: usize,
@@ -299,24 +305,27 @@ impl TenureSummary {
             return Err(Conflict::Before(previous_end));
         }
 
-        // The tenure begins after its request and after the previous tenures. A bound on its beginning is
-        // also one on its end, so both have the same type.
+        // The tenure begins after its request and after the previous tenures. A bound on its
+        // beginning is also a bound on its end, so both use the same type.
         let begun = request.time.by;
         let bound = |at_least, why, by| EarliestEnd { at_least, tenure: index, begun, why, by };
         let requested = bound(request.time.begin, EndReason::Requested, request.time.by);
         let mut begin = previous_end.map_or(requested, |previous| later_of(requested, previous));
 
-        // Whenever it begins, it lasts until its last observation, and until its release or expiry.
+        // No matter when it begins, it lasts until its last observation, and until its release or
+        // expiry.
         let own_end = self.own_end(index, request, clock);
 
-        // A renewal or release that was answered "not held" must lie before or after the tenure. If it
-        // ended before the tenure can end, it lies before, so delay the beginning to its invocation.
+        // A renewal or release that got the response "not held" must come before or after the
+        // tenure. If it ended before the tenure can end, it comes before, so delay the beginning
+        // until its invocation.
         loop {
             let end = later_of(own_end, begin);
             let Some(not_held) = self.last_not_held_between(begin.at_least, end.at_least) else {
                 return Ok(end);
             };
-            // It cannot lie before the tenure either, which had begun by its invocation.
+            // It cannot come before the tenure either, because the tenure had begun by its
+            // invocation.
             if not_held.begin > latest_begin {
                 return Err(Conflict::Held { not_held, earliest_end: end });
             }
@@ -324,8 +333,8 @@ impl TenureSummary {
         }
     }
 
-    /// Of the answers that the lock was not held that lie strictly between two times, returns the
-    /// one that began last.
+    /// Returns the "not held" response that began last, among those that lie strictly between two
+    /// times.
     fn last_not_held_between(&self, from: LogicalTime, until: LogicalTime) -> Option<Interval> {
         let inside =
             self.not_held.iter().filter(|answer| answer.begin > from && answer.end < until);
@@ -355,36 +364,37 @@ impl TenureSummary {
     }
 }
 
-/// Returns the later of two ends, or `preferred` in a tie.
+/// Returns the later of two ends, or `preferred` if they tie.
 fn later_of(preferred: EarliestEnd, other: EarliestEnd) -> EarliestEnd {
     if other.at_least > preferred.at_least { other } else { preferred }
 }
 
-/// Turns the reason why the tenure at `index` does not fit into an anomaly, its culprit and its proof. A
-/// *tenure* is the time for which one holder has the lock under one token, and `tenures` are sorted by
-/// token.
+/// Turns the reason why the tenure at `index` does not fit into an anomaly, with its culprit and
+/// proof. A *tenure* is the period in which one holder has the lock under one token, and `tenures`
+/// is sorted by token.
 fn classify(tenures: &[TenureSummary], index: usize, conflict: Conflict) -> Succession {
     let tenure = &tenures[index];
     let TenureSummary { holder, token, acquire, .. } = *tenure;
 
     match conflict {
-        // The holder has no request left that can have started the tenure.
+        // The holder has no request left that could have started the tenure.
         Conflict::NoRequest => {
             let proof = LockViolation::TooFewRequests { holder, token };
             Succession::Impossible(AnomalyKind::Phantom, tenure.first.by, proof)
         }
-        // The holder was told that it did not have the lock, while the tenure must have lasted.
+        // The holder was told that it did not have the lock, at a time when the tenure must have
+        // been ongoing.
         Conflict::Held { not_held, earliest_end } => {
             let blocker = Blocker::new(tenures, earliest_end);
             let proof = LockViolation::HeldThroughout { blocker };
             Succession::Impossible(AnomalyKind::LockLost, not_held.by, proof)
         }
-        // The tenure was observed before one with a smaller token can have ended.
+        // The tenure was observed before a tenure with a lower token could have ended.
         Conflict::Before(earliest_end) => {
             let other = &tenures[earliest_end.tenure];
-            // If this tenure can have ended (`until` is its earliest end) before the other one began, only
-            // their tokens are wrong. Otherwise they overlap: one holder got a new token while its old one
-            // was still valid, or two clients held the lock.
+            // If this tenure could have ended before the other began (`until` is its earliest end),
+            // only their tokens are wrong. Otherwise they overlap: either one holder got a new
+            // token while its old token was still valid, or two clients held the lock.
             let latest_start_of_other = other.first.end;
             let fits_before_other = tenure.until <= latest_start_of_other;
             let kind = if fits_before_other {

@@ -1,7 +1,8 @@
-//! Compares tenures in pairs. A tenure is the time for which one holder has a lock with one token.
+//! Compares tenures in pairs. A tenure is the period in which one holder has a lock under one
+//! token.
 //!
-//! An answer that names a holder and a token shows that the tenure included some moment of that
-//! operation. A token is granted once, so its tenure has no gaps:
+//! A response that names a holder and a token shows that the tenure included some moment during
+//! that operation. A token is only granted once, so its tenure has no gaps:
 //!
 //! ```text
 //!   |--acquire--|        |--renew--|          |--denied: c1 holds it--|
@@ -10,19 +11,21 @@
 //!               F......................................U                     held for certain
 //! ```
 //!
-//! - The tenure has begun by **F**, the first completion of such an operation.
-//! - It does not end before **U**: the last invocation of such an operation, or the expiry of the
-//!   time to live since the last grant or renewal was *sent*. A release that may have taken effect
-//!   cuts the time to live short at its invocation.
+//! - The tenure has begun by **F**, the first completion among these operations.
+//! - It does not end before **U**: the last invocation among these operations, or when the time to
+//!   live expires, counting from when the last grant or renewal was *sent*. A release that may have
+//!   taken effect cuts the time to live short at its invocation.
 //!
-//! Two tenures of a lock conflict exactly if F1 < U2 and F2 < U1; otherwise one fits before the
-//! other. Without the time to live this is the zone condition of Gibbons and Korach ("Testing
+//! Two tenures on one lock conflict if and only if F1 < U2 and F2 < U1; otherwise one fits before
+//! the other. For example, if c1 certainly held the lock from 2 s to 7 s, and c2 from 5 s to 9 s,
+//! they conflict. Without the time to live, this is Gibbons and Korach's zone condition ("Testing
 //! shared memories", 1997). If no pair conflicts, [`succession`](super::succession) checks all
 //! tenures together.
 //!
-//! The time to live is measured by the recorder's clock, which must run at the rate of the store's;
-//! on one host they are the same. It counts from when the request was *sent*. A holder can rely on
-//! no more, and a store that creates its lease before it takes the lock promises no more.
+//! We measure the time to live with the recorder's clock, which must run at the same rate as the
+//! store's; on one host, they are the same clock. The time counts from when the request was *sent*.
+//! That is all a holder can rely on, and all that a store guarantees if it creates its lease before
+//! it takes the lock.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{ClientId, Op, Outcome, Reply, Token};
@@ -40,21 +43,21 @@ use crate::support::time::{Interval, LogicalTime};
 pub(super) struct LockHistory {
     tenures: FxHashMap<(ClientId, Token), Tenure>,
     acquires: FxHashMap<ClientId, Vec<Acquire>>,
-    /// Answers that the lock was no longer held under a token.
+    /// Responses saying that the lock was no longer held under a token.
     not_held: Vec<(ClientId, Token, Interval)>,
-    /// The first release of each tenure that may have taken effect.
+    /// Each tenure's first release that may have taken effect.
     released: FxHashMap<(ClientId, Token), Interval>,
-    /// Answers that name a tenure after its release.
+    /// Responses that name a tenure after its release.
     after_release: Vec<AnswerAfterRelease>,
-    /// Answers that a lock was denied to its own holder.
+    /// Responses that denied a lock to its own holder.
     denied_own: Vec<Interval>,
-    /// Pairs of concurrent releases of one tenure that both succeeded.
+    /// Pairs of concurrent releases that both succeeded for the same tenure.
     released_twice: Vec<(Interval, Interval)>,
     granted: u64,
     denied: u64,
 }
 
-/// An answer that names a tenure after its release was acknowledged.
+/// A response that names a tenure after its release was acknowledged.
 struct AnswerAfterRelease {
     holder: ClientId,
     token: Token,
@@ -80,9 +83,9 @@ enum AcquireOutcome {
 /// The evidence about one tenure.
 #[derive(Clone, Copy, Debug)]
 struct Tenure {
-    /// The operation by whose completion the tenure had begun.
+    /// The tenure had begun by the time this operation completed.
     first: Interval,
-    /// The operation at whose invocation the tenure had not ended.
+    /// The tenure had not ended when this operation was invoked.
     last: Interval,
     /// The last acknowledged renewal.
     renewed: Option<SendTime>,
@@ -97,7 +100,7 @@ struct TenureBounds {
     from: LogicalTime,
     /// U: the tenure did not end before this time.
     until: LogicalTime,
-    /// The invocation of the first request that may have started the tenure.
+    /// When the first request that may have started the tenure was invoked.
     requested: LogicalTime,
     hold: CertainHold,
 }
@@ -168,11 +171,12 @@ impl LockHistory {
         self.released.entry((holder, token)).or_insert(time);
     }
 
-    /// Records an answer that `holder` had the lock under `token` at some moment of `time`. `is_denial`
-    /// says that it is the answer to a denied request, which named the holder.
+    /// Records a response showing that `holder` had the lock under `token` at some moment during
+    /// `time`. `is_denial` means that it is the response to a denied request, which named the
+    /// holder.
     ///
-    /// Returns the *tenure*, which sums up all such answers for this holder and token: its `first` is the
-    /// one that ended first, and its `last` the one that began last.
+    /// Returns the *tenure*, which summarizes all such responses for this holder and token: `first`
+    /// is the response that ended first, and `last` is the response that began last.
     fn record_held(
         &mut self,
         holder: ClientId,
@@ -193,8 +197,8 @@ impl LockHistory {
         if let Some(release) = tenure.acknowledged_release
             && release.end < time.begin
         {
-            // The holder had already released the lock. That is an anomaly, which is reported later, and
-            // no evidence that the tenure lasted longer.
+            // The holder had already released the lock. That is an anomaly, which we report later.
+            // It is not evidence that the tenure lasted longer.
             let answer =
                 AnswerAfterRelease { holder, token, time, released: release.by, is_denial };
             self.after_release.push(answer);
@@ -208,7 +212,7 @@ impl LockHistory {
         [("granted", self.granted), ("denied", self.denied)]
     }
 
-    /// Reports the anomalies of this lock. Returns false if it is undecided.
+    /// Reports this lock's anomalies. Returns false if the lock is undecided.
     pub(super) fn check(
         &self,
         clock: &Clock,
@@ -232,7 +236,7 @@ impl LockHistory {
         findings.count() > found_before || self.check_succession(&all, clock, findings, budget)
     }
 
-    /// Reports the answers that name a tenure after its release, and those that deny it while it
+    /// Reports responses that name a tenure after its release, and responses that deny it while it
     /// certainly lasted.
     fn check_answers(&self, all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
         let by_id: FxHashMap<(ClientId, Token), &TenureBounds> =
@@ -257,7 +261,7 @@ impl LockHistory {
         }
     }
 
-    /// Reports the anomalies that [`LockHistory::record`] has found by itself.
+    /// Reports the anomalies that [`LockHistory::record`] found on its own.
     fn report_recorded(&self, findings: &mut Findings<LockViolation>) {
         for denied in &self.denied_own {
             let kind = AnomalyKind::SpuriousMismatch;
@@ -271,7 +275,7 @@ impl LockHistory {
         }
     }
 
-    /// Looks for an order of all tenures together. Returns false if that is undecided.
+    /// Looks for an order that fits all tenures together. Returns false if that is undecided.
     fn check_succession(
         &self,
         all: &[TenureBounds],
@@ -296,10 +300,11 @@ impl LockHistory {
         }
     }
 
-    /// Gathers all evidence about each tenure, the time for which one holder has the lock under one token.
-    /// `all` has the bounds of each tenure. Returns the summaries in order of tokens.
+    /// Gathers all the evidence about each tenure (the period in which one holder has the lock
+    /// under one token). `all` holds each tenure's bounds. Returns the summaries in token order.
     fn summarize_tenures(&self, all: &[TenureBounds]) -> Vec<TenureSummary> {
-        // The renewals and releases that were answered "not held", by the tenure that they named.
+        // The renewals and releases that got the response "not held", by the tenure that they
+        // named.
         let mut not_held: FxHashMap<(ClientId, Token), Vec<Interval>> = FxHashMap::default();
         for (holder, token, time) in &self.not_held {
             not_held.entry((*holder, *token)).or_default().push(*time);
@@ -319,7 +324,7 @@ impl LockHistory {
             let id = (holder, token);
             let tenure = &self.tenures[&id];
             let granted = grants.remove(&id).unwrap_or_default();
-            // A grant starts the time to live just as a renewal does, so the later of the two counts.
+            // A grant starts the time to live just like a renewal does, so use whichever is later.
             let last_grant = granted.iter().map(|request| request.sent()).max();
             summaries.push(TenureSummary {
                 holder,
@@ -341,9 +346,9 @@ impl LockHistory {
         summaries
     }
 
-    /// Returns the interval in which `holder` certainly had the lock under `token`. Of the answers that say
-    /// so, `tenure.first` ended first and `tenure.last` began last. Reports an anomaly if the holder had
-    /// not requested the lock by the end of the first.
+    /// Returns the interval in which `holder` certainly had the lock under `token`. Among the
+    /// responses that say so, `tenure.first` ended first and `tenure.last` began last. Reports an
+    /// anomaly if the holder had not requested the lock by the time the first ended.
     fn bounds(
         &self,
         holder: ClientId,
@@ -359,11 +364,11 @@ impl LockHistory {
             .map(|acquire| acquire.request);
         let first_grant = granted.clone().min_by_key(|request| request.time.begin);
         let last_grant = granted.max_by_key(|request| request.at);
-        // The first request that may have started the tenure: it was granted `token`, or has no answer.
-        // `None` if there was none in time, which is the anomaly.
+        // The first request that may have started the tenure, because it was granted `token` or got
+        // no response. `None` if there was no such request in time, which is an anomaly.
         let first_request = check_requested(acquires, holder, token, tenure, findings);
 
-        // The answers alone show that the tenure lasted from `first` to `last`.
+        // The responses alone show that the tenure lasted from `first` to `last`.
         let hold = CertainHold {
             holder,
             token,
@@ -381,14 +386,16 @@ impl LockHistory {
         // grant or renewal, or from the first request if neither was acknowledged.
         let renewed = last_grant.map(AcquireRequest::sent).max(tenure.renewed);
         if let Some(start) = renewed.or(first_request.map(AcquireRequest::sent)) {
-            // Which request started the tenure is not known here, so assume the shortest time to live.
+            // We don't know here which request started the tenure, so assume the shortest time to
+            // live.
             let ttl_ms = acquires.iter().map(|acquire| acquire.request.ttl_ms).min().unwrap_or(0);
             self.extend_by_ttl(&mut bounds, start, ttl_ms, clock);
         }
         bounds
     }
 
-    /// Extends a tenure to the end of a time to live, or to a release that may have cut that short.
+    /// Extends a tenure until its time to live runs out, or until a release that may have cut that
+    /// short.
     fn extend_by_ttl(
         &self,
         bounds: &mut TenureBounds,
@@ -415,8 +422,8 @@ impl LockHistory {
     }
 }
 
-/// Returns the first of the holder's `acquires` that may have started a tenure. If none was sent before the
-/// tenure was first observed, reports that and returns `None`.
+/// Returns the first request in the holder's `acquires` that may have started a tenure. If none was
+/// sent before the tenure was first observed, reports that and returns `None`.
 fn check_requested(
     acquires: &[Acquire],
     holder: ClientId,
@@ -436,7 +443,7 @@ fn check_requested(
     None
 }
 
-/// Returns the first of a holder's requests that may have been granted `token`.
+/// Returns a holder's first request that may have been granted `token`.
 fn first_possible_request(acquires: &[Acquire], token: Token) -> Option<AcquireRequest> {
     let possible_results = [AcquireOutcome::Granted(token), AcquireOutcome::Unknown];
     acquires
@@ -446,7 +453,7 @@ fn first_possible_request(acquires: &[Acquire], token: Token) -> Option<AcquireR
         .min_by_key(|request| request.time.begin)
 }
 
-/// Reports conflicting pairs. Compares each tenure with the longest-lasting one that had begun
+/// Reports conflicting pairs. Compares each tenure with the longest-lasting tenure that had begun
 /// before its U. `all` is sorted by F.
 fn check_overlaps(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
     // For each prefix of `all`, the index of the tenure that lasts longest.
@@ -484,14 +491,14 @@ fn check_unique_tokens(all: &[TenureBounds], findings: &mut Findings<LockViolati
     }
 }
 
-/// Reports grants whose token is smaller than one that was granted before they were requested. `all`
-/// is sorted by F.
+/// Reports grants whose token is lower than a token that was granted before they were requested.
+/// `all` is sorted by F.
 fn check_token_order(all: &[TenureBounds], findings: &mut Findings<LockViolation>) {
     let mut by_request: Vec<&TenureBounds> = all.iter().collect();
     by_request.sort_by_key(|bounds| bounds.requested);
 
     let mut by_begin = all.iter().peekable();
-    // Of the tenures that began before the request, the one with the greatest token.
+    // The tenure with the highest token, among those that began before the request.
     let mut greatest: Option<&TenureBounds> = None;
     for later in by_request {
         while let Some(earlier) = by_begin.next_if(|earlier| earlier.from < later.requested) {

@@ -1,4 +1,4 @@
-//! Compares the lock checker with the brute force, on small random histories.
+//! Compares the lock checker with the brute-force checker, on small random histories.
 
 use std::sync::LazyLock;
 
@@ -78,7 +78,7 @@ impl Service {
         }
     }
 
-    /// Generates the next request of a client that knows the tokens granted so far.
+    /// Generates the next request from a client that knows the tokens granted so far.
     fn next_request(&self, random: &mut Stream, number: u32, holders: &[(ClientId, Token)]) -> Op {
         let lock = Key::new("l0");
         let resource = Key::new("g0");
@@ -104,8 +104,8 @@ impl Service {
     }
 }
 
-/// Generates a correct history of at most eight operations, some of unknown outcome. Then usually
-/// alters an answer or moves an event.
+/// Generates a correct history with at most eight operations, some with unknown outcomes. Then it
+/// usually alters a response or moves an event.
 fn random(random: &mut Stream) -> History {
     let count = random.random_range(3..=8);
     let mut times: Vec<u64> = (0..3 * count as u64).collect();
@@ -155,7 +155,7 @@ fn random(random: &mut Stream) -> History {
     complete("lock", operations)
 }
 
-/// Moves one event or alters one answer. Returns whether the history changed.
+/// Moves one event or alters one response. Returns whether the history changed.
 fn alter(random: &mut Stream, operations: &mut [Operation]) -> bool {
     let index = random.random_range(0..operations.len());
     if random.random_range(0..3) == 0 {
@@ -216,8 +216,8 @@ fn locks_agree_with_the_brute_force() {
     assert!(kinds.len() >= 10, "{kinds:?}");
 }
 
-/// Compares the verdict on one random history with the brute force, which must also confirm a
-/// counterexample. Returns whether the history is illegal.
+/// Compares the verdict on one random history with the brute-force checker, which must also confirm
+/// a counterexample. Returns whether the history is illegal.
 pub(crate) fn lock_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     judged(&random(stream), case)
 }

@@ -1,5 +1,8 @@
-//! Checks that consumers get only committed messages. A sender must therefore commit before any
-//! transaction that polls its message, and cannot commit before its own invocation.
+//! Checks that consumers only get committed messages.
+//!
+//! A sender must commit before any transaction that polls its message, and cannot commit before its
+//! own invocation. For example, if T1 and T2 each polled a message from the other, neither can have
+//! committed first, so we report G1c.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::verdict::AnomalyKind;
@@ -9,18 +12,19 @@ use super::{History, LogViolation, Message, report};
 use crate::support::findings::Findings;
 use crate::support::observation::numbered;
 
-/// A write-read dependency: `reader` polled a message of `sender`.
+/// A write-read dependency: `reader` polled a message from `sender`.
 struct Dependency {
     sender: OperationId,
     reader: OperationId,
     message: Message,
 }
 
-/// Reports the transactions that polled a message before it can have been committed.
+/// Reports the transactions that polled a message before it could have been committed.
 ///
-/// A sender commits before the readers of its messages, and this is transitive: if C polled a message of B,
-/// and B one of A, then C must not end before A or B began. So the transactions are visited in topological
-/// order, each sender before its readers. Reports and returns the cycles that prevent such an order.
+/// A sender commits before its messages' readers, and this is transitive: if C polled a message
+/// from B, and B polled one from A, then C must not end before A or B began. So we visit the
+/// transactions in topological order, with each sender before its readers. Reports and returns the
+/// cycles that prevent such an order.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -32,8 +36,8 @@ pub(super) fn check(
         in_degree[edge.reader.0 as usize] += 1;
     }
 
-    // For each transaction, the one that began last among itself and all that must commit before it. IDs
-    // are in order of invocation, so that is the greatest ID.
+    // For each transaction, whichever began last among itself and all transactions that must commit
+    // before it. IDs are in invocation order, so that is the highest ID.
     let all_ids = (0..history.operations.len() as u32).map(OperationId);
     let mut began_last: Vec<OperationId> = all_ids.clone().collect();
     let mut ready: Vec<OperationId> = all_ids.filter(|id| in_degree[id.0 as usize] == 0).collect();
@@ -59,7 +63,7 @@ pub(super) fn check(
     find_cycles(&dependencies, &mut in_degree, findings)
 }
 
-/// Returns one dependency for each pair of a sender and a reader, sorted by sender. Reports the
+/// Returns one dependency for each (sender, reader) pair, sorted by sender. Reports the
 /// transactions that polled their own messages.
 fn find_dependencies(
     history: &History,
@@ -84,7 +88,7 @@ fn find_dependencies(
     dependencies
 }
 
-/// Returns the dependencies on the messages of `sender`. `dependencies` are sorted by sender.
+/// Returns the dependencies on `sender`'s messages. `dependencies` is sorted by sender.
 fn dependencies_on(
     dependencies: &[Dependency],
     sender: OperationId,
@@ -93,11 +97,11 @@ fn dependencies_on(
     dependencies[first..].iter().take_while(move |edge| edge.sender == sender)
 }
 
-/// Reports and returns cycles of transactions in which each polled a message of the next one.
+/// Reports and returns cycles in which each transaction polled a message from the next.
 ///
-/// `in_degree` is above zero for the transactions that a topological sort left over. Each of them polled a
-/// message of another one, so a walk from readers to senders ends in a cycle. This function sets
-/// `in_degree` to zero to mark a transaction as visited.
+/// `in_degree` is above zero for the transactions that a topological sort left over. Each of them
+/// polled a message from another leftover transaction, so walking from readers to senders ends in a
+/// cycle. We set `in_degree` to zero to mark a transaction as visited.
 fn find_cycles(
     dependencies: &[Dependency],
     in_degree: &mut [u32],
@@ -123,7 +127,8 @@ fn find_cycles(
             current = edge.sender.0 as usize;
         }
 
-        // Only if this walk visited it, and not an earlier one, is the path from there on a new cycle.
+        // If this walk visited `current`, the path from there on is a new cycle. If an earlier walk
+        // did, it isn't.
         let Some(first) = path.iter().position(|edge| edge.reader.0 as usize == current) else {
             continue;
         };

@@ -1,5 +1,8 @@
-//! Checks that each consumer gets every message of its logs once and in order, and finds messages
+//! Checks that each consumer gets every message in its logs once and in order, and finds messages
 //! that were skipped and never polled.
+//!
+//! For example, suppose a log holds the acknowledged messages a, b and c, and a consumer gets a and
+//! then c. If another consumer got b, that is a `poll-skip`. If nobody did, it is a `lost-write`.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::OperationId;
@@ -14,19 +17,20 @@ use super::{
 use crate::support::findings::Findings;
 use crate::support::observation::numbered;
 
-/// Counts of observations that prove neither a violation nor its absence.
+/// Counts the observations that prove neither a violation nor its absence.
 #[derive(Debug, Default)]
 pub(super) struct UndecidedCounts {
     /// Acknowledged messages that no consumer got or skipped.
     pub(super) unread: u64,
-    /// Such messages of unanswered transactions, of which a consumer got another message.
+    /// Messages that no consumer got or skipped, from a transaction that got no response but had
+    /// another message delivered.
     pub(super) torn: u64,
     /// Repeated deliveries that an unrecorded rebalance may explain.
     pub(super) repeated: u64,
 }
 
-/// Replays the polls of all consumers, and reports the messages that they skipped or got out of order, and
-/// those that are lost. Returns the counts of what remains undecided.
+/// Replays all consumers' polls, and reports the messages that they skipped or got out of order, as
+/// well as lost messages. Returns counts for what remains undecided.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -40,8 +44,8 @@ pub(super) fn check(
             Action::Assign { .. } if operation.is_failed => {}
             Action::Assign { logs, mode } => consumer.assign(logs, *mode, id, operation.ended),
             Action::Transaction { steps, rebalanced } => {
-                // The polls of a transaction that was not acknowledged are checked too, but the consumer is
-                // assumed to roll them back, and so to return to its previous positions.
+                // We also check the polls in a transaction that was not acknowledged, but assume
+                // that the consumer rolls them back and returns to its previous positions.
                 let positions_to_restore =
                     if operation.is_done() { None } else { Some(consumer.positions.clone()) };
                 checker.replay_steps(consumer, id, steps, rebalanced, findings);
@@ -54,9 +58,9 @@ pub(super) fn check(
 
     find_missing_at_end(history, &checker.ends, findings);
 
-    // A message that a consumer skipped is lost if no other poll returned it. `skips` begin at a known
-    // place in the log. `assignment_skips` are those of a consumer whose starting place is unknown, and
-    // cover only the messages that were sent after its assignment.
+    // A message that a consumer skipped is lost if no other poll returned it. `skips` start at a
+    // known place in the log. `assignment_skips` come from consumers whose starting place is
+    // unknown, and only cover the messages that were sent after the assignment.
     let skips = index_skips(checker.skips);
     let assignment_skips = index_skips(checker.assignment_skips);
     let counts = find_lost(history, offsets, &skips, &assignment_skips, findings);
@@ -94,16 +98,16 @@ fn next_read(offsets: &OffsetIndex) -> Vec<u32> {
     all
 }
 
-/// The consumer of one client.
+/// One client's consumer.
 #[derive(Default)]
 struct Consumer {
-    /// The last polled message of each log that is still assigned.
+    /// The last message polled from each log that is still assigned.
     positions: FxHashMap<LogId, Position>,
-    /// The offsets that it has moved to since then.
+    /// The offsets that the consumer has moved to since those polls.
     seeks: FxHashMap<LogId, u64>,
-    /// The kind of its last assignment, if it had one.
+    /// What kind of assignment the consumer last had, if any.
     mode: Option<AssignMode>,
-    /// The ID and the completion of its last assignment.
+    /// The last assignment's ID and completion.
     assignment: Option<(OperationId, u64)>,
 }
 
@@ -126,10 +130,10 @@ impl Consumer {
     }
 }
 
-/// The messages of a log that a consumer skipped, up to but excluding the slot `to`.
+/// The messages that a consumer skipped in a log, up to but excluding the slot `to`.
 struct Skip {
     log: LogId,
-    /// The first skipped slot. In `assignment_skips` the time of the assignment replaces the slot.
+    /// The first skipped slot. In `assignment_skips`, this is the assignment time instead.
     from: u64,
     to: u32,
     gap: Gap,
@@ -151,15 +155,16 @@ impl Delivery {
     }
 }
 
-/// The last operation that found the end of a log, with the fields of its [`Step::End`].
+/// The last operation that found a log's end, with the fields from its [`Step::End`].
 struct LogEnd {
     by: OperationId,
     offset: u64,
     since: u64,
 }
 
-/// Prepares skips for the binary search of [`find_gap`]: sorts them, and extends each to the furthest end
-/// among those before it. Later logs have greater slots, so no skip extends into another log.
+/// Prepares skips for the binary search in [`find_gap`]: sorts them, and extends each skip to the
+/// furthest end among the skips before it. Later logs have higher slots, so no skip extends into
+/// another log.
 fn index_skips(mut skips: Vec<Skip>) -> Vec<Skip> {
     skips.sort_by_key(|skip| (skip.log, skip.from));
     for index in 1..skips.len() {
@@ -178,19 +183,19 @@ fn find_gap(skips: &[Skip], log: LogId, from: u64, slot: u32) -> Option<Gap> {
     skips[..before].last().filter(|skip| slot < skip.to).map(|skip| skip.gap)
 }
 
-/// Follows the positions of all consumers, and collects what they skipped.
+/// Follows all consumers' positions, and collects what they skipped.
 struct ConsumerChecker<'s> {
     offsets: &'s OffsetIndex,
     /// For each slot, the first polled slot at or after it.
     next_read: Vec<u32>,
     /// Whether several consumers share logs and the history does not record rebalances.
     has_unrecorded_rebalances: bool,
-    /// Whether all polls were answered. Otherwise a consumer may start after messages that an
-    /// unanswered poll consumed.
+    /// Whether all polls got a response. If not, a consumer may start after messages that a poll
+    /// consumed without us knowing.
     are_polls_answered: bool,
     /// Skips that start at a known slot.
     skips: Vec<Skip>,
-    /// Skips of the messages that were sent after an assignment.
+    /// Skips that cover the messages sent after an assignment.
     assignment_skips: Vec<Skip>,
     ends: FxHashMap<LogId, LogEnd>,
     /// See [`UndecidedCounts::repeated`].
@@ -211,9 +216,9 @@ impl<'s> ConsumerChecker<'s> {
         }
     }
 
-    /// Applies the steps of the transaction `id` to its consumer, and checks each message that it polled.
-    /// `rebalanced` has the logs that a rebalance revoked or assigned meanwhile, which may have moved the
-    /// consumer's position in them.
+    /// Applies the steps in transaction `id` to its consumer, and checks each message that it
+    /// polled. `rebalanced` holds the logs that a rebalance revoked or assigned in the meantime,
+    /// which may have moved the consumer's position in them.
     fn replay_steps(
         &mut self,
         consumer: &mut Consumer,
@@ -233,8 +238,8 @@ impl<'s> ConsumerChecker<'s> {
                 Step::Seek { log, offset } => {
                     consumer.seeks.insert(*log, *offset);
                 }
-                // A final poll found the end of the log at `offset`. Its final polls began at the time
-                // `since`. The caller later looks for the messages that they lack.
+                // A final poll found the log's end at `offset`. The log's final polls began at time
+                // `since`. The caller later looks for the messages that they are missing.
                 Step::End { log, offset, since } => {
                     self.ends.insert(*log, LogEnd { by: id, offset: *offset, since: *since });
                 }
@@ -243,8 +248,8 @@ impl<'s> ConsumerChecker<'s> {
         }
     }
 
-    /// Moves a consumer to a message that it polled, and checks the way there. `is_moved` says whether
-    /// a rebalance has invalidated its previous position.
+    /// Moves a consumer to a message that it polled, and checks how it got there. `is_moved` says
+    /// whether a rebalance invalidated its previous position.
     fn record_message(
         &mut self,
         consumer: &mut Consumer,
@@ -283,9 +288,9 @@ impl<'s> ConsumerChecker<'s> {
         self.record_skip(delivery.skip_from(first, GapStart::Seek(from)), findings);
     }
 
-    /// Checks that `delivery`, a message that a consumer polled, directly follows the `previous` one that
-    /// it got from the same log. Offsets may have gaps, so this compares *slots*, which number the known
-    /// messages consecutively in the order of their offsets.
+    /// Checks that `delivery`, a message that a consumer polled, directly follows the `previous`
+    /// message that it got from the same log. Offsets may have gaps, so we compare *slots*, which
+    /// number the known messages consecutively in offset order.
     fn check_after_previous(
         &mut self,
         consumer: &Consumer,
@@ -295,9 +300,9 @@ impl<'s> ConsumerChecker<'s> {
     ) {
         let went_back = delivery.slot <= previous.slot;
 
-        // Between two operations, a rebalance may have revoked the log and assigned it again, at another
-        // position. If the history would not show that, a gap proves nothing, and a repeated message is
-        // only counted, which makes the verdict `unknown`.
+        // Between two operations, a rebalance may have revoked the log and reassigned it at a
+        // different position. If the history wouldn't show that, a gap proves nothing, and we only
+        // count a repeated message, which makes the verdict `unknown`.
         let may_be_rebalanced = self.has_unrecorded_rebalances
             && consumer.mode == Some(AssignMode::Subscribed)
             && previous.by != delivery.by;
@@ -318,7 +323,7 @@ impl<'s> ConsumerChecker<'s> {
         self.record_skip(skip, findings);
     }
 
-    /// Records what a consumer without a position skipped, if it is known where it had to start.
+    /// Records what a consumer without a position skipped, if we know where it had to start.
     fn record_first_delivery(&mut self, consumer: &Consumer, delivery: Delivery, is_moved: bool) {
         let is_start_known = self.are_polls_answered && !is_moved;
         let starts_at_beginning = match consumer.mode {
@@ -334,7 +339,8 @@ impl<'s> ConsumerChecker<'s> {
         }
     }
 
-    /// Records a skip unless it is empty, and reports its first message that another poll got.
+    /// Records a skip unless it is empty, and reports the first skipped message that another poll
+    /// got.
     fn record_skip(&mut self, skip: Skip, findings: &mut Findings<LogViolation>) {
         if skip.from >= u64::from(skip.to) {
             return;
@@ -352,14 +358,15 @@ impl<'s> ConsumerChecker<'s> {
     }
 }
 
-/// Reports the messages that the final polls of their log lack, although they had been acknowledged or
-/// polled before. `ends` has, for each log, the final poll that found its end.
+/// Reports messages that are missing from their log's final polls, even though they had been
+/// acknowledged or polled earlier. For each log, `ends` holds the final poll that found its end.
 fn find_missing_at_end(
     history: &History,
     ends: &FxHashMap<LogId, LogEnd>,
     findings: &mut Findings<LogViolation>,
 ) {
-    // The messages that need no report: those in the final logs, and those that are already reported.
+    // The messages that we don't need to report, because they are in the final logs or already
+    // reported.
     let mut accounted_for = final_messages(history, ends);
 
     for (id, operation) in numbered(&history.operations) {
@@ -384,8 +391,9 @@ fn find_missing_at_end(
     }
 }
 
-/// Returns the messages that count as being in the final logs: those that the client who found the
-/// end polled, and those before the end that any client polled after the final polls had begun.
+/// Returns the messages that count as being in the final logs. That is every message polled by the
+/// client who found the end, and every message before the end that any client polled after the
+/// final polls began.
 fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashSet<(LogId, Value)> {
     let mut messages = FxHashSet::default();
     for operation in &history.operations {
@@ -400,11 +408,12 @@ fn final_messages(history: &History, ends: &FxHashMap<LogId, LogEnd>) -> FxHashS
     messages
 }
 
-/// Looks at each message of a committed transaction that no consumer got. If a consumer skipped it, it is
-/// reported as lost. Otherwise it may still be in the log, and is only counted.
+/// Looks at each message from a committed transaction that no consumer got. If a consumer skipped
+/// it, we report it as lost. Otherwise it may still be in the log, so we only count it.
 ///
-/// A transaction counts as *committed* if it was acknowledged, or if it has no answer but a consumer got
-/// one of its messages. The *slot* of a message is its position among all messages with a known offset.
+/// A transaction counts as *committed* if it was acknowledged, or if it got no response but a
+/// consumer got one of its messages. A message's *slot* is its position among all messages with a
+/// known offset.
 fn find_lost(
     history: &History,
     offsets: &OffsetIndex,
@@ -423,10 +432,10 @@ fn find_lost(
                 continue;
             }
 
-            // `find_gap` looks for a skip that begins at or before its third argument, and ends after the
-            // slot in its fourth. `skips` begin at a slot, so they get the slot twice. `assignment_skips`
-            // begin at a time: a consumer may start anywhere after an assignment, but must get every
-            // message that is sent from then on.
+            // `find_gap` looks for a skip that starts at or before its third argument, and ends
+            // after the slot in its fourth. `skips` start at a slot, so we pass the slot twice.
+            // `assignment_skips` start at a time, because a consumer may start anywhere after an
+            // assignment, but must get every message that is sent from then on.
             if let Some(offset) = offset
                 && let Some(slot) = offsets.slot(log, offset)
                 && let Some(gap) = find_gap(skips, log, u64::from(slot), slot)
@@ -441,10 +450,11 @@ fn find_lost(
                 continue;
             }
 
-            // The transaction has no answer, and consumers got some of its messages but not this one: it is
-            // *torn*, provided that this one was sent at all. If consumers get only committed messages, all
-            // its sends took place. With `reads_uncommitted` it may have been aborted before this send, and
-            // only a polled message of a later send rules that out.
+            // The transaction got no response, and consumers got some of its messages but not this
+            // one. It is *torn*, provided that this message was sent at all. If consumers only get
+            // committed messages, all its sends took place. With `reads_uncommitted`, it may have
+            // been aborted before this send, and we can only rule that out if a later send's
+            // message was polled.
             let mut remaining = operation.what.sent().skip(step);
             let was_sent =
                 remaining.any(|(log, value, offset)| offsets.is_polled(log, value, offset));

@@ -1,4 +1,4 @@
-//! Explains the anomalies of logs, and describes their operations.
+//! Explains log anomalies, and describes log operations.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::operation::Key;
@@ -10,12 +10,12 @@ use super::{
 use crate::support::findings::Candidate;
 use crate::support::observation::outcome;
 
-/// The number of messages above which a poll is abbreviated.
+/// We abbreviate polls with more messages than this.
 const SHOWN_MAX: usize = 6;
 
 impl History {
-    /// Describes an operation: `send b to x: offset 1`, `poll: x [0 a] [1 b]`. For a long poll it
-    /// shows only the first and last messages of the log `key`.
+    /// Describes an operation: `send b to x: offset 1`, `poll: x [0 a] [1 b]`. For a long poll, it
+    /// only shows the first and last messages from the log `key`.
     pub fn show(&self, operation: &Operation, key: &Key) -> String {
         let what = match &operation.what {
             Action::Assign { logs, mode } => {
@@ -56,7 +56,7 @@ impl History {
         }
     }
 
-    /// Lists the messages of a poll by log. A long poll that has messages of `key` shows only those.
+    /// Lists a poll's messages by log. If a long poll has messages from `key`, we only show those.
     fn show_poll(&self, messages: &[Message], key: &Key) -> String {
         let is_abbreviated = messages.len() > SHOWN_MAX
             && messages.iter().any(|message| self.name(message.log) == key);
@@ -72,7 +72,7 @@ impl History {
     }
 }
 
-/// Lists messages with their offsets, or only the first and the last of many.
+/// Lists messages with their offsets. If there are many, only shows the first and last.
 fn show_messages(messages: &[Message]) -> String {
     let show = |message: &Message| format!("[{} {}]", message.offset, message.value);
     match messages {
@@ -83,8 +83,8 @@ fn show_messages(messages: &[Message]) -> String {
     }
 }
 
-/// Returns the operations that prove an anomaly, in order of invocation. [`anomaly`] adds those of
-/// a cycle.
+/// Returns the operations that prove an anomaly, in invocation order. For a cycle, [`anomaly`] adds
+/// the cycle's operations.
 pub(super) fn operations(proof: LogViolation, culprit: OperationId) -> Vec<OperationId> {
     let mut all = match proof {
         LogViolation::OtherMessage { by, .. }
@@ -122,7 +122,7 @@ pub(super) fn anomaly(
     candidate.anomaly(log, operations, vec![sentence(history, cycles, candidate)])
 }
 
-/// Returns the explanation of an anomaly.
+/// Returns an anomaly's explanation.
 fn sentence(
     history: &History,
     cycles: &[Vec<OperationId>],
@@ -229,7 +229,7 @@ impl LogViolation {
 }
 
 impl Gap {
-    /// Returns the operations at the ends of the gap.
+    /// Returns the operations at either end of the gap.
     fn operations(self) -> Vec<OperationId> {
         match self.before {
             GapStart::Message(by, _) | GapStart::Assignment(by) => vec![by, self.poll],

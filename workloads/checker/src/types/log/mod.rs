@@ -1,29 +1,32 @@
-//! Checks the guarantees that Kafka, Redpanda and NATS give to the producers and consumers of a
-//! log.
+//! Checks the guarantees that Kafka, Redpanda and NATS give to a log's producers and consumers.
+//!
+//! For example, suppose a producer is told that its message is at offset 5, but a consumer later
+//! gets a different message at offset 5. An offset can only have one message, so we report
+//! `inconsistent-offsets`.
 //!
 //! | guarantee | anomalies |
 //! |---|---|
 //! | an acknowledged message stays | `lost-write`: it was skipped and never polled, or is missing at the end |
 //! | an offset has one message | `inconsistent-offsets` |
 //! | a message is stored once | `duplicate`: it has two offsets, unless the history allows that |
-//! | messages are stored in the order of their sends | `out-of-order` |
-//! | a consumer gets every message, once, in the order of offsets | `poll-skip`, `nonmonotonic-poll` |
-//! | a consumer gets committed messages only | `phantom`, `aborted-read`, `future-read`, `g1c` |
+//! | messages are stored in the order they were sent | `out-of-order` |
+//! | a consumer gets every message, once, in offset order | `poll-skip`, `nonmonotonic-poll` |
+//! | a consumer only gets committed messages | `phantom`, `aborted-read`, `future-read`, `g1c` |
 //!
-//! The first five are the guarantees of Kafka's manual (Introduction, "Guarantees"; KafkaConsumer).
-//! The last is `isolation.level=read_committed`. The checker assumes:
+//! The first five guarantees are from Kafka's manual (Introduction, "Guarantees"; KafkaConsumer).
+//! The last is `isolation.level=read_committed`. We assume that:
 //!
-//! - The steps of one operation are one transaction, which is delivered whole or not at all. Offsets may have
-//!   gaps.
+//! - One operation's steps form one transaction, which is delivered completely or not at all.
+//!   Offsets may have gaps.
 //! - No message is deleted by retention or compaction.
 //! - A consumer that was never assigned a log starts at the first message. After an assignment or
-//!   subscription it may start anywhere, but gets all messages sent from then on. It keeps its
+//!   subscription, it may start anywhere, but gets all messages sent from then on. It keeps its
 //!   position in a log that it already had, as `KafkaConsumer.assign` does.
-//! - After a failed transaction a consumer returns to its previous position.
-//! - A rebalance may move a subscribed consumer. If the history does not record rebalances, the
-//!   order between polls is checked only for a group of one consumer.
+//! - After a failed transaction, a consumer returns to its previous position.
+//! - A rebalance may move a subscribed consumer. If the history does not record rebalances, we only
+//!   check the order between polls if the group has a single consumer.
 //!
-//! It takes O(n log n) time for n messages sent and polled.
+//! The check takes O(n log n) time for n messages sent and polled.
 
 mod commits;
 mod consumers;
@@ -45,58 +48,58 @@ pub use run::check_run;
 
 pub(crate) const NAME: &str = "log";
 
-/// The operations of producers and consumers on a set of logs.
+/// The operations that producers and consumers performed on a set of logs.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// The names of the logs, indexed by [`LogId`].
+    /// The log names, indexed by [`LogId`].
     pub logs: Vec<Key>,
-    /// The operations in order of invocation. Those of one client do not overlap.
+    /// The operations in invocation order. One client's operations do not overlap.
     pub operations: Vec<Operation>,
-    /// Whether operations record the rebalances of their consumer.
+    /// Whether operations record their consumer's rebalances.
     pub records_rebalances: bool,
     /// Whether one send may store its message at several offsets.
     pub allows_duplicates: bool,
-    /// Whether consumers may get the messages of transactions that are open or have failed.
+    /// Whether consumers may get messages from transactions that are open or have failed.
     pub reads_uncommitted: bool,
 }
 
-/// One operation on logs.
+/// One log operation.
 pub type Operation = Observation<Action>;
 
-/// The index of a log in [`History::logs`]. A log is a partition of a topic, or a stream.
+/// A log's index in [`History::logs`]. A log is a topic partition, or a stream.
 pub type LogId = u32;
 
-/// A request on logs and its result.
+/// A log request and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// The client's consumer reads exactly these logs from now on.
+    /// From now on, the client's consumer reads exactly these logs.
     Assign {
         /// The logs.
         logs: Vec<LogId>,
         /// The kind of assignment, which determines where the consumer starts.
         mode: AssignMode,
     },
-    /// Sends and polls, in their order.
+    /// Sends and polls, in order.
     Transaction {
-        /// The steps. Those of a failed transaction may have results from before the failure.
+        /// The steps. In a failed transaction, they may have results from before the failure.
         steps: Vec<Step>,
         /// The logs that a rebalance revoked or assigned during this operation.
         rebalanced: Vec<LogId>,
     },
 }
 
-/// The way in which a consumer got its logs.
+/// How a consumer got its logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssignMode {
     /// The client assigned the logs.
     Assigned,
-    /// The client assigned the logs and sought to their first messages.
+    /// The client assigned the logs, and moved to their first messages.
     AssignedFromBeginning,
     /// The consumer group distributes the logs.
     Subscribed,
 }
 
-/// One step of a transaction.
+/// One step in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// A message was sent.
@@ -108,23 +111,22 @@ pub enum Step {
         /// The offset, if the broker reported it.
         offset: Option<u64>,
     },
-    /// The messages that a poll returned; those of one log are in order of delivery.
+    /// The messages that a poll returned. Messages from the same log are in delivery order.
     Poll(Vec<Message>),
-    /// The consumer moved to an offset, from which its next poll must get every message.
+    /// The consumer moved to an offset, and its next poll must get every message from there on.
     Seek {
         /// The log.
         log: LogId,
         /// The lowest offset to return.
         offset: u64,
     },
-    /// The final polls have read the newest state of a log from its beginning, and this one found
-    /// its end.
+    /// The final polls read a log's newest state from the beginning, and this poll found its end.
     End {
         /// The log.
         log: LogId,
         /// The offset from which the poll returned nothing.
         offset: u64,
-        /// The sequence number of the invocation of the log's first final poll, by any client.
+        /// The sequence number at which the log's first final poll, by any client, was invoked.
         since: u64,
     },
 }
@@ -132,16 +134,16 @@ pub enum Step {
 /// A message that a consumer got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The source.
+    /// The log that the message came from.
     pub log: LogId,
-    /// The offset in that log.
+    /// The message's offset in its log.
     pub offset: u64,
     /// The message.
     pub value: Value,
 }
 
 impl Action {
-    /// Returns the steps of a transaction; none for an assignment.
+    /// Returns a transaction's steps, or no steps for an assignment.
     pub fn steps(&self) -> &[Step] {
         match self {
             Action::Transaction { steps, .. } => steps,
@@ -167,8 +169,8 @@ impl Action {
     }
 }
 
-/// Judges all guarantees. The verdict is `unknown` if no message was polled, or if no consumer
-/// reached an acknowledged message, which may then still exist.
+/// Judges all guarantees. The verdict is `unknown` if no message was polled, or if no consumer got
+/// as far as some acknowledged message, which may therefore still exist.
 pub fn check(history: &History) -> Judgement {
     let mut findings = Findings::new();
     let offsets = OffsetIndex::new(history, &mut findings);
@@ -186,7 +188,7 @@ pub fn check(history: &History) -> Judgement {
         .judge(NAME, verdict, summary, |candidate| explain::anomaly(history, &cycles, candidate))
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(
     history: &History,
     offsets: &OffsetIndex,
@@ -234,24 +236,24 @@ fn why_undecided(counts: &UndecidedCounts) -> Option<String> {
     }
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum LogViolation {
-    /// The operation `by` found another message at this offset.
+    /// The operation `by` found a different message at this offset.
     OtherMessage { at: Message, other: Value, by: OperationId },
-    /// A message that is stored at a second offset.
+    /// A message is also stored at a second offset.
     StoredTwice { at: Message, also: u64, by: OperationId },
     /// A polled message was never sent, or its send failed.
     Unsent { at: Message, failed: Option<OperationId> },
-    /// A message was polled before it can have been committed, because `since` had not begun.
+    /// A message was polled before it could have been committed, because `since` had not begun.
     FutureRead { at: Message, sender: OperationId, since: OperationId },
     /// A transaction got its own message.
     OwnMessage { at: Message },
     /// Transactions polled each other's messages. `cycle` is an index into the list of cycles.
     Cycle { at: Message, cycle: usize },
-    /// A message has a smaller offset than one that was acknowledged before it was sent.
+    /// A message has a lower offset than another message that was acknowledged before it was sent.
     SentBefore { at: Message, by: OperationId, offset: u64 },
-    /// A consumer got an offset that is not greater than its previous one.
+    /// A consumer got an offset that is not higher than its previous offset.
     WentBack { at: Message, by: OperationId, offset: u64 },
     /// A consumer skipped a message that `reader` got.
     Skipped { at: Message, gap: Gap, reader: OperationId },
@@ -259,7 +261,8 @@ enum LogViolation {
     Lost { at: Message, gap: Gap },
     /// A consumer got a message from before the offset that it had asked for.
     BeforeSeek { at: Message, from: u64 },
-    /// A message was acknowledged or polled, but later `by` reached the end of the log without it.
+    /// A message was acknowledged or polled, but `by` later reached the log's end without seeing
+    /// it.
     MissingAtEnd { at: Message, by: OperationId },
 }
 
@@ -273,12 +276,12 @@ struct Gap {
     after: u64,
 }
 
-/// The position from which a consumer should have got all messages.
+/// The position from which a consumer should have received all messages.
 #[derive(Clone, Copy, Debug)]
 enum GapStart {
     /// The consumer's previous poll and offset.
     Message(OperationId, u64),
-    /// The first message of the log.
+    /// The log's first message.
     Beginning,
     /// The consumer's assignment, which preceded the send.
     Assignment(OperationId),
@@ -286,7 +289,7 @@ enum GapStart {
     Seek(u64),
 }
 
-/// Returns whether a future read is proven only by the order of commits.
+/// Returns whether a future read is only proven by the commit order.
 fn is_indirect(proof: LogViolation) -> bool {
     matches!(proof, LogViolation::FutureRead { sender, since, .. } if sender != since)
 }

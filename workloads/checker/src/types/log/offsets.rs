@@ -1,4 +1,7 @@
-//! Combines acknowledgements and polls into an index of the message at each offset.
+//! Combines acknowledgements and polls into an index that says which message is at each offset.
+//!
+//! Offsets may have gaps, so we number the known messages consecutively, and call these numbers
+//! *slots*. For example, if the only known offsets are 0, 2 and 5, they get slots 0, 1 and 2.
 
 use rustc_hash::FxHashMap;
 use splitbrain_history::OperationId;
@@ -11,12 +14,12 @@ use crate::support::observation::numbered;
 
 /// All messages whose offset is known.
 pub(super) struct OffsetIndex {
-    /// Sorted by log and offset.
+    /// The entries, sorted by log and offset.
     pub(super) slots: Vec<OffsetEntry>,
-    /// The first slot of each log, followed by the number of all slots.
+    /// Each log's first slot, followed by the total number of slots.
     firsts: Vec<u32>,
     sends: FxHashMap<(LogId, Value), Sends>,
-    /// For each operation, whether a poll of one of its messages proves that it was committed.
+    /// For each operation, whether polling one of its messages proved that it was committed.
     is_proven_committed: Vec<bool>,
 }
 
@@ -29,7 +32,7 @@ pub(super) struct OffsetEntry {
 
 /// The sends of one message.
 struct Sends {
-    /// The first send that may have succeeded, or else the first.
+    /// The first send that may have succeeded, or else the first send overall.
     by: OperationId,
     /// The number of sends that may have succeeded.
     possible: u32,
@@ -57,8 +60,8 @@ impl OffsetClaim {
 }
 
 impl OffsetIndex {
-    /// Builds the index of the message at each offset, and reports the claims that contradict each other or
-    /// the sends. A *claim* is the answer of a poll or of a committed send that a message is at an offset.
+    /// Builds the index, and reports claims that contradict each other or the sends. A *claim* is a
+    /// response, to a poll or a committed send, saying that a message is at an offset.
     pub(super) fn new(history: &History, findings: &mut Findings<LogViolation>) -> Self {
         let mut offsets = OffsetIndex {
             slots: Vec::new(),
@@ -67,8 +70,8 @@ impl OffsetIndex {
             is_proven_committed: vec![false; history.operations.len()],
         };
 
-        // The polls come first, because an unanswered send counts as committed once `mark_read` has
-        // recorded a poll of its message.
+        // Handle the polls first, because a send with no response counts as committed once
+        // `mark_read` records that its message was polled.
         let mut claims = Vec::new();
         for (by, operation) in numbered(&history.operations) {
             for Message { log, offset, value } in operation.what.polled() {
@@ -91,8 +94,8 @@ impl OffsetIndex {
             offsets.record_offset(same_offset, history.allows_duplicates, findings);
         }
 
-        // `firsts` has the index in `slots` at which each log begins, and then the number of all slots.
-        // `record_offset` has filled it only up to the last log with a claim.
+        // `firsts` holds the index in `slots` at which each log begins, followed by the total
+        // number of slots. `record_offset` only filled it up to the last log with a claim.
         offsets.firsts.resize(history.logs.len() + 1, offsets.slots.len() as u32);
         offsets
     }
@@ -129,9 +132,10 @@ impl OffsetIndex {
         }
     }
 
-    /// Records one *copy* of a message: an offset at which it is stored, according to `claim`. Each send
-    /// that may have succeeded explains one copy. Reports the copy if the message was never sent, if all
-    /// its sends failed, or if it has more copies than sends and the history does not allow that.
+    /// Records one *copy* of a message: an offset at which it is stored, according to `claim`. Each
+    /// send that may have succeeded explains one copy. Reports the copy if the message was never
+    /// sent, if all its sends failed, or if it has more copies than sends and the history does not
+    /// allow that.
     fn record_copy(
         &mut self,
         claim: &OffsetClaim,
@@ -182,23 +186,23 @@ impl OffsetIndex {
         &self.slots[self.firsts[log] as usize..self.firsts[log + 1] as usize]
     }
 
-    /// Returns the first slot of a log.
+    /// Returns a log's first slot.
     pub(super) fn first(&self, log: LogId) -> u32 {
         self.firsts[log as usize]
     }
 
-    /// Returns the first slot of a log at or after an offset.
+    /// Returns a log's first slot at or after an offset.
     pub(super) fn first_from(&self, log: LogId, offset: u64) -> u32 {
         self.first(log) + self.slots_of(log).partition_point(|slot| slot.at.offset < offset) as u32
     }
 
-    /// Returns the sender of a message, if only one operation can have sent it.
+    /// Returns a message's sender, if only one operation could have sent it.
     pub(super) fn sender(&self, message: Message) -> Option<OperationId> {
         let sends = self.sends.get(&(message.log, message.value))?;
         (sends.possible == 1).then_some(sends.by)
     }
 
-    /// Returns the offset of a message that only one operation can have sent.
+    /// Returns a message's offset, if only one operation could have sent it.
     pub(super) fn offset(&self, log: LogId, value: Value) -> Option<u64> {
         let sends = self.sends.get(&(log, value)).filter(|sends| sends.possible == 1)?;
         sends.first_copy.map(|(offset, _)| offset)

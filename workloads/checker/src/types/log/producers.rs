@@ -1,4 +1,5 @@
-//! Checks that a message whose send ended before another's began has the smaller offset.
+//! Checks that messages are stored in the order they were sent. For example, if a is acknowledged
+//! at offset 7 before b is sent, b must not be stored at offset 5.
 
 use splitbrain_history::OperationId;
 use splitbrain_history::verdict::AnomalyKind;
@@ -16,11 +17,11 @@ struct AcknowledgedSend {
     by: OperationId,
 }
 
-/// Reports the committed sends that got a smaller offset than an earlier send to the same log.
+/// Reports committed sends that got a lower offset than an earlier send to the same log.
 ///
 /// An operation is a transaction, and can have several sends. It counts as *committed* if it was
-/// acknowledged, or if it has no answer (no `ended`) but a consumer got one of its messages. Only sends
-/// whose offset is known, from their answer or from a poll, are compared.
+/// acknowledged, or if it got no response (no `ended`) but a consumer got one of its messages. We
+/// only compare sends whose offset we know, from their response or from a poll.
 pub(super) fn check(
     history: &History,
     offsets: &OffsetIndex,
@@ -31,7 +32,7 @@ pub(super) fn check(
 
     // Compare the sends within each operation, and collect the acknowledged ones.
     let mut sends: Vec<AcknowledgedSend> = Vec::new();
-    // For each log, the offset of the current operation's previous send to it.
+    // For each log, the offset that the current operation's previous send got.
     let mut last_offsets = Vec::new();
     for (by, operation) in committed() {
         last_offsets.clear();
@@ -43,7 +44,7 @@ pub(super) fn check(
         }
     }
 
-    // Compare each send with those that were acknowledged before its operation began.
+    // Compare each send with the sends that were acknowledged before its operation began.
     let sends = SendIndex::new(sends);
     for (id, operation) in committed() {
         for at in stored_messages(operation, offsets) {
@@ -57,7 +58,7 @@ pub(super) fn check(
     }
 }
 
-/// Returns the messages that an operation sent, and whose offsets are known.
+/// Returns the messages that an operation sent, if their offsets are known.
 fn stored_messages(operation: &Operation, offsets: &OffsetIndex) -> impl Iterator<Item = Message> {
     operation.what.sent().filter_map(move |(log, value, reported)| {
         let offset = reported.or_else(|| offsets.offset(log, value))?;
@@ -65,8 +66,9 @@ fn stored_messages(operation: &Operation, offsets: &OffsetIndex) -> impl Iterato
     })
 }
 
-/// Compares a send with the previous one of the operation `by` to the same log, because the steps of
-/// one operation follow each other. `last_offsets` has the offset of that send for each log.
+/// Compares a send with the previous send that the operation `by` made to the same log, since an
+/// operation's steps run in sequence. `last_offsets` holds that previous send's offset for each
+/// log.
 fn check_after_previous_send(
     at: Message,
     by: OperationId,
@@ -85,11 +87,11 @@ fn check_after_previous_send(
     *last = at.offset;
 }
 
-/// Finds the greatest offset of a log that had been acknowledged at a given time.
+/// Finds the highest offset that had been acknowledged in a log at a given time.
 struct SendIndex {
-    /// Sorted by log and completion.
+    /// The sends, sorted by log and completion.
     sends: Vec<AcknowledgedSend>,
-    /// For each prefix within a log, the index of the send with the greatest offset.
+    /// For each prefix within a log, the index of the send with the highest offset.
     greatest: Vec<usize>,
 }
 
@@ -107,7 +109,8 @@ impl SendIndex {
         SendIndex { sends, greatest }
     }
 
-    /// Of the sends to `log` that ended before the event `time`, returns that with the greatest offset.
+    /// Returns the send with the highest offset, among the sends to `log` that ended before the
+    /// event `time`.
     fn greatest_before(&self, log: LogId, time: u64) -> Option<&AcknowledgedSend> {
         let before = self.sends.partition_point(|send| (send.log, send.ended) < (log, time));
         let send = &self.sends[self.greatest[before.checked_sub(1)?]];

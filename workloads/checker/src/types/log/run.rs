@@ -1,4 +1,4 @@
-//! Converts the history of the workload `log` for the checker.
+//! Converts a `log` workload history for the checker.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use crate::support::findings::restore_ids;
 use crate::support::observation::observe;
 use crate::support::unjudged;
 
-/// Judges the history of the workload `log`: converts it to the operations of the checker of logs, and the
-/// IDs in the judgement back. A pass needs a final poll that found the end of each log.
+/// Judges a `log` workload history. Converts it to the log checker's operations, and then maps the
+/// IDs in the judgement back. To pass, each log needs a final poll that found its end.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
     }
 
-    // If the store's description looks for the messages in the wrong part of a reply, every poll is empty.
-    // That must not count as the loss of every message.
+    // If the target description looks for messages in the wrong part of a reply, every poll is
+    // empty. That must not count as losing every message.
     let has_messages =
         |reply: &Reply| matches!(reply, Reply::Polled(messages) if !messages.is_empty());
     if !history.operations.iter().filter_map(|operation| operation.reply()).any(has_messages) {
@@ -51,17 +51,18 @@ pub fn check_run(history: &History) -> Judgement {
 #[derive(Default)]
 struct Converter {
     ids: BTreeMap<Key, LogId>,
-    /// The name of each log.
+    /// Each log's name.
     logs: Vec<Key>,
     /// For each log, whether a final poll found its end.
     has_end: Vec<bool>,
-    /// The invocation of the first final operation on each log.
+    /// When the first final operation on each log was invoked.
     first_finals: BTreeMap<LogId, u64>,
 }
 
 impl Converter {
-    /// Converts a send or a poll into a transaction of the checker, and notes a final poll that found the
-    /// end of its log. Returns `None` for an unanswered poll, and for an operation that is not on a log.
+    /// Converts a send or a poll into a transaction for the checker, and notes if a final poll
+    /// found its log's end. Returns `None` for a poll with no response, or an operation that is not
+    /// on a log.
     fn convert(&mut self, operation: &Operation) -> Option<Action> {
         let (Op::Send { log: name, .. } | Op::Poll { log: name, .. }) = &operation.op else {
             return None;
@@ -70,7 +71,7 @@ impl Converter {
         if operation.is_final {
             self.first_finals.entry(log).or_insert(operation.invoked.seq);
         } else if !operation.op.is_read() {
-            // The audit has written to the log again, so it has a new end.
+            // The audit wrote to the log again, so it has a new end.
             self.first_finals.remove(&log);
             self.has_end[log as usize] = false;
         }
@@ -87,8 +88,8 @@ impl Converter {
                 self.has_end[log as usize] = true;
                 vec![Step::End { log, offset: from, since: self.first_finals[&log] }]
             }
-            // A poll names its first offset, whereas the checker's consumers have a position. So seek
-            // first.
+            // A poll names its first offset, whereas the checker's consumers have a position, so
+            // seek first.
             (&Op::Poll { from, .. }, Some(Reply::Polled(messages))) => {
                 let message = |&stream::Message { offset, value }| Message { log, offset, value };
                 vec![
@@ -101,7 +102,7 @@ impl Converter {
         Some(Action::Transaction { steps, rebalanced: Vec::new() })
     }
 
-    /// Returns the ID of a log, which it gets on its first use.
+    /// Returns a log's ID, assigning one on first use.
     fn log_id(&mut self, name: &Key) -> LogId {
         if let Some(id) = self.ids.get(name) {
             return *id;

@@ -1,4 +1,4 @@
-//! Describes a violation of a queue in one sentence, with the operations that prove it.
+//! Describes a queue violation in one sentence, with the operations that prove it.
 
 use splitbrain_history::operation::{Op, Reply, Value};
 use splitbrain_history::verdict::Anomaly;
@@ -9,15 +9,16 @@ use crate::support::explanation;
 use crate::support::findings::Candidate;
 use crate::support::time::LogicalTime;
 
-/// Builds the anomaly, with the operations that prove it and one sentence. Its *culprit* is the enqueue of
-/// a lost element, and otherwise the dequeue or final read whose answer is wrong.
+/// Builds the anomaly, with the operations that prove it and a one-sentence explanation. For a lost
+/// element, the *culprit* is its enqueue. Otherwise it is the dequeue or final read whose response
+/// is wrong.
 pub(super) fn explain(
     history: &History,
     queue: &QueueHistory,
     candidate: &Candidate<QueueViolation>,
 ) -> Anomaly {
     let describe = |id: OperationId| explanation::operation(history.operation(id));
-    // Also says when the operation began, to show that it followed another one.
+    // This also says when the operation began, to show that it followed another operation.
     let describe_later = |id: OperationId| explanation::later(history.operation(id));
     let enqueue_of = |value| queue.element(value).map(|element| element.enqueue.by);
     let culprit_operation = history.operation(candidate.culprit);
@@ -37,8 +38,8 @@ pub(super) fn explain(
             let sentence = format!("{}; {culprit}: {value} was dequeued twice.", describe(first));
             ([first].into_iter().chain(enqueue_of(value)).collect(), sentence)
         }
-        // The enqueue `first` preceded `second`, but the culprit returned the element of `second` before
-        // `taken` returned that of `first`. If a final read or a drain listed both in the wrong order,
+        // The enqueue `first` preceded `second`, but the culprit returned `second`'s element before
+        // `taken` returned `first`'s. If a final read or a drain listed both in the wrong order,
         // `taken` is itself the culprit.
         QueueViolation::Overtaken { first, second, taken } => {
             let enqueues = format!("{}; then {}", describe(first), describe_later(second));
@@ -49,7 +50,8 @@ pub(super) fn explain(
             };
             (vec![first, second, taken], sentence)
         }
-        // The culprit returned an element, but an earlier one, which `by` enqueued, was never returned.
+        // The culprit returned an element, but an earlier element, which `by` enqueued, was never
+        // returned.
         QueueViolation::Skipped { by } => {
             let sentence = format!(
                 "{}; {culprit}, which was added only after it, and no client got the first one.",
@@ -92,11 +94,12 @@ fn dequeued_value(operation: &Operation) -> Option<Value> {
     }
 }
 
-/// Returns the operations and the sentence that explain why the dequeue `culprit` cannot have found the
-/// queue empty: a chain of elements, of which at least one was in the queue at every moment of the dequeue.
+/// Returns the operations and the sentence that explain why the dequeue `culprit` can't have found
+/// the queue empty. The proof is a chain of elements, at least one of which was in the queue at
+/// every moment during the dequeue.
 ///
-/// An element that no client got is assumed to stay until `earliest`, the invocation of the first dequeue
-/// of unknown outcome, which may have taken it.
+/// If no client got an element, we assume that it stayed until `earliest`. That is when the first
+/// dequeue with an unknown outcome was invoked, which may have taken it.
 fn explain_occupied(
     history: &History,
     queue: &QueueHistory,
@@ -127,9 +130,10 @@ fn explain_occupied(
     (operations, format!("{empty}, but it was never empty in that time: {}.", clauses.join("; ")))
 }
 
-/// Describes the time during which an element was certainly in the queue. It ends when the dequeue or the
-/// final read that returned the element began. If there is none, it ends at `earliest`, the invocation of
-/// the first dequeue of unknown outcome, which may have taken it. Without such a dequeue it never ends.
+/// Describes the period in which an element was certainly in the queue. The period ends when the
+/// dequeue or final read that returned the element began. If there is none, it ends at `earliest`,
+/// when the first dequeue with an unknown outcome was invoked, since that may have taken it.
+/// Without such a dequeue, it never ends.
 fn describe_presence(
     history: &History,
     queue: &QueueHistory,

@@ -1,4 +1,4 @@
-//! Linearizability of FIFO queues with unique elements.
+//! Checks linearizability for FIFO queues with unique elements.
 //!
 //! Each element is enqueued in one interval and dequeued in another, so comparing intervals finds
 //! all violations (A. Bouajjani and others, "On Reducing Linearizability to State Reachability",
@@ -6,18 +6,20 @@
 //!
 //! | violation | anomalies |
 //! |---|---|
-//! | a dequeue has no enqueue of its own | `phantom`, `future-read`, `duplicate` |
-//! | of two elements enqueued in sequence, the later one is dequeued first | `out-of-order` |
+//! | a dequeue has no matching enqueue | `phantom`, `future-read`, `duplicate` |
+//! | two elements are enqueued in sequence, but the later one is dequeued first | `out-of-order` |
 //! | a dequeue finds the queue empty, but it held an element throughout | `stale-read` |
 //! | an element is neither dequeued nor left at the end | `lost-write` |
 //!
 //! The final read counts as dequeuing the remaining elements in order.
 //!
-//! A dequeue of unknown outcome may have removed an element. The checker assigns missing elements
-//! to such dequeues, the most urgent element to the earliest dequeue. These dequeues have no end,
-//! so no other assignment works if this one does not. If the assignment explains the history, it
-//! passes. If even the most generous assumption does not, it fails. Otherwise the general search
-//! decides.
+//! A dequeue with an unknown outcome may have removed an element. For example, if two acknowledged
+//! elements are missing and only one dequeue timed out, at least one element was lost.
+//!
+//! We assign missing elements to these dequeues, giving the most urgent element to the earliest
+//! dequeue. The dequeues have no end, so if this assignment doesn't work, no other does. If the
+//! assignment explains the history, it passes. If even the most generous assumption does not, it
+//! fails. Otherwise, the general search decides.
 
 mod explain;
 
@@ -40,11 +42,11 @@ use crate::support::unjudged;
 
 pub(crate) const NAME: &str = "queue";
 
-/// Judges whether all queues of a history are linearizable FIFO queues.
+/// Judges whether all queues in a history are linearizable FIFO queues.
 ///
-/// Comparing the intervals of enqueues and dequeues decides most queues quickly. The general search, within
-/// its budget, decides the rest: those with repeated elements or with reads before the end, and those that
-/// the comparison leaves open.
+/// Comparing enqueue and dequeue intervals decides most queues quickly. The general search decides
+/// the rest, within its budget: queues with repeated elements, queues with reads before the end,
+/// and queues that the comparison leaves open.
 pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -104,8 +106,8 @@ fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, Str
     Ok(queues)
 }
 
-/// Runs the general search on one queue, and returns its violation, if it has one. Fails with the
-/// reason why the queue is undecided.
+/// Runs the general search on one queue, and returns its violation, if any. If the queue is
+/// undecided, the error says why.
 fn search_queue(
     history: &History,
     key: &Key,
@@ -127,7 +129,7 @@ fn search_queue(
     }
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly.
+/// Returns the verdict and summary to use if there is no anomaly.
 fn summarize(counts: &BTreeMap<String, u64>, undecided: Option<String>) -> (Verdict, String) {
     let enqueued = counts.get("acknowledged").copied().unwrap_or(0);
     let dequeued = counts.get("dequeued").copied().unwrap_or(0);
@@ -144,15 +146,15 @@ fn summarize(counts: &BTreeMap<String, u64>, undecided: Option<String>) -> (Verd
     (Verdict::Pass, format!("found a valid order of {enqueues} and {dequeues}"))
 }
 
-/// An element, with the intervals of its enqueue and dequeue.
+/// An element, with its enqueue and dequeue intervals.
 #[derive(Clone, Copy, Debug)]
 struct Element {
     enqueue: Interval,
-    /// Whether its enqueue was acknowledged.
+    /// Whether the element's enqueue was acknowledged.
     acknowledged: bool,
-    /// Whether its enqueue certainly failed.
+    /// Whether the element's enqueue certainly failed.
     failed: bool,
-    /// The first dequeue that returned it, or else the final read if that did.
+    /// The first dequeue that returned the element, or else the final read if that returned it.
     dequeue: Option<Interval>,
 }
 
@@ -166,7 +168,7 @@ impl Element {
     }
 }
 
-/// The enqueue and the dequeue of an element that has both.
+/// An element's enqueue and dequeue, if it has both.
 #[derive(Clone, Copy)]
 struct DequeuedElement {
     enqueue: Interval,
@@ -177,26 +179,26 @@ struct DequeuedElement {
 #[derive(Default)]
 struct QueueHistory {
     elements: Vec<Element>,
-    /// The index of each value in `elements`.
+    /// Each value's index in `elements`.
     by_value: FxHashMap<Value, usize>,
     /// The dequeues that returned an element.
     dequeues: Vec<(Value, Interval)>,
-    /// The elements of each drain in order.
+    /// Each drain's elements, in order.
     drains: Vec<Vec<(Value, OperationId)>>,
-    /// The last dequeue of each client that returned an element.
+    /// Each client's last dequeue that returned an element.
     last_dequeues: FxHashMap<ClientId, (Value, Interval)>,
     /// The dequeues that found the queue empty.
     empty_dequeues: Vec<Interval>,
-    /// The dequeues of unknown outcome, in order of invocation.
+    /// The dequeues with unknown outcomes, in invocation order.
     unknown_dequeues: Vec<Interval>,
     final_read: Option<(Interval, Vec<Value>)>,
-    /// The last completion of an operation other than a final read.
+    /// The last completion, not counting final reads.
     last_end: LogicalTime,
-    /// Elements that a dequeue of unknown outcome must have taken, the most urgent first.
+    /// Elements that a dequeue with an unknown outcome must have taken, the most urgent first.
     missing: Vec<MissingElement>,
     /// The number of operations.
     calls: usize,
-    /// Whether an element was enqueued twice or two reads of the queue differ.
+    /// Whether an element was enqueued twice, or two queue reads differ.
     is_irregular: bool,
 }
 
@@ -204,21 +206,21 @@ struct QueueHistory {
 #[derive(Clone, Copy, Debug)]
 struct MissingElement {
     index: usize,
-    /// The element was gone by the end of this operation.
+    /// The element was gone by the time this operation ended.
     gone: Interval,
 }
 
-/// The time during which an element was certainly in the queue: from the end of its enqueue to the
-/// start of its dequeue.
+/// The period in which an element was certainly in the queue: from when its enqueue ended until its
+/// dequeue began.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Presence {
     from: LogicalTime,
     until: LogicalTime,
-    /// The index of the element.
+    /// The element's index.
     index: usize,
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum QueueViolation {
     /// An element was dequeued, but its enqueue failed or never happened.
@@ -234,33 +236,33 @@ enum QueueViolation {
         value: Value,
         first: OperationId,
     },
-    /// An element was dequeued after one that was enqueued later.
+    /// An element was dequeued after another element that was enqueued later.
     Overtaken {
         first: OperationId,
         second: OperationId,
         taken: OperationId,
     },
-    /// An element was dequeued, but the earlier one that `by` enqueued never was.
+    /// An element was dequeued, but the earlier element that `by` enqueued never was.
     Skipped {
         by: OperationId,
     },
-    /// A dequeue found the queue empty, although it held an element throughout. No dequeue of
-    /// unknown outcome began before `earliest`.
+    /// A dequeue found the queue empty, even though it held an element throughout. No dequeue with
+    /// an unknown outcome began before `earliest`.
     NotEmpty {
         earliest: LogicalTime,
     },
-    /// An element was missing when `seen` read the queue, and no dequeue can have removed it.
+    /// An element was missing when `seen` read the queue, and no dequeue could have removed it.
     Lost {
         seen: OperationId,
     },
-    /// More elements are missing than dequeues of unknown outcome can have removed.
+    /// More elements are missing than the dequeues with unknown outcomes could have removed.
     TooManyLost {
         missing: u64,
         unknown: u64,
         seen: OperationId,
     },
-    /// A dequeue skipped more elements than dequeues of unknown outcome can have removed. `by` enqueued
-    /// one of them.
+    /// A dequeue skipped more elements than the dequeues with unknown outcomes could have removed.
+    /// `by` enqueued one of the skipped elements.
     TooManySkipped {
         missing: u64,
         unknown: u64,
@@ -308,7 +310,7 @@ impl QueueHistory {
     fn record_dequeue(&mut self, client: ClientId, value: Value, time: Interval) {
         self.dequeues.push((value, time));
 
-        // The dequeues of one client overlap only if they are parts of one drain.
+        // One client's dequeues only overlap if they are part of the same drain.
         if let Some((previous_value, previous)) = self.last_dequeues.insert(client, (value, time))
             && previous.end > time.begin
         {
@@ -320,8 +322,9 @@ impl QueueHistory {
         }
     }
 
-    /// The audit reads a queue at every node. After all other operations, reads with equal answers are
-    /// equivalent to one read from their first invocation to their first completion.
+    /// Merges the audit's queue reads, one per node, into one. After all other operations, reads
+    /// with equal responses are equivalent to a single read from their first invocation to their
+    /// first completion.
     fn record_read(&mut self, time: Interval, values: &[Value]) {
         match &mut self.final_read {
             Some((earlier, held)) if held == values => {
@@ -333,7 +336,8 @@ impl QueueHistory {
         }
     }
 
-    /// Returns whether comparing intervals cannot decide this queue.
+    /// Returns whether this queue needs the general search, because comparing intervals can't
+    /// decide it.
     fn needs_search(&self) -> bool {
         self.is_irregular || self.final_read_time().is_some_and(|read| read.begin < self.last_end)
     }
@@ -378,8 +382,8 @@ impl QueueHistory {
         findings.count() > found_before || self.is_explained_by_assignment()
     }
 
-    /// Reports the empty results that are wrong even if every missing element left with the
-    /// earliest dequeue of unknown outcome.
+    /// Reports empty results that are wrong even if the earliest dequeue with an unknown outcome
+    /// took every missing element.
     fn report_false_empties(&self, findings: &mut Findings<QueueViolation>) {
         let earliest = self.unknown_dequeues.first().map_or(NEVER, |time| time.begin);
         for (empty, chain) in self.false_empties(|_| earliest) {
@@ -393,8 +397,8 @@ impl QueueHistory {
         }
     }
 
-    /// Returns whether the assignment to dequeues of unknown outcome explains all missing elements
-    /// and empty results, which proves a pass.
+    /// Returns whether assigning elements to the dequeues with unknown outcomes explains all
+    /// missing elements and empty results, which proves a pass.
     fn is_explained_by_assignment(&self) -> bool {
         if self.missing.len() > self.unknown_dequeues.len() {
             return false;
@@ -409,7 +413,7 @@ impl QueueHistory {
         self.false_empties(|index| removed_at.get(&index).copied().unwrap_or(NEVER)).is_empty()
     }
 
-    /// Matches each dequeue with its element, and reports those that have none.
+    /// Matches each dequeue with its element, and reports dequeues that have none.
     fn match_dequeues(&mut self, findings: &mut Findings<QueueViolation>) {
         let mut dequeues = self.dequeues.clone();
         dequeues.sort_by_key(|(_, time)| time.begin);
@@ -422,8 +426,8 @@ impl QueueHistory {
         }
     }
 
-    /// Records `dequeue` in the element with this value. Reports it if the enqueue of the value is missing,
-    /// failed or began too late, or if the value was dequeued already.
+    /// Records `dequeue` in the element with this value. Reports it if the value's enqueue is
+    /// missing, failed or began too late, or if the value was already dequeued.
     fn match_dequeue(
         &mut self,
         value: Value,
@@ -460,8 +464,9 @@ impl QueueHistory {
         }
     }
 
-    /// Reports the elements that overtook another one: they were enqueued after it, but dequeued before it.
-    /// Of all elements that were enqueued earlier, it suffices to compare the one that was dequeued last.
+    /// Reports elements that overtook another element, by being enqueued after it but dequeued
+    /// before it. Among all elements that were enqueued earlier, we only need to compare the one
+    /// that was dequeued last.
     fn check_fifo(&self, findings: &mut Findings<QueueViolation>) {
         let mut by_begin: Vec<DequeuedElement> =
             self.elements.iter().filter_map(Element::as_dequeued).collect();
@@ -470,8 +475,8 @@ impl QueueHistory {
         by_end.sort_by_key(|element| element.enqueue.end);
 
         let mut by_end = by_end.into_iter().peekable();
-        // Of the elements whose enqueue ended before the current one began, the one whose dequeue began
-        // last.
+        // The element whose dequeue began last, among those whose enqueue ended before the current
+        // one began.
         let mut dequeued_last: Option<DequeuedElement> = None;
         for DequeuedElement { enqueue, dequeue } in by_begin {
             while let Some(earlier) = by_end.next_if(|other| other.enqueue.end < enqueue.begin) {
@@ -494,7 +499,7 @@ impl QueueHistory {
         }
     }
 
-    /// Checks that the elements of a final read or a drain are in the order of their enqueues.
+    /// Checks that the elements in a final read or a drain are in the order they were enqueued.
     fn check_sequence(
         &self,
         listed: impl Iterator<Item = (Value, OperationId)>,
@@ -520,9 +525,10 @@ impl QueueHistory {
         self.by_value.get(&value).map(|index| &self.elements[*index])
     }
 
-    /// Finds the acknowledged elements that no client got, although they must have left the queue: the
-    /// final read lacks them, or an element that was enqueued after them was dequeued. Returns each with
-    /// the first operation by whose end it must have been gone, sorted by that end.
+    /// Finds the acknowledged elements that no client got, even though they must have left the
+    /// queue: either they are missing from the final read, or an element enqueued after them was
+    /// dequeued. Returns each with the first operation that shows it was gone, sorted by when that
+    /// operation ended.
     fn find_missing(&self) -> Vec<MissingElement> {
         let enqueue = |index: usize| self.elements[index].enqueue;
         let mut by_begin: Vec<usize> = (0..self.elements.len()).collect();
@@ -530,8 +536,9 @@ impl QueueHistory {
         let mut by_end: Vec<usize> = by_begin.clone();
         by_end.sort_by_key(|index| enqueue(*index).end);
 
-        // Walk from the last enqueue to the first, so that the set of elements behind the current one only
-        // grows. `gone` is the operation that ended first among their dequeues and the final read.
+        // Walk from the last enqueue to the first, so that the set of elements behind the current
+        // element only grows. `gone` is the operation that ended first among their dequeues and the
+        // final read.
         let mut gone = self.final_read_time();
         let mut last_first = by_begin.into_iter().rev().peekable();
         let mut missing = Vec::new();
@@ -558,8 +565,8 @@ impl QueueHistory {
         missing
     }
 
-    /// Reports missing elements that follow an element that is still in the queue. No dequeue can
-    /// have removed them.
+    /// Reports missing elements that are behind an element that is still in the queue. No dequeue
+    /// could have removed them.
     fn report_lost_behind_remaining(&mut self, findings: &mut Findings<QueueViolation>) {
         let Some(final_read) = self.final_read_time() else { return };
         let remaining =
@@ -577,23 +584,24 @@ impl QueueHistory {
         self.missing.retain(|missing| first_end >= self.elements[missing.index].enqueue.begin);
     }
 
-    /// Reports the missing elements that the dequeues of unknown outcome cannot explain.
+    /// Reports the missing elements that the dequeues with unknown outcomes cannot explain.
     ///
-    /// An element is *missing* if no client got it, although an operation shows that it was gone: the final
-    /// read, or the dequeue of a later element. Each dequeue of unknown outcome can have taken one of them.
+    /// An element is *missing* if no client got it, but an operation shows that it was gone: either
+    /// the final read, or a later element's dequeue. Each dequeue with an unknown outcome could
+    /// have taken one missing element.
     fn report_unassigned(&self, findings: &mut Findings<QueueViolation>) {
         let unknown_before = |end| self.unknown_dequeues.partition_point(|time| time.begin < end);
 
-        // The elements are sorted by the time at which they were gone, so the n-th one is explained if at
-        // least n dequeues of unknown outcome had begun by then.
+        // The elements are sorted by when they were gone, so the nth element is explained if at
+        // least n dequeues with unknown outcomes had begun by then.
         for (position, MissingElement { index, gone }) in self.missing.iter().enumerate() {
             let can_be_gone_by = |time: &Interval| position < unknown_before(time.end);
             if can_be_gone_by(gone) {
                 continue;
             }
 
-            // If the element cannot be gone even by the final read, it is lost. Otherwise `gone` is the
-            // dequeue of a later element, and proves only a wrong order.
+            // If the element can't be gone even by the final read, it is lost. Otherwise, `gone` is
+            // a later element's dequeue, and only proves a wrong order.
             let read_proving_loss = self.final_read_time().filter(|read| !can_be_gone_by(read));
             let witness = read_proving_loss.unwrap_or(*gone);
             let enqueue = self.elements[*index].enqueue;
@@ -617,9 +625,9 @@ impl QueueHistory {
         }
     }
 
-    /// Returns the dequeues that found the queue empty although it never was, each with elements
-    /// whose presence covers its interval. `removed_at` gives the time at which a missing element
-    /// was removed.
+    /// Returns the dequeues that found the queue empty even though it never was, each with the
+    /// elements whose presence covers its interval. `removed_at` gives the time at which a missing
+    /// element was removed.
     fn false_empties(
         &self,
         removed_at: impl Fn(usize) -> LogicalTime,
@@ -646,9 +654,9 @@ impl QueueHistory {
 
 /// The times at which a queue certainly held an element.
 struct Occupancy {
-    /// Sorted by their start.
+    /// The presences, sorted by start time.
     presences: Vec<Presence>,
-    /// For each prefix of `presences`, the end and the index of the element that stays longest.
+    /// For each prefix of `presences`, the end time and index of the element that stays longest.
     longest: Vec<(LogicalTime, usize)>,
 }
 
@@ -665,7 +673,7 @@ impl Occupancy {
     }
 
     /// Returns elements whose presences together cover an interval, or `None` if the queue may have
-    /// been empty at some point of it.
+    /// been empty at some point during it.
     fn cover(&self, interval: Interval) -> Option<Vec<usize>> {
         let mut chain = Vec::new();
         let mut covered = interval.begin;
@@ -682,8 +690,8 @@ impl Occupancy {
     }
 }
 
-/// Returns whether an anomaly rests on counting dequeues of unknown outcome, so that a few
-/// operations do not prove it.
+/// Returns whether an anomaly depends on counting dequeues with unknown outcomes, in which case a
+/// few operations can't prove it.
 pub fn is_counted(history: &History, anomaly: &Anomaly) -> bool {
     let unknown = |operation: &Operation| {
         matches!((&operation.op, &operation.outcome), (Op::Dequeue { .. }, Outcome::Info(_)))
@@ -714,7 +722,7 @@ fn translate(operation: &Operation) -> Option<(Input, Option<Output>)> {
         (Op::ReadQueue { .. }, Outcome::Ok(Reply::Listed(values))) => {
             (Input::Read, Some(Output::Held(values.iter().map(element).collect())))
         }
-        // An unanswered read constrains nothing.
+        // A read with no response constrains nothing.
         _ => return None,
     })
 }

@@ -1,7 +1,8 @@
-//! Compares the events with the data: at the end, each key holds the value of its last event.
+//! Compares watch events with the data: at the end, each key must hold the value from its last
+//! event. For example, if the last event for x says 7, the final read must not return 6.
 //!
-//! A client that builds a cache from a watch relies on this. It also covers what acknowledgements cannot
-//! show: the order of concurrent writes, and writes of unknown outcome.
+//! A client that builds a cache from a watch relies on this. The check also covers what
+//! acknowledgements cannot show: the order of concurrent writes, and writes with unknown outcomes.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::support::time::{begin, end};
 
 pub(crate) const NAME: &str = "watched-data";
 
-/// What is known about one key. A value of `None` stands for a deletion.
+/// What we know about one key. A `None` value is a deletion.
 #[derive(Default)]
 struct WatchedKey<'h> {
     /// The writes that may have taken effect, by value.
@@ -27,9 +28,9 @@ struct WatchedKey<'h> {
 }
 
 impl<'h> WatchedKey<'h> {
-    /// Returns whether the events can be compared with the final value of the key: the last event showed
-    /// it, or every write of it has an event, or it may be the initial absence, which has no event.
-    /// Otherwise the watches may have missed the last event.
+    /// Returns whether we can compare the events with the key's final value. We can if the last
+    /// event showed that value, if every write of it has an event, or if it may be the initial
+    /// absence, which has no event. Otherwise, the watches may have missed the last event.
     fn can_compare(&self, final_value: Option<Value>) -> bool {
         let written = self.writes.get(&final_value).map_or(0, Vec::len);
         let shown = self.events.values().filter(|(value, _)| *value == final_value).count();
@@ -39,16 +40,17 @@ impl<'h> WatchedKey<'h> {
         is_initial || last_value == Some(final_value) || shown >= written.max(1)
     }
 
-    /// Returns the write of `value` that may have taken effect latest. An event does not say which of
-    /// several such writes made it.
+    /// Returns the write of `value` that may have taken effect latest. If there are several, an
+    /// event does not say which write caused it.
     fn latest_write(&self, value: Option<Value>) -> Option<&'h Operation> {
         self.writes.get(&value)?.iter().copied().max_by_key(|write| end(write))
     }
 }
 
-/// Checks that the final read of each key returns the value of its last *event*, the change with the
-/// greatest revision that a watch showed. The verdict is `unknown` if no watched key has a final read, or
-/// if the watches may have missed the last change of a key although nothing was compacted.
+/// Checks that each key's final read returns the value from its last *event*, which is the change
+/// with the highest revision that a watch showed. The verdict is `unknown` if no watched key has a
+/// final read, or if the watches may have missed a key's last change even though nothing was
+/// compacted.
 pub(crate) fn check(history: &History) -> Judgement {
     let finals = FinalReads::for_durability(history);
     let mut findings = Findings::new();
@@ -69,8 +71,8 @@ pub(crate) fn check(history: &History) -> Judgement {
             continue;
         };
         compared += 1;
-        // A write of unknown outcome can take effect after the final read. So the last event is lost only
-        // if its write was acknowledged or watched before that read began.
+        // A write with an unknown outcome can take effect after the final read. So the last event
+        // is only lost if its write was acknowledged or watched before that read began.
         if let Some(write) = watched.latest_write(last_value)
             && last_value != final_value
             && end(write).min(end(watch)) < begin(read)
@@ -84,8 +86,9 @@ pub(crate) fn check(history: &History) -> Judgement {
     findings.judge(NAME, verdict, summary, |found| explain(history, found))
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly. This many keys were
-/// `compared`, and `unwatched` is a key whose last change may be unseen, which a compaction excuses.
+/// Returns the verdict and summary to use if there is no anomaly. `compared` is how many keys we
+/// compared. `unwatched` is a key whose last change we may not have seen, which a compaction
+/// excuses.
 fn summarize(history: &History, compared: u64, unwatched: Option<&Key>) -> (Verdict, String) {
     if let Some(key) = unwatched
         && !is_compacted(history)
@@ -100,7 +103,7 @@ fn summarize(history: &History, compared: u64, unwatched: Option<&Key>) -> (Verd
     (Verdict::Pass, format!("{keys} ended with the value of the last event"))
 }
 
-/// The proof that the last event of a key is not in the data.
+/// The proof that a key's last event is missing from the data.
 #[derive(Clone, Copy)]
 struct LostEvent<'h> {
     revision: u64,

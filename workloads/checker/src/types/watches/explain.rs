@@ -1,4 +1,4 @@
-//! Explains the anomalies of watches.
+//! Explains watch anomalies.
 
 use std::fmt;
 

@@ -1,12 +1,16 @@
-//! Checks that every watcher sees each change exactly once, in the order of revisions.
+//! Checks that every watcher sees each change exactly once, in revision order. For example, if one
+//! watcher sees revisions 4, 5 and 6, but another goes straight from 4 to 6, the second skipped a
+//! change.
 //!
-//! These are the guarantees *ordered*, *unique*, *reliable* and *resumable* of etcd's manual ("etcd
-//! API guarantees", Watch APIs); Consul and ZooKeeper do not promise to show every change. Changes
-//! must be unique. Nothing bounds the delay of a change. So a change that no watcher saw is
-//! undecided unless a later one was seen, and so are watchers that ended at different revisions.
+//! These are the *ordered*, *unique*, *reliable* and *resumable* guarantees from etcd's manual
+//! ("etcd API guarantees", Watch APIs). Consul and ZooKeeper do not guarantee to show every change.
 //!
-//! What a watcher saw is compared with the real-time order of the writes. Then the watchers are compared
-//! with each other, by revision. The check takes O(n log n) time in the writes and events.
+//! Changes must be unique. There is no limit on how long a change may be delayed, so a change that
+//! no watcher saw is undecided unless a later change was seen. So are watchers that ended at
+//! different revisions.
+//!
+//! We first compare what each watcher saw with the writes' real-time order, and then compare the
+//! watchers with each other, by revision. The check takes O(n log n) time for n writes and events.
 
 pub(crate) mod data;
 mod explain;
@@ -36,7 +40,7 @@ pub enum Action {
     Write(Change),
     /// A client watched for a while.
     Watch {
-        /// The changes that it saw, in their order.
+        /// The changes that the client saw, in order.
         seen: Vec<Change>,
         /// Where the watch began and ended.
         span: Span,
@@ -48,22 +52,22 @@ pub enum Action {
 /// What a write does, and what a watcher is told about it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
-    /// The new value of a key.
+    /// A key's new value.
     Write(Key, Value),
-    /// The deletion of a key.
+    /// A key was deleted.
     Delete(Key),
 }
 
-/// The position of a watch among all changes.
+/// A watch's position among all changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The first revision that was asked for.
+    /// The first revision that the client asked for.
     from: u64,
     /// The revision of each change that was seen.
     revisions: Vec<u64>,
-    /// The oldest revision that the store still had, if it ended the watch for that reason.
+    /// The oldest revision that the store still had, if it ended the watch because of compaction.
     compacted: Option<u64>,
-    /// The node that answered.
+    /// The node that responded.
     node: Option<NodeId>,
 }
 
@@ -72,16 +76,16 @@ pub struct Span {
 struct WatchEvent<'h> {
     change: &'h Change,
     revision: u64,
-    /// The watch that showed it.
+    /// The watch that showed the change.
     by: OperationId,
 }
 
-/// The proof of an anomaly, apart from its culprit.
+/// An anomaly's proof, apart from its culprit.
 #[derive(Clone, Copy, Debug)]
 enum WatchViolation<'h> {
     /// Revisions went backwards within one watch.
     Backwards,
-    /// A change is older than the first revision of its watch.
+    /// A change is older than its watch's first revision.
     BeforeStart { event: WatchEvent<'h>, from: u64 },
     /// A change was never made, or its write failed.
     Unwritten { event: WatchEvent<'h>, failed: Option<OperationId> },
@@ -89,7 +93,7 @@ enum WatchViolation<'h> {
     FutureRead { event: WatchEvent<'h>, write: OperationId },
     /// A change was seen for the second time.
     Duplicate { event: WatchEvent<'h>, first: WatchEvent<'h> },
-    /// A change follows one whose write began only after its own write had ended.
+    /// A change follows another change whose write only began after its own write had ended.
     OutOfOrder {
         event: WatchEvent<'h>,
         write: OperationId,
@@ -98,7 +102,7 @@ enum WatchViolation<'h> {
     },
     /// No watcher saw a change, but one saw a change that was made later.
     Missed { change: &'h Change, after: WatchEvent<'h>, later: OperationId },
-    /// A watch passed over the revision of a change that another watch saw.
+    /// A watch skipped over a change that another watch saw.
     Skipped { missed: WatchEvent<'h>, write: OperationId, next: WatchEvent<'h>, from: u64 },
     /// Two watchers saw different changes at the same revision.
     Diverged { event: WatchEvent<'h>, other: WatchEvent<'h> },
@@ -107,7 +111,7 @@ enum WatchViolation<'h> {
 /// The write that made each change.
 type Writes<'h> = FxHashMap<&'h Change, OperationId>;
 
-/// Judges the history of the workload `watch`.
+/// Judges a `watch` workload history.
 pub fn check_run(history: &History) -> Judgement {
     if let Some(unknown) = unjudged(NAME, history) {
         return unknown;
@@ -123,7 +127,7 @@ pub fn check_run(history: &History) -> Judgement {
     judgement
 }
 
-/// Converts a write, a delete or an answered watch of a run.
+/// Converts a write, a delete or a successful watch from a run's history.
 fn convert(operation: &history::Operation) -> Option<Action> {
     let change = |Event { key, value, .. }: &Event| match value {
         Some(value) => Change::Write(key.clone(), *value),
@@ -147,8 +151,8 @@ fn convert(operation: &history::Operation) -> Option<Action> {
     }
 }
 
-/// Returns a node that left its last final watch unanswered. A node may refuse watches, but one that
-/// leaves them unanswered may have stopped delivering.
+/// Returns a node that did not respond to its last final watch. A node may refuse watches, but if
+/// it doesn't respond at all, it may have stopped delivering changes.
 fn find_silent_node(history: &History) -> Option<NodeId> {
     let last_watches: BTreeMap<NodeId, &history::Operation> = history
         .operations
@@ -177,8 +181,8 @@ fn check(operations: &[Operation]) -> Judgement {
 
 const NOTHING_SEEN: &str = "no watch showed a change, so nothing can be checked";
 
-/// Returns the write of each change: the one that did not fail, if there is one. Fails if several
-/// writes may have made a change.
+/// Returns the write for each change, preferring a write that did not fail. Fails if several writes
+/// may have made the same change.
 fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
     let mut writes: Writes<'_> = FxHashMap::default();
     for (id, operation) in numbered(operations) {
@@ -196,9 +200,9 @@ fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
     Ok(writes)
 }
 
-/// Compares a sequence of `events`, the changes that watches showed, with the `writes` that made them.
-/// Reports the events that no write explains, that are repeated, that were seen before their write began,
-/// or whose order contradicts the real-time order of their writes.
+/// Compares a sequence of `events` (the changes that watches showed) with the `writes` that made
+/// them. Reports events that no write explains, that are repeated, that were seen before their
+/// write began, or whose order contradicts their writes' real-time order.
 fn check_against_writes<'h>(
     operations: &[Operation],
     writes: &Writes<'_>,
@@ -206,7 +210,7 @@ fn check_against_writes<'h>(
     findings: &mut Findings<WatchViolation<'h>>,
 ) {
     let mut seen: FxHashMap<&Change, WatchEvent<'h>> = FxHashMap::default();
-    // Of the events so far, the one whose write began last, and that write. IDs are in order of invocation.
+    // The event whose write began last so far, and that write. IDs are in invocation order.
     let mut began_last: Option<(WatchEvent<'h>, OperationId)> = None;
 
     for &event in events {
@@ -234,7 +238,8 @@ fn check_against_writes<'h>(
             report(findings, AnomalyKind::FutureRead, by, proof);
         }
 
-        // An event must not follow one whose write began only after its own write had ended.
+        // An event must not follow another event whose write only began after its own write had
+        // ended.
         if let Some((other_event, other_write)) = began_last
             && write_operation.is_before(&operations[other_write.0 as usize])
         {
@@ -248,7 +253,7 @@ fn check_against_writes<'h>(
 }
 
 impl WatchViolation<'_> {
-    /// Returns the operations that prove the violation together with the culprit.
+    /// Returns the operations that, together with the culprit, prove the violation.
     fn others(self) -> Vec<OperationId> {
         match self {
             WatchViolation::Backwards | WatchViolation::BeforeStart { .. } => Vec::new(),

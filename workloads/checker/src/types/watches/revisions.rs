@@ -1,8 +1,12 @@
 //! Compares watches that may begin at any revision.
 //!
-//! A watch covers the revisions from its start to its last event, and must have every change among them.
-//! Revisions may have gaps. A write does not return its revision, so an unseen one is placed by real time:
-//! after the changes that ended before it began, and before those that began after it ended.
+//! A watch covers the revisions from its start to its last event, and must show every change in
+//! that range. Revisions may have gaps. A write does not return its revision, so if no watch saw
+//! it, we place it by real time: after the changes that ended before it began, and before the
+//! changes that began after it ended.
+//!
+//! For example, suppose an acknowledged write must lie between revisions 4 and 7. If watches
+//! covered 5 and 6 without showing it, they missed it.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +22,10 @@ use super::{
 use crate::support::findings::Findings;
 use crate::support::observation::numbered;
 
-/// An answered watch that does not contradict itself or the writes.
+/// A successful watch that does not contradict itself or the writes.
 struct Watch<'h> {
     from: u64,
-    /// In the order of their revisions.
+    /// The events, in revision order.
     events: Vec<(u64, WatchEvent<'h>)>,
     compacted: Option<u64>,
     node: Option<NodeId>,
@@ -29,7 +33,8 @@ struct Watch<'h> {
 }
 
 impl Watch<'_> {
-    /// Returns whether the watch got as far as `revision`, or was told that this revision is compacted.
+    /// Returns whether the watch got as far as `revision`, or was told that this revision was
+    /// compacted.
     fn has_reached(&self, revision: u64) -> bool {
         let is_compacted = self.compacted.is_some_and(|oldest_kept| oldest_kept > revision);
         is_compacted || self.events.last().is_some_and(|(last, _)| *last >= revision)
@@ -39,16 +44,16 @@ impl Watch<'_> {
 /// The change at each revision, according to the first watch that saw one there.
 type Changes<'h> = BTreeMap<u64, WatchEvent<'h>>;
 
-/// The numbers of acknowledged writes that no watcher saw, and that are not proven to be missed.
+/// Counts the acknowledged writes that no watcher saw, but that we can't prove were missed.
 #[derive(Default)]
 struct Unseen {
-    /// Their revisions may have been compacted before a watch reached them.
+    /// Writes whose revisions may have been compacted before a watch reached them.
     compacted: u64,
-    /// They may follow the last watch.
+    /// Writes that may have come after the last watch.
     late: u64,
 }
 
-/// Reports the anomalies. Returns the verdict and the summary for the case that there are none.
+/// Reports the anomalies. Returns the verdict and summary to use if there are none.
 pub(super) fn check<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -72,7 +77,7 @@ pub(super) fn check<'h>(
     }
 }
 
-/// Returns the change at each revision, and reports the watches that saw another one there.
+/// Returns the change at each revision, and reports watches that saw a different change there.
 fn merge_watches<'h>(
     watches: &[Watch<'h>],
     findings: &mut Findings<WatchViolation<'h>>,
@@ -88,7 +93,7 @@ fn merge_watches<'h>(
     changes
 }
 
-/// Reports the first known change that a watch passed over.
+/// Reports the first known change that a watch skipped.
 fn report_skip<'h>(
     watch: &Watch<'h>,
     changes: &Changes<'h>,
@@ -106,10 +111,10 @@ fn report_skip<'h>(
     }
 }
 
-/// Returns the verdict and the summary for the case that there is no anomaly: a pass, unless the watches
-/// saw too little. They saw this many `changes`, and `last` is the greatest revision of an acknowledged
-/// one. `unseen` counts the acknowledged writes that no watch showed, perhaps because they came too late
-/// for the watches or were compacted.
+/// Returns the verdict and summary to use if there is no anomaly. That is a pass, unless the
+/// watches saw too little. `changes` is how many changes they saw, and `last` is the highest
+/// revision among the acknowledged changes. `unseen` counts the acknowledged writes that no watch
+/// showed, perhaps because they came too late for the watches or were compacted.
 fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) -> (Verdict, String) {
     // For each node, whether one of its final watches reached the last revision.
     let mut has_finished: BTreeMap<Option<NodeId>, bool> = BTreeMap::new();
@@ -134,7 +139,7 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
             "the final watch{node} did not reach revision {last}, which other watches saw"
         ));
     }
-    // Compaction excuses unseen writes, but not more of them than there are changes that were checked.
+    // Compaction excuses unseen writes, but only as many as the changes that we did check.
     if unseen.compacted > changes {
         let compacted = writes(unseen.compacted);
         return undecided(format!(
@@ -149,9 +154,10 @@ fn summarize(watches: &[Watch<'_>], changes: u64, last: u64, unseen: &Unseen) ->
     (Verdict::Pass, summary)
 }
 
-/// Checks each answered watch by itself: its events must not precede the revision `from` that it asked for,
-/// must agree with the writes, and must have increasing revisions. Reports the invalid watches, and returns
-/// only the valid ones, because an invalid one would also differ from all others.
+/// Checks each successful watch on its own: its events must not precede the revision `from` that it
+/// asked for, must agree with the writes, and must have increasing revisions. Reports the invalid
+/// watches and only returns the valid ones, because an invalid watch would also differ from all the
+/// others.
 fn valid_watches<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -188,12 +194,12 @@ fn valid_watches<'h>(
     watches
 }
 
-/// Reports the acknowledged writes that no watcher saw, although watches covered every revision that they
-/// can have. Returns the counts of the other unseen writes.
+/// Reports acknowledged writes that no watcher saw, even though watches covered every revision that
+/// they could have. Returns counts for the other unseen writes.
 ///
-/// A write does not return its revision, so real time bounds it. For example, a write began after that of
-/// revision 4 had ended, and ended before that of revision 7 began. It is missed if watches covered 5 and
-/// 6.
+/// A write does not return its revision, so we bound it by real time. For example, suppose a write
+/// began after revision 4's write had ended, and ended before revision 7's write began. It was
+/// missed if watches covered 5 and 6.
 fn find_missed_writes<'h>(
     operations: &'h [Operation],
     writes: &Writes<'_>,
@@ -201,7 +207,7 @@ fn find_missed_writes<'h>(
     changes: &Changes<'h>,
     findings: &mut Findings<WatchViolation<'h>>,
 ) -> Unseen {
-    // A change that only an invalid watch showed was seen too.
+    // A change still counts as seen if only an invalid watch showed it.
     let mut seen: FxHashSet<&Change> = FxHashSet::default();
     for operation in operations {
         if let Action::Watch { seen: shown, .. } = &operation.what {
@@ -239,11 +245,11 @@ fn find_missed_writes<'h>(
 
 /// Places a write among the known changes by real time.
 struct ChangeTimeline<'h> {
-    /// In the order of their revisions.
+    /// The changes, in revision order.
     changes: Vec<(u64, WatchEvent<'h>)>,
-    /// The latest invocation of a write up to each change.
+    /// For each change, the latest write invocation up to that change.
     began: Vec<u64>,
-    /// The earliest completion of a write from each change on.
+    /// For each change, the earliest write completion from that change on.
     ended: Vec<u64>,
 }
 
@@ -280,7 +286,7 @@ impl<'h> ChangeTimeline<'h> {
     }
 }
 
-/// Returns the revisions that the watches cover, as sorted and maximal ranges that exclude their ends.
+/// Returns the revisions that the watches cover, as sorted, maximal, half-open ranges.
 fn covered(watches: &[Watch<'_>]) -> Vec<(u64, u64)> {
     let range = |watch: &Watch<'_>| Some((watch.from, watch.events.last()?.0.saturating_add(1)));
     let mut ranges: Vec<(u64, u64)> = watches.iter().filter_map(range).collect();

@@ -1,8 +1,12 @@
-//! A driver for Cassandra. Each key is a partition of one row.
+//! A driver for Cassandra. Each key is a single-row partition.
 //!
-//! The library's `Session` discovers the other nodes, connects to them and retries. So the driver
-//! uses the layer below it: one connection, which sends each statement once. The node at the other
-//! end is the coordinator.
+//! The client library's `Session` discovers the other nodes, connects to them and retries, none of
+//! which we want. We therefore use the layer below it: a single connection that sends each
+//! statement once. The node at the other end is the coordinator.
+//!
+//! For example, with `--writes quorum` and three replicas, a client on n1 sends one `UPDATE` to n1,
+//! which waits for two replicas. If n1 responds `Unavailable`, the write failed. If it reports a
+//! timeout, the outcome is unknown.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -27,20 +31,20 @@ const USAGE: &str = "splitbrain-cassandra --replicas N --reads LEVEL --writes LE
     --lwt true|false --timestamps client|server --read-repair blocking|none --gc-grace SECONDS
 LEVEL is one, quorum or all";
 
-/// The library cannot parse all errors of version 5 of the protocol.
+/// We use protocol version 4, because the library can't parse some of version 5's errors.
 const PROTOCOL: Version = Version::V4;
 
-/// The consistency level at which the coordinator reads its own data and asks no other node. `ONE`
-/// does not guarantee that.
+/// The consistency level at which the coordinator reads only its own data. At `ONE`, it may ask
+/// another node instead.
 const NODE_LOCAL: u16 = 11;
 
 struct Cassandra {
     reads: Level,
     writes: Level,
-    /// Whether all operations use Paxos, whatever `reads` and `writes` say: writes are lightweight
-    /// transactions, and reads have the level `SERIAL`.
+    /// Whether all operations use Paxos, regardless of `reads` and `writes`. Writes are then
+    /// lightweight transactions, and reads use the level `SERIAL`.
     lwt: bool,
-    /// Whether a write has its timestamp from the driver's clock, and not from the coordinator's.
+    /// Whether write timestamps come from the driver's clock instead of the coordinator's.
     client_timestamps: bool,
     /// The statements that create the keyspace and the table.
     schema: [String; 2],
@@ -80,8 +84,8 @@ impl Store for Cassandra {
                 self.write(node, &format!("DELETE FROM splitbrain.kv WHERE key = {}", quote(&key)))
                     .await
             }
-            // A compare-and-set is a lightweight transaction, and those are not atomic with respect to
-            // plain writes. So all writes must be lightweight transactions too.
+            // A compare-and-set is a lightweight transaction, which isn't atomic with respect to
+            // plain writes. It's only safe if all writes are lightweight transactions.
             Operation::CompareAndSet { .. } if !self.lwt => {
                 Err(OpError::Failed("a compare-and-set needs --lwt true".to_string()))
             }
@@ -95,8 +99,8 @@ impl Store for Cassandra {
                     json!({ "done": false, "value": value(Some(&row))? })
                 })
             }
-            // An answer to an OPTIONS request shows that the node is up. `write_envelope` waits for it, and
-            // `false` says that the request is no part of the handshake.
+            // A response to an OPTIONS request shows that the node is up. The `false` tells
+            // `write_envelope` that the request isn't part of the handshake.
             Operation::Status {} => {
                 node.write_envelope(&Envelope::new_req_options(PROTOCOL), false).await?;
                 Ok(json!({}))
@@ -114,7 +118,7 @@ impl Cassandra {
             send(node, &query(cql, Level::One, None)).await?;
         }
 
-        // This succeeds once the node sees all others as up, and all have the table.
+        // This succeeds once the node sees every other node as up, and they all have the table.
         let cql = "SELECT value FROM splitbrain.kv WHERE key = 'prepare'";
         send(node, &query(cql, Level::All, None)).await?;
 
@@ -132,11 +136,11 @@ impl Cassandra {
         }
     }
 
-    /// Executes an `UPDATE` or a `DELETE` that has no condition.
+    /// Executes an unconditional `UPDATE` or `DELETE`.
     async fn write(&self, node: &TransportTcp, cql: &str) -> Result<Json, OpError> {
         if self.lwt {
-            // A lightweight transaction needs a condition. This one holds for an absent row too,
-            // and no workload writes this value.
+            // A lightweight transaction needs a condition, so we use one that always holds: no
+            // workload writes this value, and an absent row doesn't have it either.
             let row = transaction(node, &format!("{cql} IF value != {}", i64::MIN)).await?;
             if !applied(&row)? {
                 return Err(OpError::Malformed("a condition that always holds failed".to_string()));
@@ -157,26 +161,29 @@ fn update(key: &str, value: i64) -> String {
     format!("UPDATE splitbrain.kv SET value = {value} WHERE key = {}", quote(key))
 }
 
-/// Builds a request. `timestamp` is in microseconds since 1970; without it the coordinator chooses.
+/// Builds a request. `timestamp` is in microseconds since 1970; if it's `None`, the coordinator
+/// picks one.
 fn query(cql: &str, consistency: Level, timestamp: Option<i64>) -> Envelope {
     let query_params = QueryParams { consistency, timestamp, ..QueryParams::default() };
     let body = BodyReqQuery { query: cql.to_string(), query_params };
     Envelope::new_query(body, Flags::empty(), PROTOCOL)
 }
 
-/// Builds a request with the level [`NODE_LOCAL`], for which the library has no name.
+/// Builds a request at the level [`NODE_LOCAL`]. The library doesn't know this level, so we patch
+/// it into the encoded request.
 fn node_local(cql: &str) -> Envelope {
     let mut request = query(cql, Level::One, None);
-    // The body of a QUERY begins with the length of the statement, the statement, and the level.
+    // A QUERY body starts with the statement's length, the statement, and the consistency level.
     let level = size_of::<i32>() + cql.len();
     request.body[level..level + 2].copy_from_slice(&NODE_LOCAL.to_be_bytes());
     request
 }
 
-/// Sends a request, and returns the first row of its result.
+/// Sends a request, and returns the first result row.
 ///
-/// Only `Unavailable` is a definite failure: the coordinator counts the live replicas before it
-/// sends them anything. After a timeout or a `WriteFailure`, some replicas may have the write.
+/// Only `Unavailable` is a definite failure, because the coordinator counts the live replicas
+/// before it sends them anything. After a timeout or a `WriteFailure`, some replicas may have the
+/// write.
 async fn send(node: &TransportTcp, request: &Envelope) -> Result<Option<Row>, OpError> {
     match node.write_envelope(request, false).await {
         Ok(answer) => Ok(answer.response_body()?.into_rows().and_then(|mut rows| rows.pop())),
@@ -188,12 +195,12 @@ async fn send(node: &TransportTcp, request: &Envelope) -> Result<Option<Row>, Op
     }
 }
 
-/// Executes a lightweight transaction, and returns the row with its outcome.
+/// Executes a lightweight transaction, and returns the row that holds its outcome.
 ///
-/// No error is definite, not even `Unavailable`: the coordinator counts the live replicas again
-/// before the commit, when a quorum has already accepted the proposal.
+/// Every error leaves the outcome unknown, even `Unavailable`: the coordinator counts the live
+/// replicas again before the commit, when a quorum has already accepted the proposal.
 async fn transaction(node: &TransportTcp, cql: &str) -> Result<Row, OpError> {
-    // Paxos runs at the level SERIAL by default. QUORUM is the level of the commit.
+    // Paxos runs at SERIAL by default. QUORUM only applies to the commit.
     match send(node, &query(cql, Level::Quorum, None)).await {
         Ok(row) => row.ok_or_else(|| OpError::Malformed("no row".to_string())),
         Err(OpError::Failed(why)) => Err(OpError::Unknown(why)),
@@ -205,7 +212,7 @@ fn applied(row: &Row) -> Result<bool, OpError> {
     row.r_by_name("[applied]").map_err(|error| OpError::Malformed(error.to_string()))
 }
 
-/// Returns the column `value`. A transaction on an absent row answers without that column.
+/// Returns the `value` column. A transaction's response omits this column if the row is absent.
 fn value(row: Option<&Row>) -> Result<Option<i64>, OpError> {
     let Some(row) = row.filter(|row| row.contains_column("value")) else { return Ok(None) };
     row.by_name("value").map_err(|error| OpError::Malformed(error.to_string()))
@@ -217,7 +224,7 @@ fn schema(replicas: &str, read_repair: &str, gc_grace_seconds: &str) -> [String;
         "CREATE KEYSPACE IF NOT EXISTS splitbrain \
          WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}"
     );
-    // With a fixed ID, two nodes that both create the table create the same one.
+    // The fixed ID ensures that if two nodes create the table at once, it's the same table.
     let table = format!(
         "CREATE TABLE IF NOT EXISTS splitbrain.kv (key text PRIMARY KEY, value bigint) \
          WITH ID = '00000000-0000-4000-8000-000000000001' \

@@ -1,7 +1,11 @@
 //! A driver for Consul's key-value store and its locks.
 //!
-//! A lock is a key that a session holds. Its value names the holder, and its `LockIndex` is the
-//! fencing token. A resource keeps the greatest token that has written to it in its `Flags`.
+//! A lock is a key held by a session. The key's value names the holder, and its `LockIndex` is the
+//! fencing token. A guarded resource keeps the highest token that has written to it in its `Flags`.
+//!
+//! For example, client 3 acquires `l0` with token 7 and then stalls. Its session expires, and
+//! client 4 acquires `l0` with token 8 and writes to `g0`, which sets `Flags` to 8. When client 3
+//! wakes up and writes with token 7, we reject the write.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::{BodyExt, Full};
@@ -18,20 +22,20 @@ use tokio::net::TcpStream;
 const CONSISTENT: &str = "consistent";
 
 struct Consul {
-    /// The query parameter of ordinary reads; empty for the default mode.
+    /// The query parameter for ordinary reads; empty for Consul's default mode.
     read_mode: &'static str,
-    /// The health checks to which a session is tied.
+    /// The health checks that a session is tied to.
     session_checks: &'static [&'static str],
     lock_delay: String,
-    /// Whether a resource refuses a write with an old token.
+    /// Whether a resource rejects writes with an old fencing token.
     checks_tokens: bool,
 }
 
-/// An entry of the key-value store.
+/// An entry in the key-value store.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Entry {
-    /// In Base64; `None` if it is empty.
+    /// The value in Base64, or `None` if it's empty.
     value: Option<String>,
     flags: u64,
     modify_index: u64,
@@ -62,7 +66,7 @@ impl Store for Consul {
         match operation {
             Operation::Read { key, consistency, is_final }
             | Operation::ReadGuarded { resource: key, consistency, is_final } => {
-                // `get` returns a list, which has the key's entry, or is empty if the key is absent.
+                // `get` returns a list with the key's entry, or an empty list if the key is absent.
                 let entry = agent.get(&key, self.mode(consistency, is_final)).await?.pop();
                 Ok(json!({ "value": entry.as_ref().map(Entry::number).transpose()? }))
             }
@@ -82,8 +86,8 @@ impl Store for Consul {
             Operation::CompareAndSet { key, expect, value } => {
                 agent.compare_and_set(&key, expect, value).await
             }
-            // The entry's `flags` hold the fencing token of its last write. An older token is refused.
-            // `replace` fails if the entry has changed since this check.
+            // The entry's `flags` hold the fencing token from its last write, and we reject older
+            // tokens. `replace` fails if the entry changes after this check.
             Operation::WriteGuarded { resource, value, token } if self.checks_tokens => {
                 match agent.get(&resource, CONSISTENT).await?.pop() {
                     Some(entry) if entry.flags > token => Ok(json!({ "done": false })),
@@ -114,9 +118,9 @@ impl Consul {
         }
     }
 
-    /// Tries to acquire a lock with a new session, which later expires by itself. If the lock is held,
-    /// answers with its holder. The fencing token is the key's `LockIndex`, which counts its
-    /// acquisitions.
+    /// Tries to acquire a lock with a new session, which we leave to expire. If the lock is already
+    /// held, responds with its holder. The fencing token is the key's `LockIndex`, which counts how
+    /// often the lock was acquired.
     async fn acquire(
         &self,
         agent: &mut Agent,
@@ -133,12 +137,13 @@ impl Consul {
 
         let session = self.create_session(agent, ttl_ms).await?;
 
-        // Unlike `?acquire`, a transaction answers with the new `LockIndex`.
+        // Unlike `?acquire`, a transaction returns the new `LockIndex`.
         let value = BASE64_STANDARD.encode(holder.to_string());
         let step = json!({ "Verb": "lock", "Key": lock, "Value": value, "Session": session["ID"] });
         match agent.request(Method::PUT, "txn", json!([{ "KV": step }]).to_string()).await? {
-            // The transaction was rolled back, as when another client was faster. Consul also refuses a
-            // lock for a while after its holder's session has ended, which it calls the lock delay.
+            // The transaction was rolled back, e.g. because another client got the lock first.
+            // Consul also refuses to grant a lock for a while after its holder's session ends (the
+            // "lock delay").
             Answer { status: 409, text } => {
                 let why = if text.contains("lock delay") { "lock-delay" } else { "conflict" };
                 Err(OpError::Failed(why.to_string()))
@@ -150,7 +155,7 @@ impl Consul {
         }
     }
 
-    /// Creates a session, and returns the answer with its `ID`.
+    /// Creates a session, and returns the response, which contains the session's `ID`.
     async fn create_session(&self, agent: &mut Agent, ttl_ms: u64) -> Result<Json, OpError> {
         let settings = json!({
             "TTL": format!("{ttl_ms}ms"),
@@ -164,12 +169,12 @@ impl Consul {
     }
 }
 
-/// Converts the answer to an unconditional change, which is always `true`.
+/// Converts the response to an unconditional write, which should always be `true`.
 fn acknowledged(is_done: bool) -> Result<Json, OpError> {
     if is_done { Ok(json!({ "done": true })) } else { Err(OpError::Malformed("false".to_string())) }
 }
 
-/// A connection to one agent. A connection pool would repeat some requests.
+/// A connection to one agent. We avoid a connection pool, because it would retry some requests.
 struct Agent {
     sender: SendRequest<Full<Bytes>>,
     address: String,
@@ -190,8 +195,8 @@ impl Agent {
         Ok(Answer { status: head.status.as_u16(), text })
     }
 
-    /// Reads a key or a prefix. Every operation reads before it changes anything, so an error answer
-    /// is a definite failure.
+    /// Reads a key or a prefix. Operations only call this before they change anything, so an error
+    /// response is a definite failure.
     async fn get(&mut self, key: &str, query: &str) -> Result<Vec<Entry>, OpError> {
         match self.request(Method::GET, &format!("kv/{key}?{query}"), String::new()).await? {
             Answer { status: 404, .. } => Ok(Vec::new()),
@@ -215,7 +220,8 @@ impl Agent {
     ) -> Result<Json, OpError> {
         let query = format!("cas={}&flags={flags}", old.map_or(0, |old| old.modify_index));
         if !self.put(key, &query, value.to_string()).await? {
-            // The key may have the expected value again, so this is not a mismatch.
+            // The key changed, but may hold the expected value again, so we can't report a
+            // mismatch.
             return Err(OpError::Failed("conflict".to_string()));
         }
         Ok(json!({ "done": true }))
@@ -227,7 +233,7 @@ impl Agent {
         expect: Option<i64>,
         value: i64,
     ) -> Result<Json, OpError> {
-        // Consul compares the index of the last change, and not the value.
+        // Consul can only compare a key's modification index, so we compare the value ourselves.
         let entry = self.get(key, CONSISTENT).await?.pop();
         let found = entry.as_ref().map(Entry::number).transpose()?;
         if found != expect {
@@ -270,7 +276,7 @@ struct Answer {
 }
 
 impl Answer {
-    /// Parses a successful answer. After any other, the outcome is unknown.
+    /// Parses a successful response. Any other status leaves the outcome unknown.
     fn parse<T: DeserializeOwned>(self) -> Result<T, OpError> {
         if self.status != 200 {
             return Err(OpError::Unknown(self.reason()));
@@ -278,7 +284,7 @@ impl Answer {
         serde_json::from_str(&self.text).map_err(|_| OpError::Malformed(self.text))
     }
 
-    /// Returns the innermost cause of an error, such as `500 No cluster leader`.
+    /// Returns an error's innermost cause, such as `500 No cluster leader`.
     fn reason(&self) -> String {
         format!("{} {}", self.status, self.text.rsplit(": ").next().unwrap_or_default().trim())
     }

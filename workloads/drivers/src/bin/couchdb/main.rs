@@ -1,8 +1,11 @@
-//! A driver for CouchDB. A key is a document with the field `value`.
+//! A driver for CouchDB. Each key is a document with a `value` field.
 //!
 //! A write must name the revision that it replaces, so `write` and `delete` read the document
-//! first. The requests go over one plain HTTP connection, because a connection pool would repeat
-//! some of them.
+//! first. For example, to write 5 to `k`, we read `k`, find revision `2-ab`, and put `{"_rev":
+//! "2-ab", "value": 5}`. If two nodes both accept a successor to `2-ab`, the document ends up with
+//! two conflicting revisions, and CouchDB picks one as the winner.
+//!
+//! We use one plain HTTP connection, because a connection pool would retry some requests.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -20,13 +23,13 @@ use tokio::net::TcpStream;
 
 const DATABASE: &str = "splitbrain";
 
-/// The range of the only shard.
+/// The hash range that the database's only shard covers.
 const SHARD: &str = "00000000-ffffffff";
 
 #[derive(Default)]
 struct CouchDb {
     is_cluster: bool,
-    /// Whether clients read and replace all conflicting revisions, and not only the winner.
+    /// Whether clients read and replace all conflicting revisions, instead of just the winner.
     resolves_conflicts: bool,
     /// Whether the status 202 counts as an acknowledgement.
     trusts_accepted: bool,
@@ -45,16 +48,16 @@ struct Leaf {
     value: Json,
 }
 
-/// A revision and its ancestors, the newest first.
+/// A revision and its ancestors, newest first.
 #[derive(Deserialize)]
 struct History {
-    /// The generation of the newest revision: the `N` in `N-HASH`.
+    /// The newest revision's generation: the `N` in `N-HASH`.
     start: u64,
     ids: Vec<String>,
 }
 
 impl Leaf {
-    /// Returns the key by which CouchDB picks the winner. A revision is `LENGTH-HASH`.
+    /// Returns the sort key that CouchDB uses to pick the winner. A revision is `LENGTH-HASH`.
     fn rank(&self) -> Option<(u64, String)> {
         let (length, hash) = self.revision.split_once('-')?;
         Some((length.parse().ok()?, hash.to_string()))
@@ -72,8 +75,9 @@ impl Store for CouchDb {
         Ok(Node { sender, address: node.to_string() })
     }
 
-    /// Executes an operation on the document of a key. Concurrent writes leave a document with several
-    /// current revisions, its leaves. CouchDB picks one as the winner, which `leaves` returns last.
+    /// Executes an operation on a key's document. Concurrent writes leave a document with several
+    /// current revisions, called leaves. CouchDB picks one as the winner, which `leaves` returns
+    /// last.
     async fn execute(&self, node: &mut Node, operation: Operation) -> Result<Json, OpError> {
         match operation {
             Operation::Read { key, consistency, .. } => {
@@ -106,7 +110,7 @@ impl Store for CouchDb {
             Operation::Delete { key } => {
                 let revisions = self.revisions(node, &key).await?;
                 if revisions.is_empty() {
-                    // Another node may have the key and keep it, so this must not count as a delete.
+                    // Another node may still have the key, so this must not count as a delete.
                     return Err(OpError::absent());
                 }
                 self.replace(node, &key, revisions, json!({ "_deleted": true })).await
@@ -117,8 +121,8 @@ impl Store for CouchDb {
 }
 
 impl CouchDb {
-    /// Returns the path of the database. In a cluster even `r=1` may be answered by another node,
-    /// so a local read goes to the node's own copy of the shard.
+    /// Returns the database's path. In a cluster, another node may serve a read even with `r=1`, so
+    /// local reads go directly to the node's own shard copy.
     async fn database(&self, node: &mut Node, consistency: Consistency) -> Result<String, OpError> {
         if !self.is_cluster || consistency != Consistency::Local {
             return Ok(format!("/{DATABASE}"));
@@ -152,8 +156,8 @@ impl CouchDb {
         Ok(json!({ "values": values }))
     }
 
-    /// Reads the winning revision or, with `all`, every leaf that is not deleted. The winner is
-    /// the last one.
+    /// Reads the winning revision or, with `all`, every leaf that isn't deleted. The winner comes
+    /// last.
     async fn leaves(
         &self,
         node: &mut Node,
@@ -179,16 +183,16 @@ impl CouchDb {
         Ok(leaves)
     }
 
-    /// Reads the revisions that a write of the key replaces.
+    /// Reads the revisions that a write to the key should replace.
     async fn revisions(&self, node: &mut Node, key: &str) -> Result<Vec<String>, OpError> {
         let leaves =
             self.leaves(node, key, Consistency::default(), self.resolves_conflicts).await?;
         Ok(leaves.into_iter().map(|leaf| leaf.revision).collect())
     }
 
-    /// Writes `document` over the conflicting `revisions` of a key: it replaces the last one, which is
-    /// the winner, and the others are deleted in the same request. Without revisions, it creates the
-    /// document.
+    /// Writes `document` over a key's conflicting `revisions`. The document replaces the last
+    /// revision, which is the winner, and the same request deletes the others. If `revisions` is
+    /// empty, this creates the document.
     async fn replace(
         &self,
         node: &mut Node,
@@ -205,8 +209,8 @@ impl CouchDb {
                 document["_rev"] = winner.into();
                 self.put(node, key, document).await?;
             }
-            // Ordinary updates would succeed or fail one by one. So build a successor of each revision
-            // here, and store them all in a way that cannot meet a conflict.
+            // Ordinary updates would succeed or fail individually. Instead, we build each
+            // revision's successor ourselves, and store them all in a way that can't conflict.
             Some(winner) => {
                 let mut documents = vec![self.child_of(node, key, &winner, document).await?];
                 for loser in losers {
@@ -219,7 +223,8 @@ impl CouchDb {
         Ok(json!({}))
     }
 
-    /// Adds to `document` a new revision that follows `parent`, and the whole history of that revision.
+    /// Turns `document` into a new revision that follows `parent`, including its full revision
+    /// history.
     async fn child_of(
         &self,
         node: &mut Node,
@@ -239,10 +244,10 @@ impl CouchDb {
         Ok(document)
     }
 
-    /// Stores revisions as the replicator does, so that none can meet a conflict.
+    /// Stores revisions the way the replicator does, so that none can be rejected as a conflict.
     ///
-    /// Ordinary updates succeed or fail one by one. A write could then take effect while a value that it
-    /// replaces remains, which the checkers would report as resurrected.
+    /// Ordinary updates succeed or fail individually. A write could then take effect while a value
+    /// that it should replace survives, and the checkers would report that value as resurrected.
     async fn insert_revisions(&self, node: &mut Node, documents: Vec<Json>) -> Result<(), OpError> {
         let path = format!("/{DATABASE}/_bulk_docs?{}", self.quorums);
         let body = json!({ "new_edits": false, "docs": documents });
@@ -260,7 +265,8 @@ impl CouchDb {
             (200 | 201, _) => Ok(()),
             (202, _) if self.trusts_accepted => Ok(()),
             (202, _) => Err(OpError::Unknown("202 accepted".to_string())),
-            // In a cluster, a copy whose answer was lost may have taken the write.
+            // A conflict is only definite on a single node. In a cluster, one replica may have
+            // accepted the write, and its response got lost.
             (409, error) if !self.is_cluster => Err(refusal(409, &error)),
             (status, error) => Err(OpError::Unknown(reason(status, &error))),
         }
@@ -274,7 +280,7 @@ struct Node {
 }
 
 impl Node {
-    /// Sends one request, and returns the status and the body of the answer.
+    /// Sends one request, and returns the response's status and body.
     async fn request(
         &mut self,
         method: Method,
@@ -313,12 +319,12 @@ fn reason(status: u16, answer: &Json) -> String {
     format!("{status} {}", answer["error"].as_str().unwrap_or_default())
 }
 
-/// Converts an error answer after which nothing has changed.
+/// Converts an error response to a definite failure. Only use this if nothing can have changed.
 fn refusal(status: u16, answer: &Json) -> OpError {
     OpError::Failed(reason(status, answer))
 }
 
-/// Applies the first option of `args` to `store`, and returns the arguments after it.
+/// Applies the first option in `args` to `store`, and returns the remaining arguments.
 fn apply_option<'a>(store: &mut CouchDb, args: &'a [&'a str]) -> &'a [&'a str] {
     match args {
         ["--cluster", rest @ ..] => {

@@ -1,4 +1,5 @@
-//! The mode `--name`.
+//! The `--name` mode, which tests an etcd cluster that the user runs. All our keys are under
+//! `NAME/`:
 //!
 //! ```text
 //! NAME/pair/KEY = 3
@@ -33,7 +34,8 @@ use super::{DEFINITE, created_at, encoded};
 /// The pair that `prepare` writes.
 const MARKER: &str = "splitbrain-prepared";
 
-/// etcd checks these before it changes anything. A token expires, and a restart can invalidate it.
+/// Authentication errors, which etcd returns before it changes anything. They can occur in the
+/// middle of a run, because tokens expire and a restart can invalidate them.
 const LOGIN_ERRORS: [&str; 4] = [
     "permission denied",
     "invalid auth token",
@@ -46,7 +48,7 @@ pub struct Session {
     /// The host and the port.
     address: String,
     encrypted: bool,
-    /// The user and the token from its login.
+    /// The user name, and the token that we got at login.
     login: Option<(String, String)>,
     needs_new_login: bool,
     name: String,
@@ -68,7 +70,7 @@ impl Database for Session {
             let body = json!({ "name": user, "password": password });
             session.login = match session.post("auth/authenticate", body).await {
                 Ok(answer) => answer["token"].as_str().map(|token| (user, token.to_string())),
-                // etcd's own client also goes on.
+                // Continue without a login, like etcd's own client.
                 Err(OpError::Unknown(why)) if why == "authentication is not enabled" => None,
                 Err(error) => return Err(error),
             };
@@ -149,8 +151,8 @@ impl Database for Session {
 }
 
 impl Session {
-    /// Writes `value` if the key holds `expect`, or for `None` if it is absent. Otherwise the same
-    /// transaction reads the value that it holds.
+    /// Writes `value` if the key holds `expect`, where `None` means absent. Otherwise, the same
+    /// transaction reads the key's current value.
     async fn compare_and_set(
         &mut self,
         key: &str,
@@ -162,7 +164,7 @@ impl Session {
                 let old = encoded(&old.to_string());
                 json!({ "key": encoded(key), "target": "VALUE", "result": "EQUAL", "value": old })
             }
-            // The revision 0 means that the key is absent.
+            // Revision 0 means that the key is absent.
             None => created_at(key, 0),
         };
         let body = json!({
@@ -179,16 +181,17 @@ impl Session {
         Ok(json!({ "done": false, "value": number(held.as_deref())? }))
     }
 
-    /// Runs an optimistic transaction: reads all keys at one revision, executes the steps in the
-    /// driver, and writes the results unless a key has changed. The steps cannot be sent as they are,
-    /// because etcd cannot append, and refuses two writes of a key in one transaction.
+    /// Runs an optimistic transaction: we read all keys at one revision, execute the steps in the
+    /// driver, and write the results unless a key changed meanwhile. We can't send the steps
+    /// directly, because etcd has no append, and rejects two writes to the same key in one
+    /// transaction.
     async fn transact(&mut self, steps: Vec<Step>) -> Result<Vec<Json>, OpError> {
         let keys: Vec<String> =
             steps.iter().map(|step| self.key(step)).collect::<Result<_, _>>()?;
         let reads: Vec<Json> = keys.iter().map(|key| range(key)).collect();
         let snapshot = self.post("kv/txn", json!({ "success": reads })).await?;
 
-        // `apply_step` collects the new value of each key in `written`, where later steps see it.
+        // `apply_step` collects each key's new value in `written`, where later steps see it.
         let mut conditions = Vec::new();
         let mut written: BTreeMap<&str, String> = BTreeMap::new();
         let mut results = Vec::new();
@@ -197,7 +200,7 @@ impl Session {
             conditions.push(unchanged(key, entry));
             results.push(apply_step(step, key, text(entry)?, &mut written)?);
         }
-        // All reads are from one revision, so a read-only transaction needs no check for conflicts.
+        // All reads come from one revision, so a read-only transaction needs no conflict check.
         if written.is_empty() {
             return Ok(results);
         }
@@ -248,7 +251,8 @@ impl Session {
         Err(self.classify(error.trim_start_matches("etcdserver: ")))
     }
 
-    /// Classifies an error message of etcd. After one about the login, the session is closed.
+    /// Classifies an etcd error message. An authentication error also marks the session as closed,
+    /// so that we log in again.
     fn classify(&mut self, error: &str) -> OpError {
         if LOGIN_ERRORS.contains(&error) {
             self.needs_new_login = true;
@@ -276,8 +280,8 @@ impl Session {
     }
 }
 
-/// Executes a step on the value `stored` in the snapshot, and returns its result. `written` has the
-/// values that the transaction has written so far.
+/// Executes a step and returns its result. `stored` is the key's value in the snapshot, and
+/// `written` holds the transaction's writes so far.
 fn apply_step<'k>(
     step: &Step,
     key: &'k str,
@@ -300,7 +304,7 @@ fn apply_step<'k>(
     })
 }
 
-/// Parses one of etcdctl's `--endpoints`, which may also have a login.
+/// Parses an endpoint in the format of etcdctl's `--endpoints`. We also allow a login in it.
 fn parse_endpoint(text: &str) -> Result<Url, OpError> {
     refuse_variables(&[
         "ETCDCTL_DISCOVERY_SRV",
@@ -354,7 +358,7 @@ async fn speak_http(
     Ok(sender)
 }
 
-/// Returns the user and the password from the URL, or else from etcdctl's variables.
+/// Returns the user and password from the URL, falling back to etcdctl's environment variables.
 fn login(url: &Url) -> Result<Option<(String, String)>, OpError> {
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let from_environment = password("ETCDCTL_PASSWORD");
@@ -380,13 +384,14 @@ fn range(key: &str) -> Json {
     json!({ "request_range": { "key": encoded(key) } })
 }
 
-/// Returns the condition that a key still has this entry, which is null if it was absent.
+/// Returns the condition that a key is unchanged since we read `entry`. A null `entry` means that
+/// the key was absent.
 fn unchanged(key: &str, entry: &Json) -> Json {
     let revision = entry["mod_revision"].as_str().unwrap_or("0");
     json!({ "key": encoded(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision })
 }
 
-/// Returns the value of an entry, or `None` for an absent one.
+/// Returns an entry's value, or `None` if the key is absent.
 fn text(entry: &Json) -> Result<Option<String>, OpError> {
     if entry.is_null() {
         return Ok(None);

@@ -1,8 +1,9 @@
-//! Lists, and appends under an idempotency key.
+//! Stores lists in etcd, and supports appends with an idempotency key, which take effect at most
+//! once.
 //!
 //! ```text
 //! done-8 = [8,10,9]    a list, as JSON
-//! done-8/once/10       exists if the append with the idempotency key 10 has taken effect
+//! done-8/once/10       exists if the append with idempotency key 10 took effect
 //! ```
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -28,9 +29,9 @@ impl Member {
         self.append(&key, value, Some(request)).await
     }
 
-    /// Appends to a list. With the idempotency key `request`, it does nothing if an append with that key
-    /// has already taken effect. A marker in etcd says so, which is written in the same transaction as the
-    /// list, so that no crash can separate the two.
+    /// Appends to a list. If `request` is given, it's an idempotency key, and we do nothing if an
+    /// append with that key already took effect. We track this with a marker key, written in the
+    /// same transaction as the list so that no crash can separate the two.
     pub async fn append(
         &mut self,
         key: &str,
@@ -45,8 +46,8 @@ impl Member {
             let mut list = elements(&entry)?;
             list.push(value);
 
-            // etcd runs `success` if all of `compare` holds, and else `failure`. The revision 0 means that
-            // a key is absent.
+            // etcd runs `success` if everything in `compare` holds, and `failure` otherwise.
+            // Revision 0 means that a key is absent.
             let mut compare = vec![changed_at(key, revision)];
             let mut success = vec![put(key, &json!(list).to_string())];
             let mut failure = Vec::new();
@@ -59,8 +60,8 @@ impl Member {
 
             let body = json!({ "compare": compare, "success": success, "failure": failure });
             let answer = self.post("kv/txn", body).await?;
-            // If the `failure` branch found the marker, an earlier attempt of this request has appended
-            // the value.
+            // If the `failure` branch found the marker, an earlier attempt already appended the
+            // value.
             let is_repeated = !answer["responses"][0]["response_range"]["kvs"][0].is_null();
             if answer["succeeded"] == true || is_repeated {
                 return Ok(json!({}));
@@ -69,7 +70,7 @@ impl Member {
     }
 }
 
-/// Returns the condition that a key was last changed at this revision, or with 0 that it is absent.
+/// Returns the condition that a key was last changed at this revision. Revision 0 means absent.
 fn changed_at(key: &str, revision: u64) -> Json {
     json!({ "key": encoded(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision })
 }
@@ -78,7 +79,7 @@ fn put(key: &str, value: &str) -> Json {
     json!({ "request_put": { "key": encoded(key), "value": encoded(value) } })
 }
 
-/// Parses the list in an entry. That of an absent key is empty.
+/// Parses the list in an entry. An absent key is an empty list.
 fn elements(entry: &Json) -> Result<Vec<i64>, OpError> {
     if entry.is_null() {
         return Ok(Vec::new());

@@ -1,5 +1,5 @@
-//! A driver for locks and lists on etcd, through the JSON gateway of its v3 API. The description of etcd
-//! sends the other workloads without a driver, but these operations take several requests.
+//! A driver for locks and lists on etcd, using the v3 API's JSON gateway. The etcd target runs the
+//! other workloads without a driver, but lock and list operations take several requests each.
 //!
 //! ```text
 //! l0 = 3                        held by client 3 under a lease; the revision that created the key
@@ -24,7 +24,7 @@ use tokio::net::TcpStream;
 const DEFINITE: [&str; 2] = ["too many requests", "requested lease not found"];
 
 struct Etcd {
-    /// Whether a resource refuses a write whose token is older than one that it has seen.
+    /// Whether a resource rejects a write if it has already seen a newer fencing token.
     checks_tokens: bool,
 }
 
@@ -65,8 +65,8 @@ impl Store for Etcd {
                 let found = if entry.is_null() { None } else { Some(value(&entry)?) };
                 json!({ "value": found })
             }
-            // An append without an idempotency key. `Once` wraps an append with the key `request`, so that
-            // it takes effect at most once, however often it is sent.
+            // A plain append has no idempotency key. `Once` adds the key `request`, so that the
+            // append takes effect at most once, no matter how often it's sent.
             Operation::Append { key, value } => member.append(&key, value, None).await?,
             Operation::Once { request, op } => member.once(request, *op).await?,
             Operation::ReadList { key, consistency, .. } => {
@@ -80,7 +80,7 @@ impl Store for Etcd {
 }
 
 impl Etcd {
-    /// Stores `TOKEN/VALUE`, unless tokens are checked and the resource has a greater one.
+    /// Stores `TOKEN/VALUE`, unless we check tokens and the resource already has a higher one.
     async fn write_guarded(
         &self,
         member: &mut Member,
@@ -108,17 +108,17 @@ impl Etcd {
 }
 
 impl Member {
-    /// Creates the key of a lock under a new lease, unless it exists. The revision that created the key
-    /// is the fencing token.
+    /// Creates the lock's key under a new lease, unless the key exists. The revision that created
+    /// the key is the fencing token.
     async fn acquire(&mut self, lock: &str, holder: u32, ttl_ms: u64) -> Result<Json, OpError> {
-        // etcd counts whole seconds.
+        // etcd's TTLs are whole seconds, so round up.
         let lease = self.post("lease/grant", json!({ "TTL": ttl_ms.div_ceil(1000) })).await?;
 
         let key = encoded(lock);
         let put =
             json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
         let body = json!({
-            // The revision 0 means that the key is absent.
+            // Revision 0 means that the key is absent.
             "compare": [created_at(lock, 0)],
             "success": [{ "request_put": put }],
             "failure": [{ "request_range": { "key": key } }],
@@ -128,8 +128,8 @@ impl Member {
             return Ok(json!({ "done": true, "token": number(&answer["header"]["revision"])? }));
         }
 
-        // The lock is taken, and the new lease expires unused. A holder that asks again renews its old
-        // lease; `keep_alive` fails if that has expired.
+        // The lock is taken, so we leave the new lease to expire. If the caller is the holder, we
+        // renew its old lease instead; `keep_alive` fails if that lease has expired.
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
         let owner = value(held)?;
         let token = number(&held["create_revision"])?;
@@ -155,7 +155,8 @@ impl Member {
         Ok(json!({ "done": self.post("kv/txn", body).await?["succeeded"] == true }))
     }
 
-    /// Renews a lease. If it has expired, the outcome is unknown: etcd deletes its keys a little later.
+    /// Renews a lease. If it has expired, the outcome is unknown, because etcd only deletes the
+    /// lease's keys a little later.
     async fn keep_alive(&mut self, lease: &Json) -> Result<(), OpError> {
         let answer = self.post("lease/keepalive", json!({ "ID": lease })).await?;
         match number(&answer["result"]["TTL"]) {
@@ -164,7 +165,7 @@ impl Member {
         }
     }
 
-    /// Returns the entry of a key, or null if it is absent.
+    /// Returns a key's entry, or null if the key is absent.
     async fn get(&mut self, key: &str, consistency: Consistency) -> Result<Json, OpError> {
         let is_local = consistency != Consistency::Linearizable;
         let body = json!({ "key": encoded(key), "serializable": is_local });
@@ -192,7 +193,7 @@ impl Member {
     }
 }
 
-/// Returns the condition that a key was created at this revision, or with 0 that it is absent.
+/// Returns the condition that a key was created at this revision. Revision 0 means absent.
 fn created_at(key: &str, revision: u64) -> Json {
     json!({ "key": encoded(key), "target": "CREATE", "result": "EQUAL", "create_revision": revision })
 }
@@ -201,7 +202,7 @@ fn encoded(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-/// Parses the value of an entry, without its token.
+/// Parses an entry's value, skipping any token prefix.
 fn value(entry: &Json) -> Result<i64, OpError> {
     let bytes = entry["value"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
     let bytes = bytes.ok_or_else(|| OpError::Malformed(entry.to_string()))?;

@@ -1,11 +1,13 @@
-//! A driver for Kafka. Each log is a partition of one topic: `p002` is partition 2.
+//! A driver for Kafka. Each log is a partition in a single topic: `p002` is partition 2.
 //!
-//! Kafka's client libraries open their own connections and retry in the background. So the driver uses a
-//! library that only encodes requests. Like a real client, it asks its own broker for the leaders of the
-//! partitions, and sends to them until one returns an error. It reaches them through the client's proxies.
+//! Kafka's client libraries open their own connections and retry in the background, so we use a
+//! library that only encodes requests. Like a real client, we ask our own broker who leads each
+//! partition, and keep sending to those leaders until one returns an error. For example, a client
+//! on n1 that sends to `p002` may learn from n1 that broker 3 is the leader, and then connects to
+//! n3 through the client's own proxy.
 //!
-//! With `--retries true` it repeats a send whose outcome is unknown, as Kafka's producer does. That is
-//! the behaviour under test. Nothing else is repeated.
+//! With `--retries true`, we retry a send whose outcome is unknown, as Kafka's producer does. That
+//! is the behavior under test. We never retry anything else.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
@@ -38,42 +40,46 @@ use tokio::net::TcpStream;
 const USAGE: &str = "splitbrain-kafka --brokers ID,ID,... --partitions N --acks all|1 \
     --retries true|false --idempotence true|false [TOPIC-SETTING=VALUE]...";
 
-/// The defaults of the producer's `retry.backoff.ms` and `request.timeout.ms`.
+/// The producer's defaults for `retry.backoff.ms` and `request.timeout.ms`.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT_MS: i32 = 30_000;
 
-/// The pause before a request for the status. Twenty per second cost a broker more than the workload.
+/// The pause before each status request. Twenty status requests per second would put more load on a
+/// broker than the workload does.
 const STATUS_PAUSE: Duration = Duration::from_millis(75);
 
-/// From version 11 on, followers answer a consumer's fetch too, and they can lag.
+/// The last Fetch version that only the leader serves. From version 11 on, followers serve
+/// consumers too, and they can lag.
 const FETCH_FROM_LEADER: i16 = 10;
 
-/// Only the leader tells a consumer an offset, and the latest is the high watermark.
+/// The replica ID for consumers. Only the leader responds to their offset requests, and its latest
+/// offset is the high watermark.
 const CONSUMER: BrokerId = BrokerId(-1);
-/// Every replica tells a debugging tool an offset, and the latest is the end of its log.
+/// The replica ID for debugging tools. Any replica responds to their offset requests, and its
+/// latest offset is its log end.
 const DEBUGGER: BrokerId = BrokerId(-2);
 
 struct Kafka {
-    /// The IDs of the brokers. That of the node `n2` is 2.
+    /// Broker IDs; node `n2` has ID 2.
     brokers: Vec<BrokerId>,
     partitions: i32,
-    /// As in the protocol: -1 for all in-sync replicas.
+    /// The protocol's `acks` field, where -1 means all in-sync replicas.
     acks: i16,
     retries: bool,
     idempotence: bool,
     topic_settings: Vec<CreatableTopicConfig>,
 }
 
-/// A producer and consumer. It is replaced after an operation whose outcome is unknown.
+/// A combined producer and consumer. It's replaced after any operation with an unknown outcome.
 struct Client {
-    /// The broker that it asks for metadata.
+    /// The broker that we ask for metadata.
     bootstrap: Broker,
-    /// The connections to leaders.
+    /// Connections to partition leaders.
     brokers: HashMap<BrokerId, Broker>,
-    /// The leader of each partition that had one. It is cleared after every error.
+    /// The known leaders, by partition. We clear this after every error.
     leaders: HashMap<i32, BrokerId>,
     producer: Option<Producer>,
-    /// For the status: the broker's role by partition and epoch.
+    /// The bootstrap broker's role by partition and epoch, cached for status requests.
     replicas: HashMap<(i32, i32), Role>,
 }
 
@@ -82,13 +88,14 @@ enum Role {
     Follower,
 }
 
-/// The end of a replica's log, with its partition and epoch: a broker's answer to [`DEBUGGER`].
+/// Where a replica's log ends, along with its partition and epoch. This is a broker's response to
+/// [`DEBUGGER`].
 type LogEnd = ListOffsetsPartitionResponse;
 
-/// The error of one attempt to send a message.
+/// Why one attempt to send a message failed.
 struct SendFailure {
     error: OpError,
-    /// Whether another attempt can succeed.
+    /// Whether a retry could succeed.
     is_retriable: bool,
 }
 
@@ -98,15 +105,15 @@ impl SendFailure {
     }
 }
 
-/// What brokers need to recognise a message that is sent again (KIP-98).
+/// An idempotent producer's state, which lets brokers recognize a retried message (KIP-98).
 struct Producer {
     id: i64,
     epoch: i16,
-    /// The sequence number of the next message to each partition.
+    /// The next sequence number for each partition.
     sequences: HashMap<i32, i32>,
 }
 
-/// A connection that is opened when it is needed, also after an error.
+/// A broker connection, opened on demand and reopened after an error.
 struct Broker {
     address: String,
     stream: Option<TcpStream>,
@@ -162,12 +169,14 @@ impl Kafka {
         })
     }
 
-    /// Creates the topic, and succeeds when every broker has served a send and a poll. A JVM needs long for
-    /// its first ones. They go to additional partitions, one for each broker.
+    /// Creates the topic, and succeeds once every broker has served a send and a poll. This warms
+    /// up the JVMs, whose first requests are slow. The warm-up uses extra partitions, one per
+    /// broker.
     async fn prepare(&self, client: &mut Client) -> Result<Json, OpError> {
         let additional = self.partitions..self.partitions + self.brokers.len() as i32;
 
-        // A broker that is still fenced would begin outside of the in-sync replicas.
+        // Wait for all brokers, since one that's still fenced would start outside the in-sync
+        // replica set.
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let registered = client.bootstrap.call(12, &request).await?.brokers;
         if registered.len() < self.brokers.len() {
@@ -175,7 +184,8 @@ impl Kafka {
         }
         self.create_topic(&mut client.bootstrap, additional.end).await?;
 
-        // On a busy machine a broker can be fenced during the start, and lose its partitions.
+        // On a busy machine, a broker can be fenced during startup and lose its partitions, so we
+        // ask for an election to hand them back.
         let request = ElectLeadersRequest::default().with_topic_partitions(None);
         client.bootstrap.call(2, &request).await?;
 
@@ -189,10 +199,11 @@ impl Kafka {
         Ok(json!({}))
     }
 
-    /// Creates the topic with a replica of each partition at every broker, unless it exists.
+    /// Creates the topic unless it exists. Every broker gets a replica of each partition.
     async fn create_topic(&self, broker: &mut Broker, partitions: i32) -> Result<(), OpError> {
-        // The first replica of a partition is its first leader. Kafka would choose it at random, but suites
-        // rely on it, so partition 0 begins at the first broker, partition 1 at the second, and so on.
+        // A partition's first replica is its initial leader. Kafka would pick it at random, but
+        // suites need to know it, so partition 0 starts on the first broker, partition 1 on the
+        // second, and so on.
         let mut assignments = Vec::new();
         for partition in 0..partitions {
             let mut replicas = self.brokers.clone();
@@ -203,7 +214,8 @@ impl Kafka {
             assignments.push(assignment);
         }
 
-        // With explicit assignments, Kafka requires -1 for the number of partitions and of replicas.
+        // With explicit assignments, Kafka requires -1 for the partition count and the replication
+        // factor.
         let topic = CreatableTopic::default()
             .with_name(topic())
             .with_num_partitions(-1)
@@ -223,7 +235,7 @@ impl Kafka {
         }
     }
 
-    /// Sends one message to the leader of a partition, which is at `address`, and polls once.
+    /// Sends one message to the partition leader at `address`, and polls once.
     async fn warm_up(&self, address: String, partition: i32) -> Result<(), OpError> {
         let mut leader = Broker { address, stream: None };
         let producer = leader.new_producer().await?;
@@ -234,7 +246,7 @@ impl Kafka {
         Ok(())
     }
 
-    /// Returns the broker's own view of each of its replicas.
+    /// Returns the broker's own view of each replica that it hosts.
     async fn status(&self, client: &mut Client) -> Result<Json, OpError> {
         tokio::time::sleep(STATUS_PAUSE).await;
         let mut ends = client.bootstrap.latest_offsets(DEBUGGER, 0..self.partitions).await?;
@@ -250,8 +262,8 @@ impl Kafka {
         Ok(json!({ "partitions": replicas }))
     }
 
-    /// Sends one message to a partition, and returns its offset. With `retries`, it sends the same
-    /// batch again after a retriable error, unless the first attempt failed definitely.
+    /// Sends one message to a partition, and returns its offset. With `retries`, we resend the same
+    /// batch after a retriable error, unless the first attempt definitely failed.
     async fn send(
         &self,
         client: &mut Client,
@@ -259,14 +271,14 @@ impl Kafka {
         partition: i32,
         value: i64,
     ) -> Result<Json, OpError> {
-        // Brokers recognize a repeated batch by its producer's ID and its sequence number. If the request
-        // for an ID fails, the message was not sent, so `without_effect` makes that error definite.
+        // Brokers recognize a retried batch by its producer ID and sequence number. If we can't get
+        // an ID, the message was never sent, so `without_effect` makes that error definite.
         if self.idempotence && client.producer.is_none() {
             client.producer = Some(client.bootstrap.new_producer().await.map_err(without_effect)?);
         }
         let batch = batch(client.producer.as_ref(), partition, value);
 
-        // The timeout of the operation ends this loop, like the producer's `delivery.timeout.ms`.
+        // The operation's timeout ends this loop, like the producer's `delivery.timeout.ms`.
         let mut is_first_attempt = true;
         let offset = loop {
             let failure = match self.try_send(client, route, partition, batch.clone()).await {
@@ -276,9 +288,9 @@ impl Kafka {
             // The leader may have changed, so the next attempt looks it up again.
             client.leaders.clear();
 
-            // `Failed` says that this attempt had no effect. Only on the first attempt does that hold for
-            // the whole send, because an earlier one may have taken effect. A later `Failed` is never
-            // returned: `try_send` marks each as retriable.
+            // `Failed` means that this attempt had no effect. That only settles the whole send on
+            // the first attempt; later on, an earlier attempt may have taken effect. We never
+            // return a later `Failed`, because `try_send` marks them all as retriable.
             let is_definite = is_first_attempt && matches!(failure.error, OpError::Failed(_));
             let may_retry = self.retries && failure.is_retriable;
             if is_definite || !may_retry {
@@ -288,15 +300,15 @@ impl Kafka {
             is_first_attempt = false;
         };
 
-        // Only a success uses up the sequence number. After an unknown outcome, the caller discards the
-        // whole `client`, and the next one gets a new producer ID.
+        // Only a successful send uses up a sequence number. After an unknown outcome, the caller
+        // discards the whole `client`, and its replacement gets a new producer ID.
         if let Some(producer) = &mut client.producer {
             *producer.sequences.entry(partition).or_default() += 1;
         }
         Ok(json!({ "offset": offset }))
     }
 
-    /// Sends a batch once to the leader of a partition, and returns its offset.
+    /// Makes one attempt to send a batch to the partition's leader, and returns the batch's offset.
     async fn try_send(
         &self,
         client: &mut Client,
@@ -346,7 +358,7 @@ impl Kafka {
 }
 
 impl Client {
-    /// Returns the connection to the leader of a partition, as far as this client knows it.
+    /// Returns the connection to the broker that this client believes leads the partition.
     async fn leader(&mut self, route: &mut Route, partition: i32) -> Result<&mut Broker, OpError> {
         if !self.leaders.contains_key(&partition) {
             let topic = MetadataRequestTopic::default().with_name(Some(topic()));
@@ -365,8 +377,8 @@ impl Client {
         Ok(self.brokers.entry(*leader).or_insert(Broker { address, stream: None }))
     }
 
-    /// Whether the role that is remembered for a replica is still right. A role changes only with
-    /// the epoch, and a high watermark cannot pass the end of the log.
+    /// Whether our cached role for a replica is still up to date. A role only changes with the
+    /// epoch, and a high watermark that has reached the log end can't move any further.
     fn knows_role(&self, end: &LogEnd) -> bool {
         match self.replicas.get(&(end.partition_index, end.leader_epoch)) {
             Some(Role::Leader { high_watermark }) => *high_watermark == Some(end.offset),
@@ -375,7 +387,8 @@ impl Client {
         }
     }
 
-    /// Finds out the roles of replicas by asking as a consumer, whom only a leader tells an offset.
+    /// Finds out which replicas are leaders by requesting their offsets as a consumer, since only a
+    /// leader responds with one.
     async fn update_roles(&mut self, ends: &[&LogEnd]) -> Result<(), OpError> {
         let partitions: Vec<i32> = ends.iter().map(|end| end.partition_index).collect();
         let answers = self.bootstrap.latest_offsets(CONSUMER, partitions).await?;
@@ -388,7 +401,8 @@ impl Client {
                 None if answer.leader_epoch == end.leader_epoch => {
                     Role::Leader { high_watermark: Some(answer.offset) }
                 }
-                // A new leader hides its high watermark until that has reached its own epoch (KIP-207).
+                // A new leader hides its high watermark until the watermark reaches the leader's
+                // own epoch (KIP-207).
                 Some(ResponseError::OffsetNotAvailable) => Role::Leader { high_watermark: None },
                 Some(ResponseError::NotLeaderOrFollower) => Role::Follower,
                 _ => return Err(OpError::Failed("the epoch is changing".to_string())),
@@ -398,12 +412,13 @@ impl Client {
         Ok(())
     }
 
-    /// Returns the status of a replica; `None` if its role is not known.
+    /// Returns a replica's status, or `None` if we don't know its role.
     fn replica_status(&self, end: &LogEnd) -> Option<Json> {
         let known = self.replicas.get(&(end.partition_index, end.leader_epoch))?;
         let (role, high_watermark) = match known {
             Role::Leader { high_watermark } => ("leader", *high_watermark),
-            // A lower bound. Without one, the end of a log that is not truncated yet would count as committed.
+            // We can't see a follower's high watermark, so report a lower bound. Otherwise, a log
+            // tail that's about to be truncated would count as committed.
             Role::Follower => ("follower", Some(0)),
         };
 
@@ -418,13 +433,13 @@ impl Client {
 }
 
 impl Broker {
-    /// Sends a request in the given version of its API, and waits for the response.
+    /// Sends a request using the given API version, and waits for the response.
     async fn call<R: Request>(
         &mut self,
         version: i16,
         request: &R,
     ) -> Result<R::Response, OpError> {
-        // The stream is put back only after a whole response, so an error closes it.
+        // We only put the stream back after a complete response, so any error closes it.
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
             None => connect(&self.address).await?,
@@ -497,7 +512,7 @@ impl Broker {
     }
 }
 
-/// Encodes a request as a frame: the length of the rest in 4 bytes, the header, and the body.
+/// Encodes a request as a frame: a 4-byte length prefix, the header, and the body.
 fn encode_request<R: Request>(version: i16, request: &R) -> BytesMut {
     let header =
         RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
@@ -525,7 +540,7 @@ fn name(partition: i32) -> String {
     format!("p{partition:03}")
 }
 
-/// Encodes a batch of one message.
+/// Encodes a batch with a single message.
 fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
     let sequence = |producer: &Producer| producer.sequences.get(&partition).copied().unwrap_or(0);
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970");
@@ -552,7 +567,8 @@ fn batch(producer: Option<&Producer>, partition: i32, value: i64) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes the batches of a fetch. The broker may cut off the last one at the size limit.
+/// Decodes the batches in a fetch response. The broker may truncate the last batch at the size
+/// limit.
 fn messages(mut bytes: Bytes) -> Result<Vec<Json>, OpError> {
     let mut messages = Vec::new();
     while has_whole_batch(&bytes) {
@@ -566,7 +582,7 @@ fn messages(mut bytes: Bytes) -> Result<Vec<Json>, OpError> {
 }
 
 fn has_whole_batch(bytes: &[u8]) -> bool {
-    // A batch begins with its offset in 8 bytes, and the length of the rest in 4.
+    // A batch starts with an 8-byte offset, followed by its remaining length in 4 bytes.
     match bytes {
         [_, _, _, _, _, _, _, _, a, b, c, d, rest @ ..] => {
             u32::from_be_bytes([*a, *b, *c, *d]) as usize <= rest.len()
@@ -575,17 +591,17 @@ fn has_whole_batch(bytes: &[u8]) -> bool {
     }
 }
 
-/// Returns the response for the one topic or partition of a request.
+/// Returns the only response, for requests that name a single topic or partition.
 fn only<T>(responses: Vec<T>) -> Result<T, OpError> {
     responses.into_iter().next().ok_or(OpError::Unknown("the response is empty".to_string()))
 }
 
-/// Fails with the error of a request that changes nothing.
+/// Turns an error code into a definite failure. Only use this for requests that change nothing.
 fn check(code: i16) -> Result<(), OpError> {
     code.err().map_or(Ok(()), |error| Err(OpError::Failed(error.to_string())))
 }
 
-/// Marks the error of a request that changes no log as a definite failure.
+/// Turns an unknown outcome into a definite failure, for requests that can't change a log.
 fn without_effect(error: OpError) -> OpError {
     match error {
         OpError::Unknown(why) => OpError::Failed(why),
@@ -593,7 +609,7 @@ fn without_effect(error: OpError) -> OpError {
     }
 }
 
-/// Parses an argument of the form `NAME=VALUE`; `None` for any other.
+/// Parses a `NAME=VALUE` argument. Returns `None` for other arguments.
 fn topic_setting(argument: &str) -> Option<CreatableTopicConfig> {
     let (name, value) = argument.split_once('=')?;
     let setting = CreatableTopicConfig::default()
@@ -624,7 +640,7 @@ async fn main() {
         partitions: number(option("--partitions")),
         acks,
         retries,
-        // As in Kafka's own producer, idempotence is off without `--acks all` (-1) and retries.
+        // As in Kafka's own producer, idempotence requires both `--acks all` (-1) and retries.
         idempotence: flag("--idempotence") && acks == -1 && retries,
         topic_settings: arguments.iter().filter_map(|argument| topic_setting(argument)).collect(),
     };

@@ -1,4 +1,5 @@
-//! The mode `--name`, with the tables `NAME_pairs` and `NAME_lists`.
+//! The `--name` mode, which tests a database that the user runs. It uses the tables `NAME_pairs`
+//! and `NAME_lists`.
 
 use std::path::PathBuf;
 
@@ -15,15 +16,17 @@ use url::Url;
 
 use super::{APPEND, CREATE, DELETE, DUPLICATE_KEY, WRITE, list};
 
-/// In MariaDB 12, `read_only` is a word. Aurora's replicas set only `innodb_read_only`.
+/// Detects a replica. In MariaDB 12, `read_only` is a word such as `OFF` rather than a number, and
+/// Aurora's replicas only set `innodb_read_only`.
 const IS_STANDBY: &str = "CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF') OR @@innodb_read_only";
 
 const SWAP: &str = "UPDATE pairs SET value = :value WHERE name = :name AND value = :expect";
 
-/// An option prevents the statement, the transaction is read-only, the server is.
+/// The errors that a read-only server returns: statement prevented by a server option, read-only
+/// transaction, and read-only mode.
 const READ_ONLY_ERRORS: [u16; 3] = [1290, 1792, 1836];
 
-/// No access to the database, no access to the table, no such table.
+/// Database access denied, table access denied, and no such table.
 const REFUSALS: [u16; 3] = [1044, 1142, NO_SUCH_TABLE];
 
 const NO_SUCH_TABLE: u16 = 1146;
@@ -127,7 +130,8 @@ impl Session {
         self.server.query_drop("START TRANSACTION").await.map_err(classify)?;
         let outcome = self.execute_and_commit(steps).await;
 
-        // Most errors undo only their statement, and the next transaction would commit the others.
+        // Most errors only undo the failing statement. Without a rollback, the next transaction
+        // would commit the earlier ones.
         if matches!(outcome, Err(OpError::Failed(_) | OpError::Malformed(_))) {
             self.server.query_drop("ROLLBACK").await?;
         }
@@ -200,14 +204,14 @@ impl Session {
         }
     }
 
-    /// Executes a statement that is written for the table `pairs` of the shipped store.
+    /// Executes a statement written for the shipped target's `pairs` table, using our own table
+    /// instead.
     async fn change_pair(&mut self, statement: &str, parameters: Params) -> Result<(), Error> {
         self.server.exec_drop(statement.replace("pairs", &self.pairs), parameters).await
     }
 }
 
-/// Parses a URL of the client library, which may also have `ssl-mode` and `ssl-ca` of MySQL's clients.
-/// A value of `ssl-mode`. The client library always checks the host name along with the chain, so
+/// An `ssl-mode` value. The client library always checks the host name along with the chain, so
 /// `VERIFY_CA` is as strict as `VERIFY_IDENTITY`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum TlsMode {
@@ -221,7 +225,8 @@ enum TlsMode {
 fn options(url: &str) -> Result<(OptsBuilder, TlsMode), OpError> {
     let mut url = Url::parse(url).map_err(invalid)?;
     let mut pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
-    // Take out the options that the library doesn't know. If one is repeated, its last value counts.
+    // Take out the options that the library doesn't know. If an option is repeated, the last value
+    // wins.
     let [mode, ca, certificate, key] =
         ["ssl-mode", "ssl-ca", "ssl-cert", "ssl-key"].map(|wanted| {
             pairs.extract_if(.., |(key, _)| key == wanted).last().map(|(_, value)| value)
@@ -262,9 +267,11 @@ fn options(url: &str) -> Result<(OptsBuilder, TlsMode), OpError> {
         .socket(socket)
         .pass(password)
         .ssl_opts(tls)
-        // The library would otherwise switch to the socket of a local server, which may be another one.
+        // Otherwise, the library would switch to a local Unix socket, which may belong to a
+        // different server.
         .prefer_socket(false)
-        // Count matched rows, not changed ones, or a compare-and-set to the same value would seem refused.
+        // Count matched rows rather than changed rows. Otherwise, a compare-and-set to the same
+        // value would look like a mismatch.
         .client_found_rows(true)
         .init(vec!["SET autocommit = 1"]);
     Ok((builder, mode))
@@ -297,7 +304,7 @@ fn tls_options(mode: TlsMode, ca: Option<&str>) -> Result<Option<SslOpts>, OpErr
     })
 }
 
-/// Returns the innermost source of an error. The outer ones only repeat "Input/output error".
+/// Returns an error's innermost source. The outer errors only repeat "Input/output error".
 fn cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), cause)
 }

@@ -1,5 +1,9 @@
 //! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
 //! `promotions`. Transactions use the server's isolation level.
+//!
+//! A replica may return stale data, so each read also selects `@@read_only`. For example, if a
+//! client sends a linearizable read to n2 while n1 is the primary, we see that n2 is read-only and
+//! fail the read, unless `--reads any` allows it.
 
 mod by_url;
 
@@ -19,8 +23,8 @@ const DUPLICATE_KEY: u16 = 1062;
 /// duplicate key, record changed, deadlock, read-only.
 const DEFINITE_ERRORS: [u16; 5] = [1040, DUPLICATE_KEY, 1020, 1213, 1290];
 
-/// The query for all keys with a prefix. It returns one row per key or, if there is none, a single
-/// row with a null value, so that `@@read_only` is always reported.
+/// Reads all keys with a prefix, one row per key. If there are none, it returns a single row with a
+/// null value, so that we always get `@@read_only`.
 const LIST: &str = "SELECT @@read_only, value FROM (SELECT 1) AS one
     LEFT JOIN pairs ON LEFT(name, CHAR_LENGTH(:name)) = :name ORDER BY name";
 
@@ -43,14 +47,16 @@ const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
 
 const READ_FOR_UPDATE: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
 
-/// Every promotion adds a replicated row to `promotions`, which serves as the epoch.
+/// Every promotion adds a replicated row to `promotions`, and the highest row number serves as the
+/// epoch.
 const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
 
 const MYSQL_STATUS: &str =
     "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@global.gtid_executed";
 
-/// A view is a membership of the group. Its ID is `PREFIX:NUMBER`, and the number serves as the epoch.
-/// The query must use only tables of the Performance Schema, or the consistency level makes it wait.
+/// Each change in group membership starts a new view, with the ID `PREFIX:NUMBER`. The number
+/// serves as the epoch. This query must only use Performance Schema tables; otherwise, the group's
+/// consistency level makes it wait.
 const GROUP_STATUS: &str = "SELECT @@read_only, @@global.gtid_executed,
     (SELECT member_state FROM performance_schema.replication_group_members
         WHERE member_id = @@server_uuid),
@@ -60,10 +66,10 @@ const GROUP_STATUS: &str = "SELECT @@read_only, @@global.gtid_executed,
 const USAGE: &str = "splitbrain-mariadb [--server mariadb|mariadb-ring|mysql|mysql-group] \
     [--transaction-reads plain|for-update] [--reads primary|any] [--writes plain|now|sysdate]";
 
-/// How long the condition of a write with a deadline stays true.
+/// How far in the future a write's deadline lies. See `write_before_deadline`.
 const WRITE_DEADLINE: Duration = Duration::from_secs(1);
 
-/// The kinds of servers, which differ in their replication and their status.
+/// The supported servers, which differ in how they replicate and report their status.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Server {
     #[default]
@@ -76,11 +82,12 @@ enum Server {
 #[derive(Default)]
 struct Driver {
     server: Server,
-    /// The suffix of reads in a transaction: empty, or `FOR UPDATE`.
+    /// What we append to reads in a transaction: either nothing or `FOR UPDATE`.
     lock_clause: &'static str,
-    /// Whether read-only servers answer all reads but the final ones.
+    /// Whether read-only servers may serve reads, except for final reads.
     reads_at_replicas: bool,
-    /// The SQL function that single writes compare with their deadline, if they have one.
+    /// The SQL clock function that single writes check their deadline against, or `None` for no
+    /// deadline.
     deadline_clock: Option<&'static str>,
 }
 
@@ -125,8 +132,8 @@ impl Store for Driver {
                     read(server, READ_LIST, key, needs_primary(consistency)).await?;
                 list(rows.into_iter().flatten().next())?
             }
-            // With `--writes now` or `sysdate`, the statement has a condition on that SQL clock. Under
-            // statement-based replication, each replica evaluates it again.
+            // With `--writes now` or `sysdate`, the statement is conditional on that SQL clock.
+            // Under statement-based replication, each replica evaluates the condition again.
             Operation::Write { key, value } => match self.deadline_clock {
                 Some(clock) => write_before_deadline(server, clock, key, value).await?,
                 None => self.step(server, Step::Write(key, value)).await?,
@@ -154,15 +161,15 @@ impl Store for Driver {
 impl Driver {
     async fn delete(&self, server: &mut Conn, key: String) -> Result<Json, OpError> {
         let answer = self.step(server, Step::Delete(key)).await?;
-        // Another server of the ring may have the row. Whether the statement deletes it there
-        // depends on the format of the binary log.
+        // Another server in the ring may have the row. Whether the statement deletes it there
+        // depends on the binary log format.
         if self.server == Server::MariaDbRing && server.affected_rows() == 0 {
             return Err(OpError::Unknown("no row was changed".to_string()));
         }
         Ok(answer)
     }
 
-    /// Increments in a transaction, because the sum is read by a second statement.
+    /// Increments a key. This needs a transaction, because a second statement reads the sum.
     async fn increment(&self, server: &mut Conn, key: String, by: i64) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         let sum = self.step(&mut txn, Step::Increment(key, by)).await?;
@@ -170,7 +177,7 @@ impl Driver {
         Ok(sum)
     }
 
-    /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
+    /// Runs a transaction: the `then` steps if all conditions hold, or else the `otherwise` steps.
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         // A read-only node must refuse even a transaction that only reads: its values may be stale.
@@ -191,7 +198,7 @@ impl Driver {
 
         let mut results = Vec::new();
         for step in if conditions_hold { request.then } else { request.otherwise } {
-            // The first write to a key that a condition found absent creates its row.
+            // If a condition found the key absent, the first write to it must create its row.
             let creates_row = match &step {
                 Step::Write(key, _) => absent.remove(key),
                 _ => false,
@@ -281,8 +288,9 @@ async fn compare_and_set(
     Ok(answer)
 }
 
-/// Inserts a row that was read as absent, and returns `false` if it exists by now. Below
-/// `REPEATABLE-READ`, `FOR UPDATE` does not lock an absent row, so only the primary key can decide.
+/// Inserts a row that we read as absent, and returns `false` if someone else created it meanwhile.
+/// Below `REPEATABLE-READ`, `FOR UPDATE` doesn't lock an absent row, so we rely on the primary key
+/// to detect this.
 async fn create(server: &mut impl Queryable, name: String, value: i64) -> Result<bool, OpError> {
     match server.exec_drop(CREATE, params! { name, value }).await {
         Ok(()) => Ok(true),
@@ -315,13 +323,13 @@ async fn write_before_deadline(
     );
     change(server, statement, params! { name, value, deadline }).await?;
     match server.affected_rows() {
-        // Either the deadline had passed, or the row had this value already.
+        // Either the deadline passed, or the row already had this value.
         0 => Err(OpError::Unknown("no row was changed".to_string())),
         _ => Ok(json!({})),
     }
 }
 
-/// Returns the second column of all rows. With `needs_primary`, it fails on a read-only server.
+/// Returns each row's second column. With `needs_primary`, this fails on a read-only server.
 async fn read<T>(
     server: &mut Conn,
     statement: &str,
@@ -399,13 +407,14 @@ fn unless_alone(role: &str, epoch: Option<u64>) -> Option<u64> {
     if role == "alone" { None } else { epoch }
 }
 
-/// Returns the last part of a position of MariaDB, which is `domain-server-number`.
+/// Returns the sequence number from a MariaDB GTID, which has the form `domain-server-number`.
 fn sequence_number(position: &str) -> Option<u64> {
     position.rsplit('-').next()?.parse().ok()
 }
 
-/// Counts the transactions in a GTID set of MySQL, such as `UUID:1-30:32,UUID:1-5`. The last number is
-/// no position: each source has its own numbers, and Group Replication leaves gaps.
+/// Counts the transactions in a MySQL GTID set, such as `UUID:1-30:32,UUID:1-5`. We can't use the
+/// last number as the position, because each source has its own numbering, and Group Replication
+/// leaves gaps.
 fn count_gtids(set: &str) -> Result<u64, OpError> {
     let mut count = 0;
     for interval in set.split(',').flat_map(|source| source.split(':').skip(1)) {

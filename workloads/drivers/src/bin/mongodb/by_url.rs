@@ -1,8 +1,10 @@
-//! The mode `--name`, with the collections `NAME_pairs` and `NAME_lists`.
+//! The `--name` mode, which tests a deployment that the user runs. It uses the collections
+//! `NAME_pairs` and `NAME_lists`.
 //!
-//! There are no proxies here, so it uses the official client library. As in an application, a URL stands
-//! for the whole replica set unless it has `directConnection=true`. The library's retries are off, except
-//! that it always repeats a commit once, which the server executes at most once.
+//! There are no proxies in this mode, so we can use the official client library. As in an
+//! application, a URL refers to the whole replica set unless it has `directConnection=true`. We
+//! turn off the library's retries. It still retries a commit once, but the server executes a commit
+//! at most once.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,8 +26,8 @@ use super::{CommandError, to_json};
 /// The key that `prepare` writes.
 const MARKER: &str = "splitbrain-prepared";
 
-/// How long an operation waits for a primary. Until then nothing is sent, so its failure is definite,
-/// while an operation that reaches its own timeout is unknown.
+/// How long an operation waits for a primary. Nothing is sent during this wait, so giving up is a
+/// definite failure, whereas hitting the operation's own timeout leaves the outcome unknown.
 const SELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
 const UNAUTHORIZED: i32 = 13;
@@ -39,7 +41,7 @@ pub struct Session {
     /// Whether the library sends everything to one server, even if that is a secondary.
     is_direct: bool,
     encrypted: bool,
-    /// The reason, while the library reaches no server.
+    /// Why the library can't reach any server, or `None` if it can.
     outage: Arc<Mutex<Option<String>>>,
 }
 
@@ -80,7 +82,7 @@ impl Database for Session {
         let users = status.get_document("authInfo")?.get_array("authenticatedUsers")?;
         let user = users.first().and_then(|user| user.as_document()?.get_str("user").ok());
         Ok(Identity {
-            // Only a member of a replica set reports its address.
+            // Only replica set members report their address.
             host: hello.get_str("me").unwrap_or("a standalone server or router").to_string(),
             database: self.pairs.namespace().db,
             user: user.unwrap_or("anonymous").to_string(),
@@ -98,7 +100,7 @@ impl Database for Session {
         }
     }
 
-    /// The writes also create the collections, which a transaction cannot always do.
+    /// These writes also create the collections, which a transaction can't always do.
     async fn create(&mut self) -> Result<(), OpError> {
         for collection in [&self.lists, &self.pairs] {
             let mark = collection.update_one(doc! { "_id": MARKER }, doc! { "$set": { "v": 1 } });
@@ -139,13 +141,13 @@ impl Database for Session {
             self.require_primary().await?;
         }
 
-        // Final reads need the newest value, whatever the URL says. The primary has it, and its read
-        // concern `local` includes writes that no majority has yet.
+        // Final reads need the newest value, whatever the URL says. We ask the primary with read
+        // concern `local`, which includes writes that haven't reached a majority yet.
         let needs_newest = is_final && is_linearizable_read;
         let read_options =
             if needs_newest { Some(local_read_at(ReadPreference::Primary)) } else { None };
-        // `step` needs a session. Without causal consistency, it is like the implicit one that the library
-        // would use for a single operation.
+        // `step` needs a session. Without causal consistency, ours behaves like the implicit
+        // session that the library uses for a single operation.
         let session = self.client.start_session().causal_consistency(false).await;
         self.step(&mut session.map_err(classify)?, step, read_options, classify).await
     }
@@ -161,7 +163,7 @@ impl Session {
         let mut session = self.client.start_session().await.map_err(aborted)?;
         let mut start = session.start_transaction().selection_criteria(PRIMARY);
         if self.client.read_concern() == Some(&ReadConcern::linearizable()) {
-            // A transaction cannot have this level, and `snapshot` is its strongest.
+            // Transactions don't support `linearizable`, so use their strongest level, `snapshot`.
             start = start.read_concern(ReadConcern::snapshot());
         }
         start.await.map_err(aborted)?;
@@ -171,7 +173,8 @@ impl Session {
             results.push(result(self.step(&mut session, step, None, aborted).await?));
         }
 
-        // No error is definite, because it may belong to the library's second attempt.
+        // Any error leaves the outcome unknown, because it may come from the library's second
+        // attempt.
         let commit = session.commit_transaction().await;
         commit.map_err(|error| OpError::Unknown(error.kind.to_string()))?;
         Ok(json!({ "done": true, "results": results }))
@@ -237,14 +240,14 @@ impl Session {
         self.pairs.find_one(doc! { "_id": MARKER }).with_options(anywhere).await
     }
 
-    /// Fails with the cause if the library reaches no server.
+    /// If the library can't reach any server, fails with the reason.
     fn require_server(&self) -> Result<(), OpError> {
         let outage = self.outage.lock().expect("no holder of this lock panics");
         outage.clone().map_or(Ok(()), |why| Err(OpError::Failed(why)))
     }
 }
 
-/// Returns the options to read the newest data of one server, even if no majority has it yet.
+/// Returns options that read a server's newest data, even if it hasn't reached a majority yet.
 fn local_read_at(server: ReadPreference) -> FindOneOptions {
     FindOneOptions::builder()
         .selection_criteria(SelectionCriteria::ReadPreference(server))
@@ -275,7 +278,8 @@ async fn options(url: &str) -> Result<ClientOptions, OpError> {
     Ok(options)
 }
 
-/// Returns why a URL is invalid. The library's errors quote parts of it, so it gets no login to quote.
+/// Explains why a URL is invalid. The library's errors quote parts of the URL, so we replace the
+/// login first, to avoid leaking a password.
 async fn explain_invalid(url: &str) -> OpError {
     let Some((scheme, rest)) = url.split_once("://") else {
         return invalid("it must start with mongodb:// or mongodb+srv://");
@@ -292,12 +296,13 @@ async fn explain_invalid(url: &str) -> OpError {
     }
 }
 
-/// The library's own error for an outage is a dump of the topology, in which the cause is hard to find.
+/// Records why no server is reachable. The library's own error dumps the whole topology, which
+/// makes the cause hard to find.
 fn record_outages(outage: Arc<Mutex<Option<String>>>) -> EventHandler<SdamEvent> {
     EventHandler::callback(move |event| {
         let SdamEvent::TopologyDescriptionChanged(change) = event else { return };
         let servers = change.new_description.servers();
-        // This is `None` as soon as one server has no error.
+        // This is `None` if at least one server has no error.
         let errors: Option<Vec<String>> = servers
             .iter()
             .map(|(address, server)| Some(format!("{address}: {}", server.error()?.kind)))
@@ -327,7 +332,7 @@ fn is_not_primary(error: &Error) -> bool {
     CommandError::from_document(&refusal, false).is_not_primary()
 }
 
-/// Classifies the error of a single operation.
+/// Classifies an error from a single operation, outside a transaction.
 fn classify(error: Error) -> OpError {
     let is_refused = match &*error.kind {
         ErrorKind::Command(refusal) => refusal.code == UNAUTHORIZED,
@@ -341,7 +346,8 @@ fn classify(error: Error) -> OpError {
     }
 }
 
-/// Classifies an error that is known to have had no effect, such as one before a commit.
+/// Classifies an error from an operation that we know had no effect, e.g. because it never
+/// committed.
 fn aborted(error: Error) -> OpError {
     match &*error.kind {
         _ if is_not_primary(&error) => standby(),

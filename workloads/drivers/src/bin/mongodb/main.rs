@@ -1,8 +1,10 @@
-//! A driver for a MongoDB replica set, version 4.2 or later. Keys are the `_id` of documents in the
-//! collections `pairs` and `lists`.
+//! A driver for a MongoDB replica set, version 4.2 or later. Each key is a document's `_id` in the
+//! collection `pairs` or `lists`. For example, writing 5 to `k` upserts `{_id: "k", v: 5}` into
+//! `pairs`.
 //!
-//! It sends OP_MSG itself ("MongoDB Wire Protocol" in the manual), because a client library connects to
-//! the addresses that the members announce, and retries reads and writes.
+//! We speak OP_MSG ourselves (see "MongoDB Wire Protocol" in the manual). A client library would
+//! retry reads and writes, and would bypass our proxies by connecting to the addresses that the
+//! members announce.
 
 mod by_url;
 
@@ -29,16 +31,17 @@ const LISTS: &str = "lists";
 
 const OP_MSG: i32 = 2013;
 
-/// Where the body of an OP_MSG begins: after five 32-bit fields and one byte for the section's kind.
+/// Where an OP_MSG's body starts: after five 32-bit fields and one byte for the section's kind.
 const BODY_OFFSET: usize = 21;
 
 /// The server's `maxMessageSizeBytes`.
 const MESSAGE_MAX: usize = 48_000_000;
 
-/// Ends reads that wait for other members, long after their client has given up.
+/// The server-side time limit for reads. It ends reads that are still waiting for other members
+/// long after their client gave up.
 const READ_TIME_MAX_MS: i32 = 10_000;
 
-/// How long a promotion waits for the status of each node.
+/// How long a promotion waits for each node's status.
 const CANDIDATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 // Error codes.
@@ -48,14 +51,14 @@ const NOT_WRITABLE_PRIMARY: i64 = 10107;
 const NOT_PRIMARY_NO_SECONDARY_OK: i64 = 13435;
 const NOT_PRIMARY_OR_SECONDARY: i64 = 13436;
 
-/// The settings of all clients.
+/// The settings that all clients share.
 struct MongoDb {
     /// Empty for the server's default.
     write_concern: Document,
     read_concern: String,
-    /// Whether secondaries answer reads.
+    /// Whether secondaries may serve reads.
     reads_nearest: bool,
-    /// Whether session reads wait for what the session has seen.
+    /// Whether session reads wait until the node has caught up with what the session has seen.
     is_causal: bool,
 }
 
@@ -63,17 +66,17 @@ struct MongoDb {
 struct Connection {
     stream: TcpStream,
     session: Uuid,
-    /// The number of the session's latest transaction.
+    /// The session's latest transaction number.
     transaction: i64,
-    /// The `operationTime` of the latest answer.
+    /// The `operationTime` from the latest response.
     operation_time: Option<Timestamp>,
 }
 
-/// The fields that make a command a part of a transaction.
+/// The fields that make a command part of a transaction.
 struct TransactionFields {
-    /// The session and the number of the transaction, which every command has.
+    /// The session ID and transaction number, sent with every command.
     ids: Document,
-    /// The fields that only the first command has; `None` after that command.
+    /// Fields that we only send with the first command; `None` afterwards.
     start: Option<Document>,
 }
 
@@ -87,11 +90,11 @@ impl TransactionFields {
     }
 }
 
-/// The reason why a command has no result.
+/// Why a command didn't return a result.
 enum CommandError {
     /// The command or one of its writes failed, or the write concern was not satisfied.
     Server { code: i64, name: String, message: String, is_write_concern: bool },
-    /// There is no usable answer, and the connection must be closed.
+    /// We got no usable response, and must close the connection.
     Connection(String),
 }
 
@@ -113,8 +116,8 @@ impl CommandError {
         matches!(self, CommandError::Server { code, .. } if *code == wanted)
     }
 
-    /// Returns whether the node refused the command before it began, because it is not the primary.
-    /// With another message, `NotWritablePrimary` can also interrupt a command.
+    /// Returns whether the node rejected the command up front because it isn't the primary. We
+    /// check the message too, since `NotWritablePrimary` can also interrupt a running command.
     fn is_not_primary(&self) -> bool {
         let CommandError::Server { code, message, is_write_concern: false, .. } = self else {
             return false;
@@ -124,7 +127,7 @@ impl CommandError {
                 && ["not primary", "not master"].contains(&&**message))
     }
 
-    /// Classifies the error of a single operation or of a commit.
+    /// Classifies an error from a single operation or a commit.
     fn outcome(self) -> OpError {
         let is_definite = self.is_not_primary();
         match self {
@@ -135,16 +138,16 @@ impl CommandError {
         }
     }
 
-    /// Classifies the error of a transaction for which no commit was sent.
+    /// Classifies an error in a transaction that we haven't tried to commit yet.
     fn aborted(self) -> OpError {
         match self {
             CommandError::Server { name, .. } => OpError::Failed(name),
-            // Only an unknown outcome closes the connection.
+            // Report an unknown outcome, because only that closes the connection.
             CommandError::Connection(why) => OpError::Unknown(why),
         }
     }
 
-    /// Converts the error of an administrative command, whose message the user needs.
+    /// Converts an error from an administrative command, keeping the message for the user.
     fn explained(self) -> OpError {
         match self {
             CommandError::Server { name, message, .. } => {
@@ -156,8 +159,8 @@ impl CommandError {
 }
 
 impl Connection {
-    /// Sends a command and returns its answer, or the error that the answer reports. Remembers the answer's
-    /// `operationTime`.
+    /// Sends a command and returns its response, or the error that the response reports. Also
+    /// remembers the response's `operationTime`.
     async fn command(
         &mut self,
         database: &str,
@@ -198,7 +201,7 @@ impl Connection {
             return Err(CommandError::Connection(format!("a message of {length} bytes")));
         }
 
-        // The four bytes of the length are part of the message, and have been read.
+        // The length includes its own four bytes, which we already read.
         let mut rest = vec![0; length - 4];
         self.stream.read_exact(&mut rest).await?;
         let answer = Document::from_reader(&rest[BODY_OFFSET - 4..])?;
@@ -209,7 +212,7 @@ impl Connection {
         self.command("admin", command).await.map_err(CommandError::explained)
     }
 
-    /// Returns the field `v` of all matching documents, in the order of their keys.
+    /// Returns the `v` field from all matching documents, in key order.
     async fn find(
         &mut self,
         collection: &str,
@@ -243,13 +246,14 @@ impl Connection {
         self.command(DATABASE, command).await
     }
 
-    /// Executes one step. `options` are its read or write concern, or the fields of its transaction.
+    /// Executes one step. `options` holds either its read or write concern, or its transaction
+    /// fields.
     async fn step(&mut self, step: Step, options: Document) -> Result<Json, CommandError> {
         let upsert =
             |key: String, change| doc! { "q": { "_id": key }, "u": change, "upsert": true };
 
-        // A key is the `_id` of a document, whose field `v` has the value. `find` returns a list with that
-        // value, or an empty one if the key is absent.
+        // The key is a document's `_id`, and the value is its `v` field. `find` returns a list with
+        // that value, or an empty list if the key is absent.
         match step {
             Step::Read(key) => Ok(json!({ "value": self.find(PAIRS, key, options).await?.pop() })),
             Step::ReadList(key) => {
@@ -275,7 +279,7 @@ impl Connection {
         }
     }
 
-    /// Adds to the number of a key, and answers with the sum.
+    /// Adds `by` to a key's value, and responds with the sum.
     async fn increment(
         &mut self,
         key: String,
@@ -340,17 +344,19 @@ impl Connection {
         }))
     }
 
-    /// Initiates a replica set of `members`, which are addresses separated by commas, and waits until all
-    /// of them replicate. Also creates the collections, because in MongoDB 4.2 a transaction cannot. It
-    /// fails until this node is the primary, and can be repeated: `ensure` accepts the error for "already
-    /// done".
+    /// Initiates a replica set from the comma-separated addresses in `members`, and waits until
+    /// they all replicate. Also creates the collections, because a transaction can't do so in
+    /// MongoDB 4.2.
+    ///
+    /// This fails until the node becomes the primary, but is safe to retry, since `ensure` accepts
+    /// "already done" errors.
     async fn initiate(&mut self, members: &str, election_timeout_ms: i64) -> Result<(), OpError> {
         let members =
             (0..).zip(members.split(',')).map(|(id, host)| doc! { "_id": id, "host": host });
         let members: Vec<Document> = members.collect();
         let member_count = members.len() as i32;
 
-        // Keep the ratio of MongoDB's defaults, which are 10 s and 2 s.
+        // Keep the ratio between MongoDB's defaults, which are 10 s and 2 s.
         let settings = doc! {
             "electionTimeoutMillis": election_timeout_ms,
             "heartbeatIntervalMillis": election_timeout_ms / 5,
@@ -368,13 +374,14 @@ impl Connection {
             self.ensure(DATABASE, create, NAMESPACE_EXISTS).await?;
         }
 
-        // A write that every member must acknowledge waits for those that are still in their initial sync.
+        // Require every member's acknowledgement, so that we wait for any that are still in their
+        // initial sync.
         let concern = doc! { "writeConcern": { "w": member_count } };
         let write = self.step(Step::Increment("prepared".to_string(), 1), concern).await;
         write.map(drop).map_err(CommandError::explained)
     }
 
-    /// Sends a command of the setup. The error code `already_done` counts as success.
+    /// Sends a setup command. The error code `already_done` counts as success.
     async fn ensure(
         &mut self,
         database: &str,
@@ -387,7 +394,7 @@ impl Connection {
         }
     }
 
-    /// Returns the configuration of the replica set, and its members.
+    /// Returns the replica set's configuration and members.
     async fn config(&mut self) -> Result<(Document, Vec<Document>), OpError> {
         let answer = self.admin(doc! { "replSetGetConfig": 1 }).await?;
         let config = answer.get_document("config")?;
@@ -403,7 +410,7 @@ impl Connection {
         Ok(json!({ "voters": hosts(1), "learners": hosts(0) }))
     }
 
-    /// Installs the next version of the configuration, as `rs.add` and `rs.remove` do.
+    /// Installs a new configuration version, as `rs.add` and `rs.remove` do.
     async fn reconfigure(
         &mut self,
         change: impl FnOnce(&mut Vec<Document>),
@@ -430,7 +437,8 @@ impl Connection {
         self.reconfigure(|members| give_vote(members, host)).await
     }
 
-    /// Removes a member. A primary cannot remove itself, so it steps down for a successor that can.
+    /// Removes a member. A primary can't remove itself, so it steps down and leaves that to its
+    /// successor.
     async fn remove_member(&mut self, host: &str) -> Result<(), OpError> {
         if has(&self.admin(doc! { "isMaster": 1 }).await?, "me", host) {
             self.admin(doc! { "replSetStepDown": 10 }).await?;
@@ -448,7 +456,7 @@ impl MongoDb {
         doc! { "writeConcern": self.write_concern.clone() }
     }
 
-    /// Returns the fields of a read command that say which member may answer, and how recent its data
+    /// Returns the read command's fields that say which member may respond, and how recent its data
     /// must be. Local and final reads override the driver's settings.
     fn read_options(&self, consistency: Consistency, is_final: bool) -> Document {
         let (level, is_nearest) = match consistency {
@@ -459,15 +467,15 @@ impl MongoDb {
         let mut options = doc! { "maxTimeMS": READ_TIME_MAX_MS };
         let mut concern = doc! { "level": level };
 
-        // A causal read waits until the member has reached `seen`, the latest timestamp in the answers to
-        // this client. It is 0 if there was none.
+        // A causal read waits until the member reaches `seen`, the latest timestamp in any response
+        // to this client. `seen` is 0 if the client has none yet.
         if let Consistency::Session(seen @ 1..) = consistency
             && self.is_causal
         {
             let time = unpack_timestamp(seen);
             concern.insert("afterClusterTime", time);
-            // A node refuses a time after its own cluster time, so clients pass that on too. Without
-            // access control the signature is all zeros.
+            // A node rejects a time later than its own cluster time, so we send it as the cluster
+            // time too. Without access control, the signature is all zeros.
             let hash = Binary { subtype: BinarySubtype::Generic, bytes: vec![0; 20] };
             let signature = doc! { "hash": hash, "keyId": 0_i64 };
             options.insert("$clusterTime", doc! { "clusterTime": time, "signature": signature });
@@ -480,8 +488,8 @@ impl MongoDb {
         options
     }
 
-    /// Starts an election at the first of the secondaries with the most recent data. Another one
-    /// would not get their votes.
+    /// Starts an election on the secondary with the most recent data (the first one, if tied). A
+    /// secondary that is further behind wouldn't get the votes.
     async fn promote(&self, candidates: &str) -> Result<(), OpError> {
         let mut secondaries = Vec::new();
         for address in candidates.split(',') {
@@ -501,7 +509,7 @@ impl MongoDb {
         node.admin(doc! { "replSetStepUp": 1 }).await.map(drop)
     }
 
-    /// Executes an operation of a workload outside of a transaction.
+    /// Executes a workload operation outside a transaction.
     async fn read_or_write(
         &self,
         node: &mut Connection,
@@ -537,7 +545,7 @@ impl MongoDb {
 
         let mut answer = match outcome {
             Ok(answer) => answer,
-            // A client that reads at a secondary sends its writes to the primary.
+            // If the client reads from a secondary, redirect its writes to the primary.
             Err(error) if self.reads_nearest && error.is_not_primary() => {
                 return Err(node.redirect().await);
             }
@@ -551,17 +559,17 @@ impl MongoDb {
         Ok(answer)
     }
 
-    /// Runs the steps of `then` if all conditions hold, and else those of `otherwise`, in one transaction.
+    /// Runs a transaction: the `then` steps if all conditions hold, or else the `otherwise` steps.
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
-        // Each transaction of a session has a higher number. Using it also aborts an earlier transaction
-        // that is still open.
+        // Transaction numbers must increase within a session. Using a new number also aborts any
+        // earlier transaction that's still open.
         node.transaction += 1;
         let ids = doc! {
             "lsid": { "id": node.session },
             "txnNumber": node.transaction,
             "autocommit": false,
         };
-        // A transaction cannot have the level `linearizable`, and `snapshot` is its strongest.
+        // Transactions don't support `linearizable`, so use their strongest level, `snapshot`.
         let level = self.read_concern.replace("linearizable", "snapshot");
         let start = doc! { "startTransaction": true, "readConcern": { "level": level } };
         let mut fields = TransactionFields { ids, start: Some(start) };
@@ -579,8 +587,8 @@ impl MongoDb {
             results.push(result(answer.map_err(CommandError::aborted)?));
         }
 
-        // `for_next_step` moves `start` into the first command. If no command was sent, the server knows no
-        // transaction to commit.
+        // `for_next_step` moves `start` into the first command. If we sent no command, the server
+        // has no transaction to commit.
         let has_started = fields.start.is_none();
         if has_started {
             let mut commit = doc! { "commitTransaction": 1 };
@@ -592,7 +600,7 @@ impl MongoDb {
     }
 }
 
-/// Converts a timestamp to one number with the same order: the seconds are its upper half.
+/// Packs a timestamp into one number that sorts the same way, with the seconds in the upper half.
 fn pack_timestamp(Timestamp { time, increment }: Timestamp) -> u64 {
     u64::from(time) << 32 | u64::from(increment)
 }
@@ -633,15 +641,15 @@ impl Store for MongoDb {
     }
 }
 
-/// Returns one of the `optimes` of a status as a number. The oplog has no index. In this form, the
-/// difference of two positions is roughly a time in microseconds.
+/// Converts an entry in a status's `optimes` to a log position, since the oplog has no index. The
+/// difference between two positions is roughly a time in microseconds.
 fn oplog_position(status: &Document, name: &str) -> Option<u64> {
     let optime = status.get_document("optimes").ok()?.get_document(name).ok()?;
     let Timestamp { time, increment } = optime.get_timestamp("ts").ok()?;
     Some(u64::from(time) * 1_000_000 + u64::from(increment))
 }
 
-/// Adds a member without a vote, with the next free ID.
+/// Adds a non-voting member, with the next free ID.
 fn push_learner(members: &mut Vec<Document>, host: &str) {
     let last = members.iter().filter_map(|member| number(member.get("_id"))).max();
     let id = last.unwrap_or_default() + 1;

@@ -1,8 +1,8 @@
-//! A driver for the key-value buckets of NATS JetStream.
+//! A driver for NATS JetStream's key-value buckets.
 //!
-//! By default any replica serves reads, as in buckets that the client libraries create. With
-//! `--reads leader` only the bucket's leader does. Final reads always go to the leader, because a
-//! lagging replica reports keys as absent.
+//! By default, any replica serves reads, as in buckets that the client libraries create. With
+//! `--reads leader`, only the bucket's leader does. Final reads always go to the leader, because a
+//! lagging replica would report keys as absent.
 
 use async_nats::ConnectOptions;
 use async_nats::jetstream::kv::{Operation as Change, Store as Bucket, UpdateErrorKind};
@@ -17,17 +17,17 @@ const USAGE: &str = "splitbrain-nats [--reads any|leader] [--value-size BYTES]";
 const BUCKET: &str = "splitbrain";
 
 struct Nats {
-    /// Whether any replica may answer reads.
+    /// Whether any replica may serve reads.
     direct: bool,
-    /// The number of bytes to which values are padded.
+    /// Values are padded to this many bytes.
     value_size: usize,
 }
 
 struct Connection {
-    /// The name of the connected server.
+    /// The server that we're connected to, by name.
     server: String,
     jetstream: Context,
-    /// Opened at the first operation, because the driver connects before the bucket exists.
+    /// Opened on first use, because the driver connects before the bucket exists.
     bucket: Option<Bucket>,
 }
 
@@ -36,7 +36,7 @@ impl Store for Nats {
 
     async fn connect(&self, node: &str) -> Result<Connection, OpError> {
         let options = splitbrain_drivers::password().map(ConnectOptions::with_token);
-        // Discovered servers would be reached without the proxies.
+        // Connecting to discovered servers would bypass our proxies.
         let client = options.unwrap_or_default().ignore_discovered_servers().connect(node).await?;
         let server = client.server_info().server_name;
         Ok(Connection { server, jetstream: jetstream::new(client), bucket: None })
@@ -66,7 +66,7 @@ impl Store for Nats {
     }
 }
 
-/// Executes an operation of a workload.
+/// Executes a workload operation.
 async fn execute_in_bucket(
     bucket: &Bucket,
     operation: Operation,
@@ -95,7 +95,7 @@ async fn execute_in_bucket(
     })
 }
 
-/// Reads the key first, because a bucket compares revisions and not values.
+/// A bucket can only compare revisions, so we read the key first and compare the value ourselves.
 async fn compare_and_set(
     bucket: &Bucket,
     key: String,
@@ -110,7 +110,8 @@ async fn compare_and_set(
     match bucket.update(key, value.into(), revision).await {
         Ok(_) => Ok(json!({ "done": true })),
         Err(error) if error.kind() == UpdateErrorKind::WrongLastRevision => {
-            // Only the revision is known to differ, so this is an abort and not a mismatch.
+            // We only know that the revision changed, not the value, so report an abort rather than
+            // a mismatch.
             Err(OpError::Failed("conflict".to_string()))
         }
         Err(error) => Err(error.into()),
@@ -135,7 +136,7 @@ async fn promote(jetstream: &Context, server: &str) -> Result<Json, OpError> {
     }
 }
 
-/// Returns the status of a server, as the bucket's leader reports it.
+/// Returns a server's status, as reported by the bucket's leader.
 fn status(bucket: &Info, server: &str) -> Json {
     let cluster = bucket.cluster.as_ref();
     let mut replicas = cluster.iter().flat_map(|cluster| &cluster.replicas);
@@ -144,7 +145,7 @@ fn status(bucket: &Info, server: &str) -> Json {
     let lag = match replicas.find(|replica| replica.name == server) {
         Some(replica) if replica.current => Some(0),
         Some(replica) => Some(replica.lag.unwrap_or(0).max(1)),
-        // The leader does not list itself. The lag of any other unlisted server is unknown.
+        // The leader doesn't list itself. For any other unlisted server, the lag is unknown.
         None if leader == Some(server) => Some(0),
         None => None,
     };

@@ -1,7 +1,8 @@
 //! A driver for OpenLDAP. Each key is an entry below `o=test`, with its value in `description`.
 //!
-//! With `--sets values`, the elements of a set are instead the values of one entry, like the members
-//! of a group. A server answers every request from its own database, so all reads are local.
+//! With `--sets values`, a whole set is instead one multi-valued entry, like a group with its
+//! members. For example, writing 7 to `s/7` adds the value 7 to the entry `cn=s`. A server handles
+//! every request from its own database, so all reads are local.
 
 use std::collections::HashSet;
 
@@ -18,7 +19,7 @@ const NO_SUCH_OBJECT: u32 = 32;
 const ENTRY_ALREADY_EXISTS: u32 = 68;
 
 struct OpenLdap {
-    /// Whether the key `SET/ELEMENT` is a value of the entry `SET`.
+    /// Whether the key `SET/ELEMENT` is stored as a value in the entry `SET`.
     elements_are_values: bool,
 }
 
@@ -27,7 +28,7 @@ impl Store for OpenLdap {
 
     async fn connect(&self, node: &str) -> Result<Ldap, OpError> {
         let (connection, mut ldap) = LdapConnAsync::new(&format!("ldap://{node}")).await?;
-        // The task ends with the connection, and requests then fail.
+        // This task ends when the connection closes, after which requests fail.
         tokio::spawn(connection.drive());
         let password = password().unwrap_or_default();
         ldap.simple_bind(&format!("cn=admin,{SUFFIX}"), &password).await?.success()?;
@@ -48,8 +49,8 @@ impl Store for OpenLdap {
                 json!({})
             }
             Operation::Delete { key } => {
-                // `succeeded` returns `false` for the given result code. Another server may then have the
-                // key and keep it, so this must not count as a delete.
+                // `succeeded` returns `false` if this server doesn't have the key. Another server
+                // may still have it, so this must not count as a delete.
                 let existed = succeeded(ldap.delete(&dn(&key)).await?, NO_SUCH_OBJECT)?;
                 if !existed {
                     return Err(OpError::absent());
@@ -80,7 +81,7 @@ impl Store for OpenLdap {
 }
 
 impl OpenLdap {
-    /// Changes the entry of a key, or creates it if it is absent.
+    /// Updates a key's entry, or creates it if it's absent.
     async fn write(&self, ldap: &mut Ldap, key: &str, value: i64) -> Result<(), OpError> {
         let value = value.to_string();
         let values = HashSet::from([value.as_str()]);
@@ -91,7 +92,7 @@ impl OpenLdap {
             _ => (dn(key), Mod::Replace(VALUE, values.clone())),
         };
 
-        // LDAP has no request that both creates and replaces an entry.
+        // LDAP has no upsert, so try to modify the entry first, and add it if it's missing.
         if succeeded(ldap.modify(&dn, vec![change]).await?, NO_SUCH_OBJECT)? {
             return Ok(());
         }
@@ -118,7 +119,7 @@ fn succeeded(result: LdapResult, refusal: u32) -> Result<bool, OpError> {
     }
 }
 
-/// Returns the sorted values of all entries that a search finds.
+/// Runs a search, and returns all the values that it finds, sorted.
 async fn search(
     ldap: &mut Ldap,
     base: &str,

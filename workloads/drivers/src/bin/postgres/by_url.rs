@@ -1,4 +1,5 @@
-//! The mode `--name`, with the tables `NAME_pairs` and `NAME_lists`.
+//! The `--name` mode, which tests a database that the user runs. It uses the tables `NAME_pairs`
+//! and `NAME_lists`.
 
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::url::{Database, Identity, describe, failed, standby, steps, unsupported};
@@ -9,11 +10,12 @@ use tokio_postgres::{Client, GenericClient, IsolationLevel, Row};
 
 use super::{APPEND, CREATE, Connection, DELETE, SWAP, WRITE, libpq};
 
-/// Managed services also make a primary read-only, such as before a switchover.
+/// Detects a standby. This includes a read-only primary, which managed services use e.g. just
+/// before a switchover.
 const IS_STANDBY: &str = "pg_is_in_recovery() OR current_setting('transaction_read_only')::bool";
 
-/// The server looks for a deadlock only after a second, in which every client would wait. An ordinary
-/// user cannot shorten that time.
+/// The server only checks for deadlocks after a second, and all clients would stall meanwhile. An
+/// ordinary user can't shorten that delay, so we set a lock timeout instead.
 const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '100ms'";
 
 const IDENTITY: &str = "SELECT
@@ -36,7 +38,8 @@ impl Database for Session {
     async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
         let connection = libpq::connect(url).await?;
 
-        // A warning at the login, such as about a collation, says nothing about the first operation.
+        // Discard login warnings (e.g. about a collation), so that we don't blame them on the first
+        // operation.
         connection.client.check_connection().await.map_err(failed)?;
         connection.take_warning();
 
@@ -86,7 +89,8 @@ impl Database for Session {
 
     async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
         let answer = self.tables.execute(&mut self.connection.client, operation).await?;
-        // A commit whose wait for a standby was cancelled is a success with a warning.
+        // If a commit's wait for a standby is cancelled, the server reports success with a warning.
+        // The write may not be replicated, so its outcome is unknown.
         match self.connection.take_warning() {
             Some(warning) => Err(OpError::Unknown(warning)),
             None => Ok(answer),
@@ -106,12 +110,12 @@ impl Tables {
             Operation::Write { key, value } => self.step(client, Step::Write(key, value)).await,
             Operation::Append { key, value } => self.step(client, Step::Append(key, value)).await,
             Operation::Delete { key } => self.step(client, Step::Delete(key)).await,
-            // `CREATE` inserts the key only if it is absent, and returns a row only then.
+            // `CREATE` only inserts the key if it's absent, and returns a row if it did.
             Operation::CompareAndSet { key, expect: None, value } => {
                 let created = query(client, &self.with_own_table(CREATE), &[&key, &value]).await?;
                 Ok(json!({ "done": !created.is_empty() }))
             }
-            // `SWAP` always returns one row: whether it has written, and the value that it found.
+            // `SWAP` always returns one row: whether it wrote, and the value that it found.
             Operation::CompareAndSet { key, expect: Some(expect), value } => {
                 let rows =
                     query(client, &self.with_own_table(SWAP), &[&key, &value, &expect]).await?;
@@ -139,7 +143,7 @@ impl Tables {
     }
 
     async fn transact(&self, client: &mut Client, steps: Vec<Step>) -> Result<Json, OpError> {
-        // It is rolled back when it is dropped.
+        // The transaction rolls back when dropped.
         let transaction = client.transaction().await.map_err(classify)?;
         transaction.batch_execute(LOCK_TIMEOUT).await.map_err(classify)?;
 
@@ -152,13 +156,13 @@ impl Tables {
         Ok(json!({ "done": true, "results": results }))
     }
 
-    /// Executes a step. A standby refuses it.
+    /// Executes a step, failing if the server is a standby.
     async fn step(&self, client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
         let (answer, is_standby) = self.step_at_any_server(client, step).await?;
         if is_standby { Err(standby()) } else { Ok(answer) }
     }
 
-    /// Executes a step, and also returns whether a standby has answered it.
+    /// Executes a step, and also returns whether the server is a standby.
     async fn step_at_any_server(
         &self,
         client: &impl GenericClient,
@@ -168,7 +172,7 @@ impl Tables {
             format!("SELECT (SELECT {column} FROM {table} WHERE key = $1), {IS_STANDBY}")
         };
 
-        // A standby refuses writes, so one that succeeds was answered by the primary.
+        // A standby rejects writes, so a successful write must have reached the primary.
         let written = (json!({}), false);
 
         match step {
@@ -200,7 +204,7 @@ impl Tables {
         }
     }
 
-    /// Replaces the table `pairs` in a statement with the table of this session.
+    /// Rewrites a statement to use this session's table instead of `pairs`.
     fn with_own_table(&self, statement: &str) -> String {
         statement.replace("pairs", &self.pairs)
     }
@@ -211,7 +215,8 @@ async fn require_primary(client: &Client) -> Result<(), OpError> {
     if rows[0].get(0) { Err(standby()) } else { Ok(()) }
 }
 
-/// Starts a transaction for one read. A standby refuses the default level if that is `serializable`.
+/// Starts a transaction for one read. We set the isolation level explicitly, because the default
+/// may be `serializable`, which a standby rejects.
 async fn begin_at_any_server(
     client: &mut Client,
 ) -> Result<tokio_postgres::Transaction<'_>, OpError> {

@@ -1,4 +1,8 @@
 //! A driver for PostgreSQL. The store's setup script creates the tables `pairs` and `lists`.
+//!
+//! A standby may return stale data, so each read also selects `pg_is_in_recovery()`. For example,
+//! if n2 is a standby, a linearizable read on n2 fails, while a local read returns whatever n2 has
+//! replayed so far.
 
 mod by_url;
 mod libpq;
@@ -56,10 +60,12 @@ const SWAP: &str = "WITH
     new AS (UPDATE pairs SET value = $2 FROM old WHERE key = $1 AND old.value = $3 RETURNING 1)
     SELECT EXISTS (SELECT FROM new), (SELECT value FROM old)";
 
-/// The status query. The timeline increases with every promotion, and a standby reports one only
-/// while it streams. `behind` is the usual query for the lag in seconds. A primary's position is
-/// its insert position, because it may acknowledge before it flushes. At a page boundary that
-/// position lies after the next page's header, while standbys report the end of the full page.
+/// The status query.
+///
+/// The timeline increases with every promotion, and a standby only reports it while streaming.
+/// `behind` is the usual query for the lag in seconds. For a primary, we use the WAL insert
+/// position, because it may acknowledge a write before flushing it. At a page boundary, the insert
+/// position lies after the next page's header, whereas standbys report where the full page ends.
 const STATUS: &str = "SELECT CASE
     WHEN pg_is_in_recovery() THEN json_build_object(
         'role', 'standby',
@@ -82,21 +88,21 @@ const STATUS: &str = "SELECT CASE
     END::text";
 
 struct Postgres {
-    /// The isolation level of multi-step transactions.
+    /// The isolation level for multi-step transactions.
     isolation: IsolationLevel,
     /// The `replay_lag` in seconds that a primary last reported, by standby name.
     replay_lags: Mutex<Json>,
 }
 
 impl Postgres {
-    /// Returns the status of a server. A standby's lag is the larger of its own value and the one
-    /// in the primary's `pg_stat_replication`.
+    /// Returns a server's status. For a standby's lag, we take the standby's own value or the
+    /// primary's `pg_stat_replication` value, whichever is larger.
     async fn status(&self, client: &Client) -> Result<Json, OpError> {
         let mut status: Json = serde_json::from_str(query(client, STATUS, &[]).await?[0].get(0))?;
         let mut lags = self.replay_lags.lock().expect("no holder of this lock panics");
 
         match status["name"].as_str() {
-            // Only the status of a standby has a name.
+            // Only standbys report a name, so this is a primary.
             None => *lags = status["replay_lags"].take(),
             Some(standby) if lags[standby].as_f64() > status["behind"].as_f64() => {
                 status["behind"] = lags[standby].clone();
@@ -138,7 +144,7 @@ impl Connection {
         Connection { client, warnings, _task: task }
     }
 
-    /// Removes the server's warnings, and returns the last one.
+    /// Clears the server's warnings, and returns the last one.
     fn take_warning(&self) -> Option<String> {
         take(&mut *self.warnings.lock().expect("no holder of this lock panics")).pop()
     }
@@ -164,7 +170,8 @@ impl Store for Postgres {
         operation: Operation,
     ) -> Result<Json, OpError> {
         let answer = execute(self, &mut connection.client, operation).await?;
-        // A commit whose wait for a standby was cancelled is a success with a warning.
+        // If a commit's wait for a standby is cancelled, the server reports success with a warning.
+        // The write may not be replicated, so its outcome is unknown.
         match connection.take_warning() {
             Some(warning) => Err(OpError::Unknown(warning)),
             None => Ok(answer),
@@ -194,12 +201,12 @@ async fn execute(
         Operation::Delete { key } => execute_step(client, Step::Delete(key)).await?,
         Operation::Increment { key, by } => execute_step(client, Step::Increment(key, by)).await?,
         Operation::Append { key, value } => execute_step(client, Step::Append(key, value)).await?,
-        // `CREATE` inserts the key only if it is absent, and returns a row only then.
+        // `CREATE` only inserts the key if it's absent, and returns a row if it did.
         Operation::CompareAndSet { key, expect: None, value } => {
             let inserted = query(client, CREATE, &[&key, &value]).await?;
             json!({ "done": !inserted.is_empty() })
         }
-        // `SWAP` always returns one row: whether it has written, and the value that it found.
+        // `SWAP` always returns one row: whether it wrote, and the value that it found.
         Operation::CompareAndSet { key, expect: Some(expect), value } => {
             let row = query(client, SWAP, &[&key, &value, &expect]).await?.remove(0);
             json!({ "done": row.get::<_, bool>(0), "value": row.get::<_, Option<i64>>(1) })
@@ -238,10 +245,10 @@ async fn read<T: for<'a> FromSql<'a>>(
     Ok(row.get(1))
 }
 
-/// Executes a single write, or one step of a transaction.
+/// Executes a single write, or one transaction step.
 async fn execute_step(client: &impl GenericClient, step: Step) -> Result<Json, OpError> {
-    // With this level, `read` also accepts the answer of a standby. Only transactions read here, and a
-    // standby itself refuses those that write or are serializable. It answers the others.
+    // At this level, `read` also accepts a standby's response. Only transactions read here, and we
+    // leave it to the standby to reject transactions that write or are serializable.
     const ANY: Consistency = Consistency::Local;
 
     Ok(match step {
@@ -278,7 +285,7 @@ async fn transact(
     request: Transaction,
 ) -> Result<Json, OpError> {
     let started = client.build_transaction().isolation_level(isolation).start();
-    // It is rolled back when it is dropped.
+    // The transaction rolls back when dropped.
     let transaction = started.await.map_err(classify)?;
 
     let mut done = true;

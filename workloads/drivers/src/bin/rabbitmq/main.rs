@@ -1,6 +1,9 @@
 //! A driver for a RabbitMQ queue. A write or an append publishes the message `KEY=VALUE` and waits
-//! for the confirm. A read drains the queue, and returns the values consumed so far in their order
-//! of delivery.
+//! for the publisher confirm. A read drains the queue, and returns all values consumed so far, in
+//! delivery order.
+//!
+//! For example, appending 1 and 2 to `k` publishes `k=1` and `k=2`. Reading `k` consumes both and
+//! returns `[1, 2]`. So does a second read, because the driver remembers what it consumed.
 
 use std::time::Duration;
 
@@ -18,15 +21,15 @@ use tokio::time::timeout;
 
 const QUEUE: &str = "splitbrain";
 
-/// How long an empty queue must stay silent. Unacknowledged messages of a lost consumer are
-/// requeued with a delay.
+/// How long we wait for further messages before we consider the queue drained. RabbitMQ takes a
+/// moment to requeue a lost consumer's unacknowledged messages.
 const QUIET: Duration = Duration::from_millis(300);
 
 struct RabbitMq {
     /// `quorum` or `classic`.
     queue_type: String,
-    /// 2 if a message survives a restart of the node, 1 if it may be in memory only. A quorum queue
-    /// writes both to disk.
+    /// 2 if messages survive a node restart, or 1 if they may be kept in memory only. A quorum
+    /// queue writes both kinds to disk.
     delivery_mode: u8,
     /// All messages consumed so far. Locked while a consumer runs.
     received: Mutex<Vec<String>>,
@@ -89,7 +92,8 @@ impl RabbitMq {
         Ok(())
     }
 
-    /// Drains the queue, and answers with the values of all messages whose key `is_wanted`.
+    /// Drains the queue, and responds with the values from all messages whose key passes
+    /// `is_wanted`.
     async fn values(&self, amqp: &Amqp, is_wanted: impl Fn(&str) -> bool) -> Result<Json, OpError> {
         let mut received = self.received.lock().await;
         consume(amqp, &mut received).await?;
@@ -145,7 +149,8 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
 
     loop {
         match timeout(QUIET, deliveries.recv()).await {
-            // From the outside in: no timeout, the callback still exists, no error, and not cancelled.
+            // From the outside in: no timeout, the callback still exists, no error, and the
+            // consumer wasn't cancelled.
             Ok(Some(Ok(Some(delivery)))) => {
                 record_delivery(&delivery, received);
                 delivery.ack(BasicAckOptions::default()).await?;
@@ -164,7 +169,8 @@ async fn consume(amqp: &Amqp, received: &mut Vec<String>) -> Result<(), OpError>
 
 fn record_delivery(delivery: &Delivery, received: &mut Vec<String>) {
     let message = String::from_utf8_lossy(&delivery.data).into_owned();
-    // The broker may repeat a message whose acknowledgement it lost, if it says so.
+    // If the broker lost our acknowledgement, it may deliver the message again, but must flag it as
+    // redelivered.
     let is_allowed_repetition = delivery.redelivered && received.contains(&message);
     if !is_allowed_repetition {
         received.push(message);

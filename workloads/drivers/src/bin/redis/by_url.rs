@@ -1,12 +1,13 @@
-//! The mode `--name`.
+//! The `--name` mode, which tests a server that the user runs. It uses these keys:
 //!
 //! ```text
 //! NAME:pair:KEY   a string
 //! NAME:list:KEY   a list
-//! NAME:keys       the set of all keys that were written, so that no search of the user's keys is needed
+//! NAME:keys       the set of all keys that we wrote, so that we never scan the user's keys
 //! ```
 //!
-//! ROLE and INFO are in the category `@dangerous`, which ordinary users lack, so HELLO tells the role.
+//! We get the server's role from HELLO, because ROLE and INFO are in the ACL category `@dangerous`,
+//! which ordinary users can't run.
 
 use std::collections::HashMap;
 
@@ -27,7 +28,7 @@ use url::Url;
 /// The pair that `prepare` writes.
 const MARKER: &str = "splitbrain-prepared";
 
-/// How many keys one command of the cleanup removes.
+/// How many keys the cleanup removes per command.
 const BATCH: usize = 500;
 
 pub struct Session {
@@ -92,7 +93,7 @@ impl Database for Session {
                 return Ok(());
             }
 
-            // Redis removes the set with its last member.
+            // Redis removes the set itself along with its last member.
             let mut removal = pipe();
             removal.atomic().del(&keys).srem(&index, &keys);
             removal.exec_async(&mut self.redis).await.map_err(classify)?;
@@ -153,7 +154,7 @@ impl Session {
         Ok(self.transact(&[step], consistency).await?.remove(0))
     }
 
-    /// Executes steps between MULTI and EXEC, and returns their answers.
+    /// Executes steps between MULTI and EXEC, and returns their responses.
     async fn transact(
         &mut self,
         steps: &[Step],
@@ -168,7 +169,7 @@ impl Session {
         };
 
         if consistency == Consistency::Linearizable && !is_master(hello)? {
-            // With `replica-read-only no`, a replica has executed the writes.
+            // If there were writes, the replica executed them, which `replica-read-only no` allows.
             let only_reads =
                 steps.iter().all(|step| matches!(step, Step::Read(_) | Step::ReadList(_)));
             let written = OpError::Unknown("a replica has accepted the write".to_string());
@@ -177,8 +178,8 @@ impl Session {
         steps.iter().zip(replies).map(|(step, reply)| answer(step, reply)).collect()
     }
 
-    /// Builds a MULTI/EXEC transaction. Its first reply is that of HELLO, which tells the server's role;
-    /// then there is one for each step.
+    /// Builds a MULTI/EXEC transaction. The first reply comes from HELLO and gives the server's
+    /// role. One reply per step follows.
     fn transaction(&self, steps: &[Step]) -> Result<Pipeline, OpError> {
         let mut transaction = pipe();
         transaction.atomic().cmd("HELLO");
@@ -201,7 +202,8 @@ impl Session {
             });
         }
 
-        // The index is a set of all written keys, so that the cleanup needs no scan of the user's keys.
+        // Record every key that we write in the index, so that the cleanup doesn't have to scan the
+        // user's keys.
         if !written.is_empty() {
             transaction.sadd(self.index_key(), written).ignore();
         }
@@ -243,13 +245,13 @@ fn field(hello: &Value, name: &str) -> Result<String, OpError> {
     Ok(from_redis_value_ref(fields.get(name).unwrap_or(&Value::Nil))?)
 }
 
-/// Parses a URL of the client library, which may also have `cacert`, like the option of redis-cli.
-/// Parses a URL as `redis-cli -u` does. Its options stand for the flags `--cacert`, `--cert` and `--key`.
+/// Parses a URL as `redis-cli -u` does. The URL's options correspond to the flags `--cacert`,
+/// `--cert` and `--key`.
 fn client(text: &str) -> Result<Client, OpError> {
     let url = Url::parse(text).map_err(invalid)?;
     let options: HashMap<_, _> = url.query_pairs().into_owned().collect();
-    // The library would silently ignore any other option, even `ssl=true`. Only the URL of a Unix socket,
-    // which has no host, has more options.
+    // The library would silently ignore any other option, even `ssl=true`. Only Unix socket URLs,
+    // which have no host, take more options.
     let is_known = |key: &String| ["cacert", "cert", "key", "protocol"].contains(&key.as_str());
     if url.has_host() && !options.keys().all(is_known) {
         return Err(invalid(

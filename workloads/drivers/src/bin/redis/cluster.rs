@@ -1,4 +1,4 @@
-//! The shards of Redis Cluster: their names, their slots, and reads at their replicas.
+//! Redis Cluster support: naming shards, finding a key's shard, and reading from replicas.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -11,18 +11,18 @@ use splitbrain_drivers::{Consistency, OpError};
 
 use crate::classify;
 
-/// The name of each node's shard, by node ID. Redis 7.0 has no name for a shard that outlasts failovers and
-/// resharding, so the shards are numbered once, in the order of their first slots.
+/// Each node's shard name, by node ID. Redis 7.0 has no shard name that survives failovers and
+/// resharding, so we number the shards once, ordered by their first slot.
 #[derive(Default)]
 pub struct Shards(OnceLock<HashMap<String, String>>);
 
-/// A line of CLUSTER NODES.
+/// One line of CLUSTER NODES output.
 struct Node {
     id: String,
     is_myself: bool,
-    /// The ID of its master; its own if it is one.
+    /// The ID of this node's master, or its own ID if it's a master.
     master: String,
-    /// The configuration epoch of that master.
+    /// The master's configuration epoch.
     epoch: String,
     slots: Vec<RangeInclusive<u16>>,
 }
@@ -40,7 +40,8 @@ impl Node {
             is_myself: flags.contains("myself"),
             master: if *master == "-" { id } else { master }.to_string(),
             epoch: epoch.to_string(),
-            // Slots that are being moved are listed again, in brackets, which do not parse.
+            // Migrating slots are listed a second time, in brackets. Those entries don't parse, so
+            // we skip them.
             slots: slots.iter().copied().filter_map(parse_slots).collect(),
         })
     }
@@ -62,7 +63,7 @@ async fn nodes(redis: &mut MultiplexedConnection) -> Result<Vec<Node>, OpError> 
 }
 
 impl Shards {
-    /// Names the shards of a complete cluster. Later calls change nothing.
+    /// Names the shards, once the cluster is fully formed. Later calls have no effect.
     pub async fn assign_names(&self, redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
         let nodes = nodes(redis).await?;
         let mut masters: Vec<&Node> = nodes.iter().filter(|node| !node.slots.is_empty()).collect();
@@ -92,7 +93,7 @@ impl Shards {
         Ok(status)
     }
 
-    /// Returns the shard that has the slot of a key, as far as this node knows.
+    /// Returns the shard that owns a key's slot, as far as this node knows.
     pub async fn owner(
         &self,
         redis: &mut MultiplexedConnection,

@@ -1,14 +1,14 @@
-//! Locks as in the manual: `SET NX PX` takes one, and scripts that compare the holder renew and
-//! release it.
+//! Implements locks as the Redis manual describes: `SET NX PX` acquires a lock, and scripts check
+//! the holder before they renew or release it.
 //!
 //! ```text
 //! l0 = 3/412/2000            held by client 3 with the token 412; a renewal lasts 2000 ms
-//! l0:tokens = 415            the counter from which the tokens come
+//! l0:tokens = 415            the counter that generates the tokens
 //! g0 = {token 412, value 7}  a resource, as a hash
 //! ```
 //!
-//! WAIT covers only what its own connection has written. So a script that returns a holder or a value
-//! also writes, or it could report something that a failover then undoes.
+//! WAIT only covers writes from its own connection. A script that returns a holder or a value must
+//! therefore also write something, or it could report state that a failover later undoes.
 
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, cmd};
@@ -17,7 +17,8 @@ use splitbrain_drivers::{Consistency, OpError};
 
 use super::Redis;
 
-/// Returns the holder and the token. A holder that asks again renews its lock.
+/// Tries to acquire a lock, and returns its holder and token. If the caller already holds the lock,
+/// this renews it.
 const ACQUIRE: &str = "#!lua
     local holder, ttl = ARGV[1], ARGV[2]
     local next = redis.call('INCR', KEYS[2])

@@ -1,8 +1,9 @@
 //! A driver for Redis and Valkey.
 //!
-//! With `--wait N` every write waits until N replicas have it (the command WAIT).
-//! With `--cluster` the nodes are those of Redis Cluster. The driver keeps no map of the slots: it asks the
-//! client's own node first, and follows MOVED and ASK.
+//! With `--wait N`, every write uses WAIT to block until N replicas have it. With `--cluster`, the
+//! nodes form a Redis Cluster. We keep no slot map: we ask the client's own node first, and follow
+//! MOVED and ASK redirects. For example, if n1 responds to a write with MOVED and n3's address, we
+//! send the write to n3.
 
 mod by_url;
 mod cluster;
@@ -29,8 +30,8 @@ const DEFINITE_ERRORS: [&str; 9] = [
     "TRYAGAIN",
 ];
 
-/// An empty expected value means that the key must be absent. The shebang makes replicas reject the
-/// script even if it would write nothing.
+/// The compare-and-set script. An empty expected value means that the key must be absent. The
+/// shebang makes replicas reject the script even if it would write nothing.
 const COMPARE_AND_SET: &str = "#!lua
     local held = redis.call('GET', KEYS[1])
     if held ~= (ARGV[1] ~= '' and ARGV[1]) then return {0, held} end
@@ -45,7 +46,7 @@ const LIST: &str = "
     return keys";
 
 struct Redis {
-    /// How many replicas must have a write.
+    /// How many replicas must acknowledge each write.
     wait: u32,
     /// `None` without `--cluster`.
     shards: Option<cluster::Shards>,
@@ -77,7 +78,7 @@ impl Store for Redis {
                 json!({ "values": values })
             }
             Operation::List { prefix, consistency, .. } => {
-                // `LIST` is a Lua script, and 0 says that none of its arguments is a key.
+                // `LIST` is a Lua script, and the 0 means that none of its arguments is a key.
                 let list = cmd("EVAL").arg(LIST).arg(0).arg(prefix).take();
                 let values: Vec<i64> = self.read(redis, consistency, list).await?;
                 json!({ "values": values })
@@ -120,7 +121,8 @@ impl Store for Redis {
             Operation::ReadGuarded { resource, consistency, .. } => {
                 self.read_guarded(redis, &resource, consistency).await?
             }
-            // Operations that belong to no workload, such as the status. Unknown ones fail there.
+            // Administrative operations, such as status requests. `administer` rejects unsupported
+            // ones.
             other => self.administer(redis, other).await?,
         })
     }
@@ -131,7 +133,7 @@ impl Store for Redis {
         operation: Operation,
         reason: &str,
     ) -> Result<Json, OpError> {
-        // A master serves a slot that it is importing only for the command after ASKING.
+        // While a master imports a slot, it only serves commands for that slot right after ASKING.
         if reason == "ASK" {
             let () = cmd("ASKING").query_async(redis).await?;
         }
@@ -159,7 +161,8 @@ impl Redis {
         log: String,
         value: i64,
     ) -> Result<Json, OpError> {
-        // With the ID `0-*` Redis numbers the entries of a stream, which makes them offsets.
+        // With the ID `0-*`, Redis numbers a stream's entries consecutively, so we can use the IDs
+        // as offsets.
         let add = cmd("XADD").arg(log).arg("0-*").arg("value").arg(value).take();
         let id: String = self.write(redis, add).await?;
         Ok(json!({ "offset": id.strip_prefix("0-") }))
@@ -172,7 +175,7 @@ impl Redis {
         from: u64,
         is_final: bool,
     ) -> Result<Json, OpError> {
-        // In a cluster, the client's node may have no copy of the log.
+        // In a cluster, the client's node may not hold the log at all.
         let is_local = !is_final && self.shards.is_none();
         let consistency = if is_local { Consistency::Local } else { Consistency::Linearizable };
         let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
@@ -186,7 +189,8 @@ impl Redis {
         Ok(json!({ "messages": messages }))
     }
 
-    /// Executes an operation that belongs to no workload. Only a cluster needs more than the status.
+    /// Executes an administrative operation. Without `--cluster`, only status requests are
+    /// supported.
     async fn administer(
         &self,
         redis: &mut MultiplexedConnection,
@@ -233,7 +237,8 @@ impl Redis {
             return command.query_async(redis).await.map_err(classify);
         }
 
-        // Ask for the role in the same transaction, so that it is the role at the time of the read.
+        // Ask for the role in the same transaction, so that it can't change between the check and
+        // the read.
         let reply = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;
         let (role, answer): (Vec<Value>, T) = reply.map_err(classify)?;
         match role.first() {
@@ -264,7 +269,7 @@ fn classify(error: RedisError) -> OpError {
     }
     match error.code() {
         Some(code) if DEFINITE_ERRORS.contains(&code) => OpError::Failed(code.to_string()),
-        // The client library could not convert the reply, such as a value that is no integer.
+        // The client library couldn't convert the reply, e.g. because a value isn't an integer.
         _ if error.kind() == redis::ErrorKind::Parse => OpError::Malformed(error.to_string()),
         _ => error.into(),
     }

@@ -1,5 +1,9 @@
-//! The recipe for leader election in the manual: each candidate watches the node just before its own,
-//! so that a deletion wakes only one of them.
+//! The leader election recipe from the ZooKeeper manual. Each candidate watches the node just
+//! before its own, so that a deletion wakes only one candidate.
+//!
+//! For example, with candidates 1, 2 and 3, candidate 3 watches 2. If 2 gives up, 3 wakes up and
+//! must list the candidates again, because 1 still leads. Skipping that step is a classic bug,
+//! which `--election assume` reproduces.
 
 use std::time::Duration;
 
@@ -9,20 +13,22 @@ use zookeeper_client::{Client, Error, EventType};
 
 use super::{lock_node, queue_up_to};
 
-/// How long a candidate waits before it withdraws. An operation must end within its timeout.
+/// How long a candidate waits before it withdraws, so that the operation finishes within its
+/// timeout.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// What a candidate does when the node that it watches is deleted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Election {
-    /// It lists the candidates again, as the recipe says.
+    /// List the candidates again, as the recipe says.
     Recheck,
-    /// It takes itself for the leader. That is wrong if its predecessor was waiting too.
+    /// Assume that it's now the leader. This is wrong if its predecessor was also just waiting.
     Assume,
 }
 
 impl Election {
-    /// Waits until the candidate with this token leads. Returns `false` if that takes too long.
+    /// Waits until the candidate with this token is the leader. Returns `false` if that takes too
+    /// long.
     pub async fn wins(self, session: &Client, lock: &str, token: u64) -> Result<bool, OpError> {
         let deadline = Instant::now() + PATIENCE;
         loop {

@@ -1,14 +1,15 @@
 //! A driver for ZooKeeper. Each key is a znode.
 //!
-//! A server serves reads locally, so they can be stale. By default the driver sends `sync` before
-//! each read, as the manual recommends. With `--reads plain` it does so only before final reads.
+//! A server serves reads locally, so they can be stale. By default, we send `sync` before each
+//! read, as the manual recommends. With `--reads plain`, we only do so before final reads.
 //!
-//! Locks follow the recipe in the manual: each client creates an ephemeral sequential node, such as
-//! `/l0/3-0000000007`, and the lowest number holds the lock. That number is the fencing token. Each
-//! node has its own session, which is connected only during `acquire` and `renew`. So a sleeping holder
-//! sends no heartbeats, like a paused process.
+//! Locks follow the manual's recipe: each client creates an ephemeral sequential znode, and the
+//! lowest number holds the lock. For example, if client 3 creates `/l0/3-0000000007` and client 4
+//! then creates `/l0/4-0000000008`, client 3 holds `l0` with fencing token 7. Client 4 leaves the
+//! queue at once or, with `--election`, waits for its turn.
 //!
-//! A client that is not the first leaves the queue at once. With `--election` it waits for its turn.
+//! Each lock znode has its own session, which is only connected during `acquire` and `renew`. A
+//! sleeping holder therefore sends no heartbeats, just like a paused process.
 
 mod election;
 
@@ -25,20 +26,20 @@ const USAGE: &str = "splitbrain-zookeeper [--reads sync|plain] [--tokens checked
     [--election recheck|assume] [--value-size BYTES]";
 
 struct ZooKeeper {
-    /// Whether a read begins with `sync`.
+    /// Whether we send `sync` before each read.
     sync: bool,
-    /// Whether a resource refuses a write whose token is older than one that it has seen.
+    /// Whether a resource rejects a write if it has already seen a newer fencing token.
     checks_tokens: bool,
-    /// `None` if a client does not wait for a lock.
+    /// How clients wait for a lock, or `None` if they don't wait.
     election: Option<Election>,
-    /// The number of bytes to which values are padded.
+    /// Values are padded to this many bytes.
     value_size: usize,
 }
 
 struct Connection {
     node: String,
     session: Client,
-    /// The session of the lock that this client acquired last.
+    /// The session that owns this client's most recently acquired lock.
     lock_session: Option<SessionInfo>,
 }
 
@@ -77,8 +78,8 @@ impl Store for ZooKeeper {
                 let ttl = Duration::from_millis(ttl_ms);
                 acquire(connection, &lock, holder, ttl, self.election).await?
             }
-            // A lock is held through an ephemeral znode, whose path `lock_node` builds. If that is gone,
-            // the lock was lost, and `Renew` and `Release` answer with `done: false`.
+            // A client holds a lock through an ephemeral znode (see `lock_node`). If the znode is
+            // gone, the lock was lost, and `Renew` and `Release` respond with `done: false`.
             Operation::Renew { lock, holder, token } => {
                 json!({ "done": renew(connection, &lock_node(&lock, holder, token)).await? })
             }
@@ -101,7 +102,8 @@ impl Store for ZooKeeper {
 }
 
 impl ZooKeeper {
-    /// Reads the key first, because ZooKeeper compares versions and not values.
+    /// ZooKeeper can only compare versions, so we read the key first and compare the value
+    /// ourselves.
     async fn compare_and_set(
         &self,
         session: &Client,
@@ -123,8 +125,9 @@ impl ZooKeeper {
         Ok(json!({ "done": done }))
     }
 
-    /// Writes to a resource that a fencing token guards. Its znode holds `TOKEN/VALUE` of the last write.
-    /// Returns `false`, and writes nothing, if tokens are checked and that write had a greater one.
+    /// Writes to a resource guarded by a fencing token. The resource's znode holds the last write
+    /// as `TOKEN/VALUE`. If we check tokens and that write had a higher one, this writes nothing
+    /// and returns `false`.
     async fn write_guarded(
         &self,
         session: &Client,
@@ -134,7 +137,7 @@ impl ZooKeeper {
     ) -> Result<bool, OpError> {
         let data = format!("{token}/{value}");
 
-        // Try again if another client wrote in between. Such an attempt has no effect, so this loop
+        // Retry if another client wrote in between. A failed attempt has no effect, so this loop
         // writes at most once.
         loop {
             let is_written = match session.get_data(path).await {
@@ -157,7 +160,7 @@ impl ZooKeeper {
     }
 }
 
-/// Joins the queue of a lock, and leaves it again unless this client is the first, or wins the election.
+/// Joins a lock's queue, and leaves it again unless this client is first or wins the election.
 async fn acquire(
     connection: &mut Connection,
     lock: &str,
@@ -184,7 +187,7 @@ async fn acquire(
     Ok(json!({ "done": true, "token": token }))
 }
 
-/// Creates this client's node in the queue of a lock, and returns its token.
+/// Creates this client's znode in a lock's queue, and returns its token.
 async fn join_queue(session: &Client, lock: &str, holder: u32) -> Result<u64, OpError> {
     let prefix = format!("/{lock}/{holder}-");
     let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
@@ -199,7 +202,8 @@ async fn join_queue(session: &Client, lock: &str, holder: u32) -> Result<u64, Op
     Ok(sequence.into_i64().unsigned_abs())
 }
 
-/// Leaves the queue of a lock and returns its first entry, or `None` if that is this client's own.
+/// Leaves a lock's queue and returns the first entry. If this client is first, it stays in the
+/// queue, and we return `None`.
 async fn leave_unless_first(
     session: &Client,
     lock: &str,
@@ -212,8 +216,8 @@ async fn leave_unless_first(
             return Ok(None);
         }
 
-        // Leave only while the first node exists. Otherwise this client could be the first for a moment,
-        // and be reported to another as the holder of a lock that it was denied.
+        // Only leave if the first znode still exists. Otherwise, we could be first for a moment,
+        // and another client could see us as the holder of a lock that we report as denied.
         let mut leave = session.new_multi_writer();
         leave.add_check_version(&lock_node(lock, first.holder, first.token), -1)?;
         leave.add_delete(&lock_node(lock, holder, token), None)?;
@@ -225,7 +229,7 @@ async fn leave_unless_first(
     }
 }
 
-/// A client's node in the queue of a lock. Entries are ordered by their tokens.
+/// A client's znode in a lock's queue. Entries are ordered by token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct QueueEntry {
     token: u64,
@@ -233,14 +237,14 @@ struct QueueEntry {
 }
 
 impl QueueEntry {
-    /// Parses the name of a node, `HOLDER-TOKEN`.
+    /// Parses a znode name, `HOLDER-TOKEN`.
     fn parse(name: &str) -> Option<QueueEntry> {
         let (holder, token) = name.split_once('-')?;
         Some(QueueEntry { token: token.parse().ok()?, holder: holder.parse().ok()? })
     }
 }
 
-/// Returns the queue of a lock, from the first entry up to this client's own `token`.
+/// Returns a lock's queue, from the first entry up to this client's own `token`.
 async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<QueueEntry>, OpError> {
     let children = session.list_children(&path(lock)).await?;
     let mut queue: Vec<QueueEntry> =
@@ -254,15 +258,16 @@ async fn queue_up_to(session: &Client, lock: &str, token: u64) -> Result<Vec<Que
     Ok(queue)
 }
 
-/// Restarts the timeout of a lock's session by reconnecting it, which the leader must confirm. Returns
-/// whether the node of the lock still exists.
+/// Resets the lock session's timeout by reconnecting, which the leader must confirm. Returns
+/// whether the lock's znode still exists.
 async fn renew(connection: &Connection, node: &str) -> Result<bool, OpError> {
     let info = connection.lock_session.clone();
     let info = info.ok_or_else(|| OpError::Unknown("no-session".to_string()))?;
     let connector = Client::connector().with_fail_eagerly().with_detached();
     let resumed = connector.with_session(info).connect(&connection.node).await;
 
-    // Unlike a read, a write needs a majority. An expired session keeps its node for a moment.
+    // Check the znode with a write, which unlike a read needs a majority. The znode alone isn't
+    // enough, though: it outlives an expired session for a moment.
     if !set(&connection.session, node, "", None).await? {
         return Ok(false);
     }
@@ -273,12 +278,12 @@ fn lock_node(lock: &str, holder: u32, token: u64) -> String {
     format!("/{lock}/{holder}-{token:010}")
 }
 
-/// Returns the path of a key's znode. A `/` in the key would need a parent.
+/// Returns a key's znode path. We replace `/`, since nested znodes would need parents.
 fn path(key: &str) -> String {
     format!("/{}", key.replace('/', ":"))
 }
 
-/// Returns a key's value, without a token before it, and its version.
+/// Returns a key's value, without any token prefix, and its version.
 async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i32)>, OpError> {
     if sync {
         session.sync("/").await?;
@@ -293,16 +298,16 @@ async fn read(session: &Client, path: &str, sync: bool) -> Result<Option<(i64, i
     }
 }
 
-/// Replaces the value of a key, or creates the key.
+/// Sets a key's value, creating the key if necessary.
 async fn write(session: &Client, path: &str, data: String) -> Result<(), OpError> {
-    // Keys are never deleted, so the key exists if it cannot be created.
+    // Keys are never deleted, so if we can't create the key, it must exist.
     if !set(session, path, &data, None).await? && !create(session, path, &data).await? {
         set(session, path, &data, None).await?;
     }
     Ok(())
 }
 
-/// Replaces a key's value. Returns `false` if the key is absent or has another version.
+/// Replaces a key's value. Returns `false` if the key is absent or has a different version.
 async fn set(
     session: &Client,
     path: &str,
@@ -326,7 +331,7 @@ async fn create(session: &Client, path: &str, data: &str) -> Result<bool, OpErro
     }
 }
 
-/// Returns the role and the last zxid from the command `srvr`. The upper 32 bits of a zxid are the
+/// Returns the role and the last zxid, using the `srvr` command. A zxid's upper 32 bits are the
 /// epoch.
 async fn status(node: &str) -> Result<Json, OpError> {
     let mut stream = TcpStream::connect(node).await?;

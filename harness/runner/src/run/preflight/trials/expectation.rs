@@ -1,21 +1,22 @@
-//! What a trial expects of one answer.
+//! What a trial expects from one response.
 
 use std::fmt;
 
 use splitbrain_history::operation::{Key, Outcome, Reply, StepReply, Value};
 
-/// A condition on the outcome of an operation.
+/// A condition on an operation's outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::run) enum Expect {
-    /// Any answer that the checkers would not take for a phantom or a malformed one, even an error.
+    /// Any response that the checkers wouldn't consider a phantom or malformed. Errors are fine
+    /// too.
     Valid,
     /// An error.
     Error,
     /// A success. If the operation has a condition, it held.
     Success,
-    /// The condition of the operation did not hold.
+    /// The operation's condition didn't hold.
     Unmet,
-    /// A compare-and-set did not match. If the store says what it found, it is this value.
+    /// A compare-and-set didn't match. If the store reports what it found, it must be this value.
     Mismatch(Value),
     /// A success with this value, possibly among others.
     Value(Value),
@@ -32,7 +33,7 @@ pub(in crate::run) enum Expect {
 }
 
 impl Expect {
-    /// Returns whether any error of the store satisfies the condition.
+    /// Returns whether every store error satisfies this condition.
     pub(in crate::run) fn accepts_errors(&self) -> bool {
         matches!(self, Expect::Valid | Expect::Error | Expect::Without(_))
     }
@@ -70,7 +71,7 @@ impl Expect {
     }
 }
 
-/// Returns the stored values that a reply shows.
+/// Returns the stored values in a reply.
 fn values_in(reply: &Reply) -> Vec<Value> {
     match reply {
         Reply::Read(value) | Reply::Dequeued(value) | Reply::Compared { observed: value, .. } => {
@@ -93,7 +94,7 @@ fn values_in_step(result: &StepReply) -> Vec<Value> {
     }
 }
 
-/// Formats the object of "expected".
+/// Formats the text that follows "expected" in a message.
 impl fmt::Display for Expect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

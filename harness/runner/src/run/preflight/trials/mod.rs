@@ -1,9 +1,10 @@
-//! Trials: short sequences of operations that show whether a store and its client understand each
-//! other. The preflight and `splitbrain driver test` share them.
+//! Trials are short operation sequences that show whether a store and its client understand each
+//! other. Both the preflight and `splitbrain driver test` use them.
 //!
-//! A trial needs to succeed only once, and expects only what a wrong description would break. A
-//! store that is sometimes wrong, applies a write twice or grants a lock twice passes, and is left
-//! to the checkers.
+//! For example, the register trial writes 7001 to a fresh key, and expects to read it back. A trial
+//! only has to succeed once, and only checks things that a wrong target description would break. A
+//! store that's occasionally wrong, applies a write twice or grants a lock twice still passes,
+//! since that's for the checkers to find.
 
 mod expectation;
 mod runner;

@@ -1,4 +1,8 @@
-//! Sends the probes of trials, and repeats them until they succeed or time is up.
+//! Sends each trial's probes, and retries until they succeed or time runs out.
+//!
+//! For example, if n1 is a follower and rejects the trial's write, we try n2. If n2 accepts it, we
+//! then cycle through the nodes until a read returns the value. If none does within a second, we
+//! start over with new keys and wait twice as long.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,21 +13,21 @@ use tokio::time::{Instant, sleep};
 
 use super::{Expect, Probe, Scratch, Trial, Usage};
 
-/// The pause before a probe or a trial is repeated.
+/// The pause before we retry a probe or trial.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long the first attempt waits for a write to become visible. The write may also be lost, so
-/// a new attempt follows, which waits twice as long.
+/// How long the first attempt waits for a write to become visible. The write may also have been
+/// lost, so we then make a new attempt that waits twice as long.
 const FIRST_PATIENCE: Duration = Duration::from_secs(1);
 
-/// An answer that did not meet its expectation.
+/// A response that didn't meet its expectation.
 #[derive(Debug)]
 pub(in crate::run) struct Rejection {
     pub node: NodeId,
     pub op: Op,
     expected: Expect,
     outcome: Outcome,
-    /// The answer as the store or the driver sent it.
+    /// The raw response from the store or driver.
     answer: String,
 }
 
@@ -33,12 +37,12 @@ impl Rejection {
         Expect::Error.is_met_by(&self.outcome) && !self.outcome.is_unmet_condition()
     }
 
-    /// Returns whether the answer was taken to say that the condition of the operation did not hold.
+    /// Returns whether we interpreted the response as an unmet condition.
     pub(in crate::run) fn is_unmet_condition(&self) -> bool {
         self.outcome.is_unmet_condition()
     }
 
-    /// Returns a sentence about `subject`, which is the node or the driver.
+    /// Describes the rejection in a sentence. `subject` names the node or the driver.
     pub(in crate::run) fn describe(&self, subject: &str) -> String {
         let Rejection { op, expected, outcome, answer, .. } = self;
         let got = match outcome {
@@ -60,23 +64,23 @@ impl Rejection {
 
 type Connect<'a> = &'a (dyn Fn(NodeId) -> Box<dyn Client> + Sync);
 
-/// The clients with which trials reach one cluster.
+/// Runs trials against one cluster.
 pub(in crate::run) struct Runner<'a> {
     connect: Connect<'a>,
     clients: BTreeMap<NodeId, Box<dyn Client>>,
-    /// The nodes for ordinary operations. The first is the next to be asked.
+    /// The nodes for ordinary operations, in the order that we'll try them.
     servers: VecDeque<NodeId>,
-    /// The same for local reads.
+    /// The nodes for local reads, in the order that we'll try them.
     replicas: VecDeque<NodeId>,
     scratch: Scratch<'a>,
     /// The first write that met its expectation.
     pub(in crate::run) first_write: Option<Op>,
-    /// The local reads that met their expectation, each with the node that answered.
+    /// The local reads that met their expectation, each with the node that responded.
     pub(in crate::run) local_reads: Vec<(NodeId, Op)>,
 }
 
 impl<'a> Runner<'a> {
-    /// Creates a runner. Neither list of nodes may be empty. The names of keys are numbered from
+    /// Creates a runner. Neither node list may be empty. Key names are numbered starting at
     /// `first_attempt`.
     pub(in crate::run) fn new(
         connect: Connect<'a>,
@@ -100,8 +104,8 @@ impl<'a> Runner<'a> {
     ///
     /// # Errors
     ///
-    /// The most informative rejection, once `limit` has passed and there was an attempt for each
-    /// node. One hanging node can use up the time.
+    /// Returns the most informative rejection, once `limit` has passed and we've made one attempt
+    /// per node. We need both conditions because a single hanging node can use up all the time.
     pub(in crate::run) async fn run(
         &mut self,
         trial: &Trial,
@@ -128,7 +132,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Runs the script of a trial once with new keys, and its fallback if the store reports an error.
+    /// Runs a trial's script once with new keys. If the store returns an error, runs the trial's
+    /// fallback.
     async fn attempt(&mut self, trial: &Trial, patience: Duration) -> Result<(), Box<Rejection>> {
         let probes = (trial.script)(&self.scratch);
         self.scratch.attempt += 1;
@@ -159,10 +164,11 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Sends an operation to one node after the other, because perhaps only the leader serves it, and
-    /// returns the first outcome that is as `expected`. Any other outcome is a rejection.
+    /// Tries an operation on each node in turn, since only the leader may be able to serve it.
+    /// Returns the first outcome that matches `expected`. Any other outcome is a rejection.
     ///
-    /// A write goes to each node at most once. A read goes round the nodes until `patience` is over.
+    /// A write goes to each node at most once. A read cycles through the nodes until `patience`
+    /// runs out.
     async fn send_to_any(
         &mut self,
         mut op: Op,
@@ -178,7 +184,7 @@ impl<'a> Runner<'a> {
                     Ok(outcome) => return Ok(outcome),
                     Err(rejection) => rejection,
                 };
-                // Move on to the next node: `send` asks the first of this list.
+                // Move on to the next node. `send` always uses the first node in this list.
                 self.nodes_for(&op).rotate_left(1);
 
                 // A write that may have taken effect must not be sent again.
@@ -186,8 +192,9 @@ impl<'a> Runner<'a> {
                 if !op.is_read() && !has_certainly_failed {
                     return Err(rejection);
                 }
-                // Some expectations accept every error, so this rejection is a wrong answer. Asking the
-                // next node would hide it, because a mere refusal there would count as success.
+                // If the expectation accepts any error, this rejection must be a wrong response.
+                // Trying the next node would hide it, because a mere refusal there would count as
+                // success.
                 if expected.accepts_errors() {
                     return Err(rejection);
                 }
@@ -211,7 +218,7 @@ impl<'a> Runner<'a> {
         let outcome = client.call(op).await;
         let answer = client.last_answer();
 
-        // The operation may still be open, and a client has only one at a time.
+        // The operation may still be in flight, and a client can only have one at a time.
         if matches!(outcome, Outcome::Info(_)) {
             self.clients.remove(&node);
         }
@@ -236,7 +243,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Copies the token or the siblings of an earlier outcome into an operation that needs them.
+/// Copies the token or siblings from an earlier outcome into an operation that needs them.
 fn fill_in(op: &mut Op, earlier: &Outcome) {
     match (op, earlier) {
         (
@@ -259,8 +266,8 @@ fn skip_compacted(op: &mut Op, outcome: &Outcome) {
     }
 }
 
-/// Prefers a wrong answer to an error, and any other error to a refusal, which is what a healthy
-/// follower sends. Among equals it takes the last.
+/// Picks the most useful rejection to report. A wrong response beats an error, and any other error
+/// beats a refusal, since healthy followers refuse requests too. Ties go to the latest.
 fn most_informative(rejections: impl IntoIterator<Item = Box<Rejection>>) -> Box<Rejection> {
     rejections
         .into_iter()

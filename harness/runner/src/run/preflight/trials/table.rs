@@ -6,30 +6,31 @@ use splitbrain_history::operation::{
 
 use super::{Expect, Scratch, Usage};
 
-// A wrong pointer is unlikely to find these values in a revision, an offset or a count.
+// These values are distinctive, so a wrong JSON pointer is unlikely to find them in a revision,
+// offset or count.
 const FIRST: Value = Value(7_001);
 const SECOND: Value = Value(7_002);
 
-/// Stands for the token of the last grant, which the runner fills in.
+/// A placeholder for the last grant's token, which the runner fills in.
 const GRANTED: Token = Token(0);
 
 /// How long a watch stays open. Stores send past events with a short delay.
 const WATCH_MS: u32 = 300;
 
-/// An operation and the condition on its outcome.
+/// An operation and its expected outcome.
 pub(in crate::run) type Probe = (Op, Expect);
 
 type Script = fn(&Scratch<'_>) -> Vec<Probe>;
 
 /// One row of [`TRIALS`].
 pub(in crate::run) struct Trial {
-    /// The operations that it covers, for messages.
+    /// The operations that the trial covers, for messages.
     pub name: &'static str,
     /// Whether a workload sends these operations.
     pub is_needed: fn(&Usage) -> bool,
-    /// The probes of one attempt, in order.
+    /// The probes for one attempt, in order.
     pub script: Script,
-    /// The probes that suffice if `script` ends in an error of the store.
+    /// Alternative probes to try if `script` gets an error from the store.
     pub fallback: Option<Script>,
 }
 
@@ -39,7 +40,7 @@ impl Trial {
     }
 }
 
-/// All trials. Later ones rely on operations of earlier ones.
+/// All trials. Later trials rely on operations that earlier trials tested.
 pub(in crate::run) static TRIALS: &[Trial] = &[
     Trial::new("read and write", has_registers, register),
     Trial::new("compare-and-set", |usage| usage.has(OpKind::CompareAndSet), compare_and_set),
@@ -58,7 +59,8 @@ pub(in crate::run) static TRIALS: &[Trial] = &[
     Trial { fallback: Some(fixed_logs), ..Trial::new("log", |usage| usage.has(OpKind::Send), log) },
 ];
 
-/// A set is only read as a whole, which is all that a message queue can offer.
+/// Returns whether the workload uses registers. Sets don't count, because they're only read as a
+/// whole, which is all that a message queue can offer.
 fn has_registers(usage: &Usage) -> bool {
     (usage.has(OpKind::Write) || usage.has(OpKind::CompareAndSet)) && !usage.has(OpKind::List)
 }
@@ -74,7 +76,8 @@ fn has_conditional_transactions(usage: &Usage) -> bool {
 fn register(scratch: &Scratch<'_>) -> Vec<Probe> {
     let [key, absent] = ['a', 'b'].map(|label| scratch.key(label, OpKind::Write));
 
-    // The second write exposes a request that lacks `{key}`. It is never read, so attempts share its key.
+    // The second write exposes a request template that's missing `{key}`. We never read it back, so
+    // attempts can share its key.
     let mut probes = vec![write(&key, FIRST), write(&Key::new("preflight"), SECOND)];
     probes.extend(at_each_level(scratch, read, &key, Expect::Value(FIRST)));
     probes.push((read(absent, Consistency::Linearizable), Expect::Valid));
@@ -91,7 +94,7 @@ fn compare_and_set(scratch: &Scratch<'_>) -> Vec<Probe> {
         (swap(&key, Some(Value(1))), Expect::Mismatch(FIRST)),
         (swap(&key, Some(FIRST)), Expect::Success),
         holds(&key, SECOND),
-        // A description need not offer the swap of an absent key.
+        // A target doesn't have to support swapping an absent key.
         (swap(&absent, None), Expect::Valid),
     ]
 }
@@ -133,7 +136,7 @@ fn counter(scratch: &Scratch<'_>, update: Op) -> Vec<Probe> {
 fn siblings(scratch: &Scratch<'_>) -> Vec<Probe> {
     let key = scratch.key('a', OpKind::WriteSiblings);
     let read = |key, consistency| Op::ReadSiblings { key, consistency };
-    // The runner fills in the siblings of the last read.
+    // The runner fills in the siblings from the last read.
     let write = |value| Op::WriteSiblings { key: key.clone(), value, seen: Box::default() };
 
     let mut probes = vec![
@@ -244,8 +247,8 @@ fn log(scratch: &Scratch<'_>) -> Vec<Probe> {
     ]
 }
 
-/// Recognizes a store that has only the workload's logs, such as the partitions of one topic. The
-/// workload would see any message that is sent to them.
+/// Detects a store that only has the workload's logs, such as one topic's partitions. We can't send
+/// it any messages, because the workload would see them.
 fn fixed_logs(scratch: &Scratch<'_>) -> Vec<Probe> {
     vec![
         (Op::Poll { log: scratch.usage.key(OpKind::Send), from: 0 }, Expect::Success),
@@ -283,7 +286,7 @@ fn acquire(scratch: &Scratch<'_>, lock: &Key, holder: u32) -> Op {
     Op::Acquire { lock: lock.clone(), holder: scratch.holder(holder), ttl_ms }
 }
 
-/// Returns a read of `key` for each level at which the run reads.
+/// Returns a read of `key` for each consistency level that the run reads at.
 fn at_each_level(
     scratch: &Scratch<'_>,
     read: impl Fn(Key, Consistency) -> Op,
@@ -293,7 +296,7 @@ fn at_each_level(
     scratch.usage.levels().map(|level| (read(key.clone(), level), expect.clone())).collect()
 }
 
-/// Returns a key without the number at its end: `s/` for `s/007`.
+/// Strips a key's trailing number, turning `s/007` into `s/`.
 fn prefix_of(key: &Key) -> Key {
     Key::new(key.as_str().trim_end_matches(|c: char| c.is_ascii_digit()))
 }

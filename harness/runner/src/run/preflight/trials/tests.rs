@@ -1,4 +1,5 @@
-//! The table covers every workload, and the runner tells wrong descriptions from bugs.
+//! Tests that the table covers every workload, and that the runner tells target mistakes from store
+//! bugs.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -60,7 +61,7 @@ enum Quirk {
     ShowsNothing,
 }
 
-/// A store of logs, in which only n2 serves.
+/// A fake log store in which only n2 serves requests.
 struct Logs {
     node: NodeId,
     quirk: Quirk,

@@ -1,4 +1,5 @@
-//! How a workload uses a store, and keys of the same shape that the workload cannot see.
+//! Works out how a workload uses a store, and makes similar-looking keys that the workload can't
+//! see.
 
 use splitbrain_history::Kind;
 use splitbrain_history::operation::{
@@ -7,22 +8,22 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::Seed;
 use splitbrain_workloads::WorkloadSpec;
 
-/// The number of generated operations that serve as examples. Each has its own client, and the
-/// first 1000 clients of a workload may all be watchers.
+/// How many example operations we generate. Each has its own client, and a workload's first 1000
+/// clients may all be watchers.
 const EXAMPLES: u32 = 1_100;
 
-/// The shortest time to live of a trial's lock, which must outlast three requests.
+/// The minimum time to live for a trial's lock, which must outlast three requests.
 const TTL_MIN_MS: u32 = 2_000;
 
 /// The operations that trials must cover.
 pub(in crate::run) struct Usage {
     kinds: Vec<OpKind>,
     capabilities: Vec<Capability>,
-    /// The levels of reads, beginning with the ordinary one.
+    /// The read consistency levels, starting with the default one.
     levels: Vec<Consistency>,
     examples: Vec<Op>,
-    /// Whether the description is one of ours. An empty context is then no typo in a pointer, but a
-    /// setting that tracks no causality.
+    /// Whether the target ships with Splitbrain. If so, an empty context isn't caused by a typo in
+    /// a pointer, but by a setting that doesn't track causality.
     pub is_shipped: bool,
 }
 
@@ -69,14 +70,15 @@ impl Usage {
         self.levels.iter().copied()
     }
 
-    /// Returns a key of the workload, if possible one that an operation of `kind` names.
+    /// Returns one of the workload's keys, preferably one used by an operation of this `kind`.
     pub(in crate::run) fn key(&self, kind: OpKind) -> Key {
         let of_kind = self.examples.iter().filter(|op| op.kind() == kind);
         let mut keys = of_kind.chain(&self.examples).flat_map(Op::keys);
         keys.next().cloned().unwrap_or_else(|| Key::new("k0"))
     }
 
-    /// Returns a time to live for locks. Stores limit it, so it is close to the workload's.
+    /// Returns a time to live for locks. Stores restrict the range, so we stay close to the
+    /// workload's value.
     pub(in crate::run) fn ttl_ms(&self) -> u32 {
         let own = self.examples.iter().find_map(|op| match op {
             Op::Acquire { ttl_ms, .. } => Some(*ttl_ms),
@@ -86,7 +88,7 @@ impl Usage {
     }
 }
 
-/// Returns the levels at which a run reads, each once and beginning with the ordinary one.
+/// Returns the distinct consistency levels that a run reads at, starting with the default one.
 fn read_levels(examples: &[Op], reads_locally: bool) -> Vec<Consistency> {
     let mut levels = vec![Consistency::Linearizable];
     for op in examples {
@@ -103,25 +105,27 @@ fn read_levels(examples: &[Op], reads_locally: bool) -> Vec<Consistency> {
     levels
 }
 
-/// The names of one attempt at a trial. A late write of an earlier attempt cannot reach them.
+/// Generates unique names for one trial attempt, so that a late write from an earlier attempt can't
+/// interfere.
 pub(in crate::run) struct Scratch<'a> {
     pub usage: &'a Usage,
     pub attempt: u32,
 }
 
 impl Scratch<'_> {
-    /// Returns a key of the workload behind a prefix: `preflight1as/007` for `s/007`. It has no
-    /// punctuation that the workload's keys lack. `label` tells the keys of an attempt apart.
+    /// Returns a workload key with a prefix, such as `preflight1as/007` for `s/007`. The prefix
+    /// adds no punctuation, so any store that accepts the workload's keys accepts this too. `label`
+    /// distinguishes keys within an attempt.
     pub(in crate::run) fn key(&self, label: char, kind: OpKind) -> Key {
         Key::new(format!("preflight{}{label}{}", self.attempt, self.usage.key(kind)))
     }
 
-    /// Returns the first or second lock holder of the attempt. No client has such a high number.
+    /// Returns this attempt's first or second lock holder. No real client has an ID this high.
     pub(in crate::run) fn holder(&self, index: u32) -> ClientId {
         ClientId(1_000_000_000 + 2 * self.attempt + index)
     }
 
-    /// Returns an idempotency key above those of any workload.
+    /// Returns an idempotency key that's higher than any workload uses.
     pub(in crate::run) fn request(&self) -> RequestKey {
         RequestKey(1_000_000_000 + u64::from(self.attempt))
     }

@@ -1,4 +1,4 @@
-//! The choice of faults that needs to know the protocol: their victims, and lost data.
+//! Fault choices that need to know the protocol: which node to hit, and which data to lose.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Schedule {
         }
     }
 
-    /// Crashes a node and erases its disk, if the protocol promises to survive that.
+    /// Crashes a node and erases its disk, if the protocol guarantees to survive that.
     fn wipe(&mut self, victim: NodeId) {
         if !self.world.ids().all(|id| self.survives_without(victim, id)) {
             return;
@@ -51,9 +51,9 @@ impl Schedule {
         }
     }
 
-    /// Whether the configuration of node `id` tolerates the loss: the victim is no voter in it, or
-    /// the other voters are a majority and all have voting disks. The caller asks every node,
-    /// because any logged configuration can take effect.
+    /// Whether node `id`'s configuration tolerates losing the victim's disk: either the victim
+    /// isn't a voter in it, or the other voters form a majority and all have voting disks. The
+    /// caller checks every node, because any logged configuration can take effect.
     fn survives_without(&self, victim: NodeId, id: NodeId) -> bool {
         let members = self.configuration_of(id);
         let voters: Vec<NodeId> = members.voters().collect();
@@ -62,7 +62,7 @@ impl Schedule {
         !voters.contains(&victim) || (none_is_lost && others().count() > voters.len() / 2)
     }
 
-    /// From the node's memory, or from its disk if it is down.
+    /// Reads a node's configuration from its memory, or from its disk if it is down.
     fn configuration_of(&self, id: NodeId) -> Arc<Configuration> {
         let of = |core: &Core| Arc::clone(core.membership.configuration());
         match self.core(id) {
@@ -80,8 +80,9 @@ impl Schedule {
         recovered.expect("a disk replays").disk.votes()
     }
 
-    /// Without fsync, a crash also loses the confirmed end of a follower's log. Only entries are
-    /// lost: a node that lost its votes or its identity would be like one that lost its disk.
+    /// Without fsync, a crash can also lose a follower's log tail, even though it was confirmed. We
+    /// only drop entries: a node that lost its votes or its identity would be like one that lost
+    /// its disk.
     pub(super) fn lose_end_of_log(&mut self, id: NodeId) {
         if self.world.model.fsync() == Fsync::Always || self.leaders.contains(&id) {
             return;

@@ -1,5 +1,5 @@
-//! An attacker on the peer port. It sends frames in the name of members and of unknown nodes:
-//! plausible messages with hostile fields, damaged messages, and random bytes.
+//! An attacker on the peer port, who poses as members and as unknown nodes. It sends plausible
+//! messages with hostile fields, damaged messages, and random bytes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Schedule {
     }
 }
 
-/// Draws values near the state of the receiver, so that they get past its first checks.
+/// Picks values close to the receiver's state, so that they get past its first checks.
 struct MessageFuzzer<'a> {
     random: &'a mut Xoshiro256PlusPlus,
     core: &'a Core,
@@ -126,7 +126,7 @@ impl MessageFuzzer<'_> {
         (1..=count).map(entry).collect()
     }
 
-    /// The image of a snapshot with a correct checksum, and sometimes with damaged contents.
+    /// A snapshot image with a correct checksum, but sometimes with damaged contents.
     fn image(&mut self, leader_id: LeaderId) -> (EntryId, Vec<u8>) {
         let mut state = self.core.state.clone();
         for _ in 0..self.random.random_range(0..12) {
@@ -255,7 +255,7 @@ impl MessageFuzzer<'_> {
         (from, message)
     }
 
-    /// Leaves most inputs as they are.
+    /// Occasionally corrupts the bytes, but usually returns them unchanged.
     fn damage(&mut self, mut bytes: Vec<u8>) -> Vec<u8> {
         let at = self.random.random_range(0..bytes.len());
         match self.random.random_range(0..24) {

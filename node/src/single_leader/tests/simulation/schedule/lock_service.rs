@@ -1,5 +1,5 @@
-//! The lock service for `election=lease`. It is part of the simulated network, never crashes, has
-//! the true time, and expires a lock as early as allowed.
+//! The lock service for `election=lease`. It sits on the simulated network, never crashes, knows
+//! the true time, and expires locks as early as allowed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Schedule {
         self.world.send_own(from, SERVICE, Event::LockAsked { from, process, number, ask });
     }
 
-    /// The service responds at once, and the response may be lost.
+    /// The service responds immediately, but the response may be lost.
     pub(super) fn lock_asked(&mut self, from: NodeId, process: u32, number: u64, ask: LockRequest) {
         let holder = format!("{from}/{process}");
         let ttl = self.world.model.settings.lock_ttl;

@@ -1,5 +1,9 @@
-//! One seeded schedule: the clients, the operator and the faults that the tests of the single leader
-//! add to the simulated world, and the checks after each batch.
+//! One seeded schedule: the clients, operator and faults that the single-leader tests add to the
+//! simulated world, and the checks after each batch.
+//!
+//! For example, a seed may pick three nodes with 5 percent message loss. Clients and faults then
+//! run for 2.5 simulated seconds, after which we heal everything and give the cluster up to 20 s to
+//! converge.
 
 mod clients;
 mod faults;
@@ -24,15 +28,16 @@ use crate::single_leader::tests::*;
 use lock_service::LockService;
 use observed::{Model, Observation, Observed};
 
-/// The parameters of a schedule, drawn from its seed.
+/// A schedule's parameters, derived from its seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ScheduleParameters {
     nodes: u16,
-    /// The percentage of lost messages. As many are duplicated, and twice as many are delayed.
+    /// The percentage of messages that are lost. Just as many are duplicated, and twice as many are
+    /// delayed.
     loss: u32,
     /// Mean time between faults.
     fault_every: Duration,
-    /// The longest flush of a disk.
+    /// The longest that a disk flush takes.
     flush_max: Duration,
     /// The clock drift in percent.
     drift: u32,
@@ -41,7 +46,8 @@ pub(super) struct ScheduleParameters {
     /// Whether forwards can be duplicated, which the real transport never does.
     doubles_forwards: bool,
     wipes: Wipes,
-    /// The number of nodes that start as non-members. With any, an operator changes the members.
+    /// The number of nodes that start as non-members. If there are any, an operator changes the
+    /// membership.
     spares: u16,
     /// Whether syncs sometimes fail, which crashes the node.
     failing_syncs: bool,
@@ -140,23 +146,23 @@ impl ScheduleParameters {
     }
 }
 
-/// The time with clients and faults, and the time that the cluster then has to converge.
+/// How long clients and faults are active. The cluster then has `SETTLE` to converge.
 const LOAD: Duration = Duration::from_millis(2500);
 const SETTLE: Duration = Duration::from_secs(20);
 const CLIENTS: u64 = 4;
 const CLIENT_PATIENCE: Duration = Duration::from_millis(900);
 const RETRIES_MAX: u32 = 3;
 
-/// The largest skew of a wall clock, in microseconds. It changes at each restart.
+/// The maximum wall-clock skew, in microseconds. A node's skew changes at each restart.
 const CLOCK_SKEW: i64 = 10_000_000;
 
-/// The result of a schedule.
+/// A schedule's result.
 pub(super) struct Verdict {
     /// The first violation.
     pub(super) safety: Result<(), Violation>,
     /// The first violation of each kind.
     pub(super) violations: Vec<Violation>,
-    /// The roles that got forged frames, each with the first byte of such a frame.
+    /// Which roles received forged frames, paired with each frame's first byte.
     pub(super) forged: BTreeSet<(RoleName, u8)>,
     /// Whether all replicas were equal in the end.
     pub(super) converged: bool,
@@ -165,22 +171,22 @@ pub(super) struct Verdict {
     pub(super) lost: usize,
     /// Snapshots that replaced a log.
     pub(super) installed: usize,
-    /// Bounded and session reads that followers answered.
+    /// Bounded and session reads that followers served.
     pub(super) read_at_followers: usize,
     /// Locks that were granted.
     pub(super) grants: usize,
     /// Lost disks.
     pub(super) wiped: usize,
-    /// Lost disks of voters, in schedules with changes of members.
+    /// Disks lost by voters, in schedules with membership changes.
     pub(super) wiped_voters: usize,
-    /// Whether lost disks and removals have left no majority.
+    /// Whether lost disks and removals left the cluster without a majority.
     pub(super) without_majority: bool,
     pub(super) failed_syncs: usize,
     /// Entries that followers relayed.
     pub(super) relayed: usize,
-    /// Committed changes of members.
+    /// Committed membership changes.
     pub(super) changed: usize,
-    /// Crashes in which a follower lost the end of its log.
+    /// Crashes in which a follower lost its log's tail.
     pub(super) lost_ends: usize,
     /// Empty unless the schedule was traced.
     pub(super) trace: Vec<String>,
@@ -217,7 +223,7 @@ pub(super) struct Schedule {
     next_request: u64,
     /// The last granted token, by lock and holder.
     tokens: BTreeMap<(Arc<str>, Arc<str>), u64>,
-    /// The nodes that led at the end of their last batch.
+    /// The nodes that were leaders after their last batch.
     leaders: BTreeSet<NodeId>,
     installed: usize,
     read_at_followers: usize,
@@ -316,7 +322,7 @@ impl Schedule {
         self.world.replica(id).map(Observed::core)
     }
 
-    /// Those of the nodes that are up.
+    /// The cores on the nodes that are up.
     fn cores(&self) -> impl Iterator<Item = &Core> {
         self.world.replicas().map(Observed::core)
     }
@@ -377,8 +383,8 @@ impl Schedule {
         }
     }
 
-    /// This happens if a member is removed while the leader cannot know that another has lost its
-    /// disk.
+    /// Whether no majority is left. This happens if a member is removed while the leader can't know
+    /// that another member has lost its disk.
     fn is_without_majority(&self) -> bool {
         let newest = self.cores();
         let newest = newest.map(|core| &core.membership).max_by_key(|membership| membership.id());

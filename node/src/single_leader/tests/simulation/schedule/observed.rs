@@ -1,5 +1,5 @@
-//! The single leader as the simulation runs it: the real replica, whose typed actions are inspected
-//! before they are encoded.
+//! Wraps the real single-leader replica for the simulation, so that we can inspect its typed
+//! actions before they are encoded.
 
 use crate::codec;
 use crate::replica::{Effect, Replica, Startup, Status};
@@ -10,13 +10,13 @@ use crate::single_leader::tests::*;
 
 pub(super) struct Model {
     pub(super) settings: Settings,
-    /// Whether forwards can be repeated too, which the real transport never does.
+    /// Whether forwarded requests can be duplicated too, which the real transport never does.
     pub(super) doubles_forwards: bool,
 }
 
 pub(super) struct Observed {
     replica: SingleLeader,
-    /// What its last batch did.
+    /// What the replica did in its last batch.
     pub(super) observations: Vec<Observation>,
 }
 
@@ -28,9 +28,9 @@ pub(super) enum Observation {
         why: String,
     },
     Installed,
-    /// It has relayed this many entries.
+    /// The node relayed this many entries.
     Relayed(usize),
-    /// A snapshot differs from itself after encoding and decoding.
+    /// A snapshot didn't survive an encode and decode round trip.
     UnreadableSnapshot,
 }
 

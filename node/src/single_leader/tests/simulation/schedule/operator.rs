@@ -12,7 +12,8 @@ use crate::single_leader::tests::*;
 const VOTERS_MIN: usize = 2;
 
 impl Schedule {
-    /// The response is ignored, because the log shows what happened.
+    /// Requests a random membership change. We ignore the response, because the log shows what
+    /// happened.
     pub(super) fn operate(&mut self) {
         if self.world.now() >= LOAD {
             return;

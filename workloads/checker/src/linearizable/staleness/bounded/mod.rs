@@ -1,8 +1,12 @@
-//! Bounded staleness and consistent prefix: reads may be stale by a given time, or by any time.
+//! Checks bounded staleness, where reads may be stale by up to a given time, and consistent prefix,
+//! where there is no time limit.
 //!
 //! A read that may be stale by T is equivalent to a read that began T earlier (W. Golab, X. Li and
-//! M. Shah, "Analyzing consistency properties for fun and profit", PODC 2011). So this checker
-//! backdates the invocations of reads, and then checks linearizability.
+//! M. Shah, "Analyzing consistency properties for fun and profit", PODC 2011). So we backdate the
+//! reads' invocations, and then check linearizability.
+//!
+//! For example, with a 500 ms bound, a read that began at 2 s is treated as beginning at 1.5 s. It
+//! may miss a write that was acknowledged at 1.8 s, but not one acknowledged at 1.2 s.
 
 use std::time::Duration;
 
@@ -38,7 +42,7 @@ pub fn check_bounds(history: &History, budget: Budget<'_>) -> Judgement {
     judgement
 }
 
-/// Adds a sentence to the explanation of each anomaly that a greater bound might allow.
+/// Adds a sentence to the explanation of each anomaly that a larger bound might allow.
 fn annotate_stale_reads(judgement: &mut Judgement, sentence: &str) {
     for anomaly in &mut judgement.anomalies {
         if matches!(anomaly.kind, AnomalyKind::StaleRead | AnomalyKind::FlipFlop) {
@@ -47,7 +51,7 @@ fn annotate_stale_reads(judgement: &mut Judgement, sentence: &str) {
     }
 }
 
-/// Judges a backdated history, and reports the operation IDs of the original one.
+/// Judges a backdated history, but reports the original history's operation IDs.
 fn judge_backdated(
     name: &str,
     (backdated, ids): (History, Vec<OperationId>),
@@ -59,14 +63,14 @@ fn judge_backdated(
     }
 }
 
-/// Judges a history in which all reads may be stale by `bound`, or by any time if it is `None`.
+/// Judges a history in which all reads may be stale by `bound`, or by any amount if it is `None`.
 pub(crate) fn check(
     name: &str,
     history: &History,
     bound: Option<Micros>,
     budget: Budget<'_>,
 ) -> Judgement {
-    // A read that may be stale is like a linearizable one that was invoked that much earlier.
+    // A read that may be stale is like a linearizable read that was invoked that much earlier.
     let mut judgement = judge_backdated(name, backdate_reads(history, all_reads(bound)), budget);
     let Some(bound) = bound else {
         if judgement.verdict == Verdict::Pass {
@@ -104,8 +108,8 @@ fn check_linearizable(history: &History, budget: Budget<'_>) -> Judgement {
     }
 }
 
-/// Bisects for the smallest staleness bound above `too_small` with which the history passes, to the
-/// millisecond. Returns `None` if there is none or the time limit has passed.
+/// Uses binary search to find the smallest staleness bound above `too_small` at which the history
+/// passes, to the millisecond. Returns `None` if there is none, or if time runs out.
 fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> Option<Micros> {
     let holds = |bound| {
         let (backdated, _) = backdate_reads(history, all_reads(bound));
@@ -115,7 +119,7 @@ fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> O
         return None;
     }
 
-    // A bound as long as the whole history is as good as none.
+    // A bound as long as the whole history is the same as no bound.
     let ends = history
         .operations
         .iter()
@@ -138,7 +142,7 @@ fn smallest_bound(history: &History, too_small: Micros, budget: Budget<'_>) -> O
     Some(Micros(high))
 }
 
-/// The staleness that an operation is allowed.
+/// How stale an operation may be.
 #[derive(Clone, Copy)]
 enum Lookback {
     None,
@@ -164,8 +168,8 @@ fn all_reads(bound: Option<Micros>) -> impl Fn(&Operation) -> Lookback {
     }
 }
 
-/// Moves the invocation of each answered read back by its allowed staleness. Returns the history,
-/// again in order of invocation, and the original ID of each operation. Only sequence numbers
+/// Moves each successful read's invocation back by its allowed staleness. Returns the history,
+/// re-sorted into invocation order, and each operation's original ID. Only the sequence numbers
 /// change, so explanations show the true clock times.
 fn backdate_reads(
     history: &History,
@@ -189,11 +193,11 @@ fn backdate_reads(
     renumber(history, &events)
 }
 
-/// A place in the order of the original events.
+/// A position in the original event order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Position {
     seq: u64,
-    /// Whether this is the place of the event `seq` itself, rather than just before it.
+    /// Whether this is exactly at event `seq`, rather than just before it.
     is_exact: bool,
 }
 
@@ -207,16 +211,16 @@ impl Position {
     }
 }
 
-/// An invocation or a completion at its new place.
+/// An invocation or completion at its new position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct MovedEvent {
     position: Position,
-    /// The index of its operation in the original history.
+    /// The operation's index in the original history.
     index: usize,
     is_completion: bool,
 }
 
-/// The sequence numbers and the clock times of all events, in their order.
+/// Every event's sequence number and clock time, in event order.
 struct Timeline(Vec<(u64, Micros)>);
 
 impl Timeline {
@@ -237,7 +241,7 @@ impl Timeline {
         Timeline(events)
     }
 
-    /// Returns the place to which `lookback` moves the event with the sequence number `own`.
+    /// Returns the position that `lookback` moves the event with sequence number `own` to.
     fn backdate(&self, own: u64, lookback: Lookback) -> Position {
         let bound = match lookback {
             Lookback::None => return Position::at(own),
@@ -256,8 +260,8 @@ impl Timeline {
     }
 }
 
-/// Returns the history whose events are in the order of `events`, and the original ID of each of its
-/// operations.
+/// Rebuilds the history with its events in the order given by `events`. Also returns each
+/// operation's original ID.
 fn renumber(history: &History, events: &[MovedEvent]) -> (History, Vec<OperationId>) {
     let mut operations: Vec<Operation> = Vec::with_capacity(history.operations.len());
     let mut original_ids = Vec::new();

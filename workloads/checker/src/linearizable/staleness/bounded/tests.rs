@@ -1,4 +1,4 @@
-//! Compares bounded staleness with a search of all orders, on random histories.
+//! Compares the bounded staleness checker with a brute-force search, on random histories.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::recheck::testing::{self, Model, compare_verdict, complete, file, move
 use crate::recheck::tests::fuzz::agree;
 use crate::search::Budget;
 
-/// Three sequential writes, then a read of the first.
+/// Three sequential writes, then a read that returns the first value.
 const STALE: &str = "
     c1 n1 10-20 write r1=1
     c1 n1 30-40 write r1=2
@@ -30,7 +30,7 @@ fn each_read_is_judged_by_its_own_bound() {
         let lines = STALE.replace("read r1=1", &format!("read r1=1 {within}"));
         let history = testing::history("bounded-reads", &lines);
         let judgement = check_bounds(&history, Budget::default());
-        // The brute force must confirm the minimal history.
+        // The brute-force checker must confirm the minimal history.
         for anomaly in &judgement.anomalies {
             let minimal =
                 crate::recheck::counterexample::minimal(&history, &judgement, anomaly).unwrap();

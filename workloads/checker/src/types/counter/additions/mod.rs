@@ -1,10 +1,11 @@
-//! Linearizability of imported counters, whose additions return no sum.
+//! Checks linearizability for imported counters, whose additions do not return the sum.
 //!
-//! If all additions to a counter have the same amount, a sum is a number of additions, and
-//! [`super`] decides in O(n log n). With different amounts the problem is NP-complete (subset sum),
-//! and the general search is used.
+//! If all additions to a counter have the same amount, a sum just counts additions, and [`super`]
+//! decides it in O(n log n). With different amounts, the problem is NP-complete (subset sum), and
+//! we use the general search.
 //!
-//! A violation is explained by two reads and the additions between them, however many came before:
+//! We explain a violation with two reads and the additions between them, no matter how many came
+//! before:
 //!
 //! ```text
 //!   read 5 |--|                          |--| read 6     more additions ended in between than the sum grew
@@ -14,9 +15,9 @@
 //!          add 1 |------------------- ...
 //! ```
 //!
-//! Such a pair exists for every violation (P. Hall, "On representatives of subsets", 1935): the check
-//! fails if a range of sums has too few candidate additions, or a set of additions too few sums, and
-//! the reads at the ends of that range are the pair.
+//! Every violation has such a pair (P. Hall, "On representatives of subsets", 1935). The check
+//! fails if a range of sums has too few candidate additions, or a set of additions has too few
+//! sums, and the pair is the reads at either end of that range.
 
 use std::cmp::Reverse;
 
@@ -35,10 +36,11 @@ pub(crate) mod tests;
 
 type CounterCall = CallOf<Counter>;
 
-/// Decides whether all counters are linearizable. A counter whose additions all have the same amount is
-/// decided directly. The others get a quick check of their bounds, and then the general search.
+/// Decides whether all counters are linearizable. A counter whose additions all have the same
+/// amount is decided directly. Other counters get a quick bounds check, and then the general
+/// search.
 pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Decision {
-    // The indices of the calls that are left to the general search.
+    // The calls that we leave to the general search, by index.
     let mut undecided = Vec::new();
     for counter_calls in search::parts(model, calls) {
         let uniform = UniformCounter::new(model, calls, &counter_calls);
@@ -69,9 +71,9 @@ pub fn decide(model: &Counter, calls: &[CounterCall], budget: Budget<'_>) -> Dec
 
 /// A small counterexample with its explanation.
 pub struct Contradiction {
-    /// The indices of its calls, in order of invocation.
+    /// The counterexample's call indices, in invocation order.
     pub calls: Vec<usize>,
-    /// The index of the impossible read.
+    /// The impossible read's index.
     pub refused: usize,
     /// The explanation.
     pub sentences: Vec<String>,
@@ -93,21 +95,21 @@ pub fn explain(
     }
 }
 
-/// The number of earlier additions that are shown with an [`UnreachableSum`].
+/// How many earlier additions we show with an [`UnreachableSum`].
 const ADDITIONS_SHOWN: usize = 6;
 
-/// A read of a sum that no subset of the additions can produce.
+/// A read that returned a sum that no subset of the additions can produce.
 struct UnreachableSum {
     read: usize,
     sum: i64,
-    /// The bounds on the sum at the time of the read.
+    /// The bounds on the sum when the read ran.
     least: i128,
     most: i128,
 }
 
-/// Finds a read outside the bounds that the additions allow. Its sum must include each addition that
-/// ended before the read began, and may include each that had begun when the read ended. `part` has the
-/// indices of the calls of one counter.
+/// Finds a read outside the bounds that the additions allow. Its sum must include each addition
+/// that ended before the read began, and may include any addition that had begun when the read
+/// ended. `part` holds one counter's call indices.
 fn find_unreachable_sum(
     model: &Counter,
     calls: &[CounterCall],
@@ -132,8 +134,8 @@ fn find_unreachable_sum(
             continue;
         };
 
-        // The sum is least with the positive amounts that must be included and all negative ones that
-        // may be, and greatest the other way round.
+        // The sum is lowest with the positive amounts that must be included, plus all negative
+        // amounts that may be. It is highest the other way around.
         let possible = begun.before(end + 1);
         let certain = ended.before(call.began);
         let least = initial + certain.positive + possible.negative;
@@ -145,14 +147,14 @@ fn find_unreachable_sum(
     None
 }
 
-/// The sums of the positive and of the negative amounts among some additions.
+/// The positive and the negative amounts among some additions, summed separately.
 #[derive(Clone, Copy, Default)]
 struct SignedSums {
     positive: i128,
     negative: i128,
 }
 
-/// The sums of the amounts up to each time, in order of time. The first entry is the empty sum.
+/// Running sums of the amounts up to each time, in time order. The first entry is the empty sum.
 struct PrefixSums(Vec<(LogicalTime, SignedSums)>);
 
 impl PrefixSums {
@@ -222,7 +224,7 @@ struct UniformCounter<'c> {
     reads: Vec<SumRead>,
 }
 
-/// An answered read. The operation ID in its interval is the index of its call.
+/// A read that got a response. The operation ID in its interval is its call index.
 #[derive(Clone, Copy)]
 struct SumRead {
     time: Interval,
@@ -231,8 +233,8 @@ struct SumRead {
 }
 
 impl<'c> UniformCounter<'c> {
-    /// Collects the additions and the answered reads of one counter, whose calls have the indices
-    /// `part`. Returns `None` if the amounts differ, not counting additions of zero.
+    /// Collects one counter's additions and successful reads. `part` holds the counter's call
+    /// indices. Returns `None` if the amounts differ, not counting additions of zero.
     fn new(model: &Counter, calls: &'c [CounterCall], part: &[usize]) -> Option<Self> {
         let initial = model.initial;
         let mut counter =
@@ -244,7 +246,7 @@ impl<'c> UniformCounter<'c> {
             let time = Interval {
                 begin: call.began,
                 end: call.ended.unwrap_or(NEVER),
-                // Calls have no operation IDs, so the index stands for one.
+                // Calls have no operation IDs, so we use the index instead.
                 by: OperationId(index as u32),
             };
             match (call.input.action, &call.output) {
@@ -262,8 +264,9 @@ impl<'c> UniformCounter<'c> {
             }
         }
 
-        // Convert each sum to a number of additions. That divides by the amount, so it must not stay
-        // zero. Without additions any amount will do, because only the initial sum is possible.
+        // Convert each sum to a number of additions. That divides by the amount, so it must not
+        // stay zero. If there are no additions, any amount will do, because only the initial sum is
+        // possible.
         if counter.amount == 0 {
             counter.amount = 1;
         }
@@ -282,7 +285,7 @@ impl<'c> UniformCounter<'c> {
         if is_whole { i64::try_from(count).ok() } else { None }
     }
 
-    /// Returns the smallest violation that the algorithm of `super` finds.
+    /// Returns the smallest violation that the parent module's algorithm finds.
     fn find_violation(&self) -> Option<Candidate<CounterViolation>> {
         let mut history = CounterHistory::default();
         for read in &self.reads {
@@ -305,7 +308,7 @@ impl<'c> UniformCounter<'c> {
         Some(read.0 as usize)
     }
 
-    /// Returns the first read of a sum that no number of additions produces.
+    /// Returns the first read whose sum no number of additions can produce.
     fn find_impossible_sum(&self) -> Option<&SumRead> {
         self.reads.iter().find(|read| read.additions.is_none())
     }
@@ -330,14 +333,15 @@ impl<'c> UniformCounter<'c> {
             }
             CounterViolation::MissedIncrement { seen } => self.explain_too_low(read(seen)?, None),
             CounterViolation::TooHigh { seen, .. } => self.explain_too_high(read(seen)?),
-            // Only reads return sums here, and none of them is negative.
+            // Only reads return sums here, and none of those sums is negative.
             CounterViolation::SameSum { .. } | CounterViolation::TooLow { .. } => None,
         }
     }
 
-    /// Explains why the sum of the read `late` is too low: since an earlier read, or since the start,
-    /// more additions began and ended than the sum grew. For example, a client read 5, two additions of
-    /// 1 followed, and then `late` returned 6. `early` is that earlier read, if it is known already.
+    /// Explains why the read `late` returned too low a sum: since an earlier read (or the start),
+    /// more additions began and ended than the sum grew. For example, a client read 5, two
+    /// additions of 1 followed, and then `late` returned 6. `early` is that earlier read, if we
+    /// already know it.
     fn explain_too_low(&self, late: SumRead, early: Option<SumRead>) -> Option<Contradiction> {
         let is_before = |time: &Interval| time.end < late.time.begin;
         let mut reads: Vec<SumRead> =
@@ -347,26 +351,27 @@ impl<'c> UniformCounter<'c> {
             self.additions.iter().filter(|addition| is_before(addition)).copied().collect();
         additions.sort_unstable_by_key(|addition| Reverse(addition.begin));
 
-        // Try the earlier reads from the nearest one backwards, and at last the start, which is `None`.
+        // Try the earlier reads, nearest first, and finally the start, which is `None`.
         let candidates = match early {
             Some(early) => vec![Some(early)],
             None => reads.into_iter().map(Some).chain([None]).collect(),
         };
         for early in candidates {
-            // The additions are sorted latest first, so those that began after `early` are a prefix.
+            // The additions are sorted latest first, so the additions that began after `early` form
+            // a prefix.
             let completed_between = match early {
                 Some(early) => {
                     additions.partition_point(|addition| addition.begin > early.time.end)
                 }
                 None => additions.len(),
             };
-            // The growth is counted in additions. `None`, for a sum that no number of them produces, has
-            // been ruled out by the caller.
+            // We measure growth in additions. The caller already ruled out `None`, which would mean
+            // that no number of additions produces the sum.
             let grown = growth_in_additions(early, late)?;
 
             if completed_between as i64 > grown {
-                // To show the contradiction, one addition more than the sum grew is enough. If it
-                // shrank, the two reads alone show it.
+                // To show the contradiction, we only need one more addition than the sum grew. If
+                // the sum shrank, the two reads alone show it.
                 let needed = usize::try_from(grown + 1).unwrap_or(0);
                 let sentence = self.describe_too_low(early, needed, late);
                 return Some(Contradiction::new(early, &additions[..needed], late, sentence));
@@ -394,7 +399,7 @@ impl<'c> UniformCounter<'c> {
         )
     }
 
-    /// Explains a read that exceeds what can have been added since an earlier read, or since the
+    /// Explains a read that exceeds what could have been added since an earlier read, or since the
     /// start.
     fn explain_too_high(&self, late: SumRead) -> Option<Contradiction> {
         let has_begun = |time: &Interval| time.begin <= late.time.end;
@@ -418,7 +423,7 @@ impl<'c> UniformCounter<'c> {
         None
     }
 
-    /// Says that `late` can have seen at most this many `additions` after `early`.
+    /// Says that `late` could have seen at most this many `additions` after `early`.
     fn describe_too_high(&self, early: Option<SumRead>, additions: usize, late: SumRead) -> String {
         let at_most = match additions {
             0 => "no addition".to_string(),

@@ -1,4 +1,4 @@
-//! Compares counters of equal additions with a search of all orders, and checks that each
+//! Compares the checker for equal additions with a search over all orders, and checks that each
 //! counterexample is impossible from any initial sum.
 
 use std::sync::LazyLock;

@@ -1,7 +1,9 @@
 //! Verifies a server's certificate by libpq's rules.
 //!
-//! rustls follows the rules of the web, which reject three kinds of certificates that are common on database
-//! servers: self-signed ones, X.509 version 1, and those with the host name only in the subject.
+//! rustls follows the web's rules, which reject three kinds of certificates that are common on
+//! database servers: self-signed certificates, X.509 version 1, and certificates with the host name
+//! only in the subject. For example, `psql` accepts a self-signed `CN=db1` certificate for the host
+//! `db1` if that certificate is also in `root.crt`, so we must too.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -161,7 +163,8 @@ fn parse<'a>(der: &'a CertificateDer) -> Result<X509Certificate<'a>, Error> {
     Ok(X509Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?.1)
 }
 
-/// Accepts a current certificate that is a root itself, or that a root has signed without intermediates.
+/// Accepts a certificate that is within its validity period, and is either a root itself or
+/// directly signed by one.
 fn verify_directly(certificate: &X509Certificate, roots: &[CertificateDer]) -> Result<(), Error> {
     if !certificate.validity().is_valid() {
         return Err(CertificateError::Expired.into());
@@ -181,7 +184,8 @@ fn verify_directly(certificate: &X509Certificate, roots: &[CertificateDer]) -> R
     }
 }
 
-/// Matches the alternative names, and the subject's common name if there is none of the host's type.
+/// Checks the host against the certificate's alternative names. Falls back to the subject's common
+/// name if no alternative name has the host's type (DNS name or IP address).
 fn names_host(certificate: &X509Certificate, host: &str) -> bool {
     let address: Option<IpAddr> = host.parse().ok();
     let extension = certificate.subject_alternative_name().ok().flatten();

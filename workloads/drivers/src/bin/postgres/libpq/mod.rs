@@ -1,8 +1,13 @@
 //! Connects the way libpq does, so that a connection string reaches the same database as in `psql`.
 //!
-//! The rules come from the chapter "libpq" of the PostgreSQL manual: "Connection Strings", "Environment
-//! Variables", "The Password File" and "SSL Support". We don't link libpq itself, because users would have to
-//! install it, or else Perl to build OpenSSL. `scripts/dev/compare-clients.py` compares us with `psql`.
+//! For example, given `host=a,b target_session_attrs=primary`, we log in to `a`, taking the user
+//! from `PGUSER` and the password from `~/.pgpass`. If `a` turns out to be a standby, we move on to
+//! `b`.
+//!
+//! The rules come from the PostgreSQL manual's libpq chapter: "Connection Strings", "Environment
+//! Variables", "The Password File" and "SSL Support". We don't link libpq itself, because users
+//! would have to install either libpq or Perl (to build OpenSSL). `scripts/dev/compare-clients.py`
+//! compares us with `psql`.
 
 mod certificate;
 mod options;
@@ -53,7 +58,7 @@ pub async fn connect(text: &str) -> Result<Connection, OpError> {
     Err(OpError::Failed(errors.join("; ")))
 }
 
-/// Returns the SQL conditions for a value of `target_session_attrs`, in order of preference.
+/// Returns the SQL conditions for a `target_session_attrs` value, in order of preference.
 fn requirements(attributes: Option<&str>) -> Result<&'static [&'static str], OpError> {
     Ok(match attributes.unwrap_or("any") {
         "any" => &["true"],
@@ -67,7 +72,8 @@ fn requirements(attributes: Option<&str>) -> Result<&'static [&'static str], OpE
 }
 
 async fn satisfies(client: &Client, requirement: &str) -> Result<bool, OpError> {
-    // A standby refuses the default isolation level if that is `serializable`.
+    // Set the isolation level explicitly: the default may be `serializable`, which a standby
+    // rejects.
     let query = format!("BEGIN ISOLATION LEVEL READ COMMITTED; SELECT WHERE {requirement}; COMMIT");
     let messages = client.simple_query(&query).await.map_err(failed)?;
     Ok(messages.iter().any(|message| matches!(message, tokio_postgres::SimpleQueryMessage::Row(_))))
@@ -75,7 +81,7 @@ async fn satisfies(client: &Client, requirement: &str) -> Result<bool, OpError> 
 
 /// Returns whether the server is down or still starting, so that the next one should be tried.
 fn is_unreachable(error: &tokio_postgres::Error) -> bool {
-    // The client library doesn't expose the kind of its errors.
+    // The client library doesn't expose its error kinds, so we match on the message.
     error.code() == Some(&SqlState::CANNOT_CONNECT_NOW)
         || error.to_string().starts_with("error connecting to server")
 }
@@ -89,8 +95,9 @@ async fn log_in(
     let mode = if server.is_unix_socket() { TlsMode::Disable } else { options.tls_mode()? };
     let tls = MakeRustlsConnect::new(certificate::config(options, mode)?);
 
-    // `prefer` and `allow` try the other way if the server rejects the login. libpq also drops TLS after a
-    // failed handshake, but ours can fail where OpenSSL's would not, and we'd then be less secure than psql.
+    // If the server rejects the login, `prefer` retries without TLS, and `allow` retries with it.
+    // libpq also drops TLS after a failed handshake, but we don't: our handshake can fail where
+    // OpenSSL's wouldn't, and we'd then be less secure than psql.
     let (first, fallback) = match mode {
         TlsMode::Disable => (SslMode::Disable, None),
         TlsMode::Allow => (SslMode::Disable, Some(SslMode::Require)),
@@ -108,7 +115,7 @@ async fn log_in(
     Ok(attempt.map(|(client, messages)| Connection::new(client, messages)))
 }
 
-/// Returns the client library's settings for one server, except those for TLS.
+/// Returns the client library's settings for one server, except for TLS.
 fn config(options: &Options, server: &Server) -> Result<Config, OpError> {
     let user = match options.get("user") {
         Some(user) => user.to_string(),

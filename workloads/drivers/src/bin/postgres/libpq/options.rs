@@ -8,15 +8,17 @@ use percent_encoding::percent_decode_str;
 use splitbrain_drivers::OpError;
 use splitbrain_drivers::url::invalid;
 
-/// What we do with one of libpq's options.
+/// How well we support a libpq option.
 enum Support {
-    /// We apply it, or it changes neither where we connect nor how securely.
+    /// Any value is fine: either we apply the option, or it doesn't affect where or how securely we
+    /// connect.
     Any,
     /// We can honor only these values, and refuse all others.
     Only(&'static [&'static str]),
 }
 
-/// libpq's options, each with the variable that sets its default. We refuse those that aren't listed.
+/// libpq's options, each with the environment variable that sets its default. We reject unlisted
+/// options.
 const OPTIONS: &[(&str, &str, Support)] = &[
     ("host", "PGHOST", Support::Any),
     ("hostaddr", "PGHOSTADDR", Support::Any),
@@ -67,7 +69,7 @@ const DEFAULT_FILES: [(&str, &str); 5] = [
     ("sslkey", ".postgresql/postgresql.key"),
 ];
 
-/// A value of `sslmode`.
+/// An `sslmode` value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {
     Disable,
@@ -78,10 +80,10 @@ pub enum TlsMode {
     VerifyFull,
 }
 
-/// One entry of the lists `host`, `hostaddr` and `port`.
+/// One server from the parallel lists `host`, `hostaddr` and `port`.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Server {
-    /// A host name, an IP address, or the directory of a Unix socket.
+    /// A host name, an IP address, or a Unix socket's directory.
     pub host: String,
     /// Where to connect without looking up `host`.
     pub address: Option<IpAddr>,
@@ -156,7 +158,8 @@ impl Options {
         parsed.transpose().map_err(|_| invalid(format!("{key} must be a number")))
     }
 
-    /// Returns the file that an option names, or else its default file, if that file exists.
+    /// Returns the file that an option names, or else the option's default file. Returns `None` if
+    /// the file doesn't exist.
     pub fn file(&self, key: &str) -> Option<PathBuf> {
         let (_, default) = DEFAULT_FILES.iter().find(|(known, _)| *known == key)?;
         let path =
@@ -171,7 +174,8 @@ impl Options {
     pub fn tls_mode(&self) -> Result<TlsMode, OpError> {
         match self.values.get("sslmode").map(String::as_str) {
             Some("verify-full") => Ok(TlsMode::VerifyFull),
-            // Anyone can get a certificate from a public CA, so only its name proves anything.
+            // Anyone can get a certificate from a public CA, so it proves nothing unless we check
+            // the host name.
             None if self.trusts_system_roots() => Ok(TlsMode::VerifyFull),
             _ if self.trusts_system_roots() => {
                 Err(invalid("sslrootcert=system needs sslmode=verify-full"))
@@ -268,7 +272,7 @@ fn parse_pairs(text: &str) -> Option<Vec<(String, String)>> {
     while !rest.is_empty() {
         let (key, after_key) = rest.split_once('=')?;
         let key = key.trim_end();
-        // This may be the second word of a password, which no error may quote.
+        // This may be the rest of an unquoted password, so it must not appear in an error message.
         if key.contains(char::is_whitespace) {
             return None;
         }

@@ -29,7 +29,7 @@ fn find(text: &str, wanted: [&str; 4]) -> Option<String> {
     Some(entries.find(matches)?.swap_remove(4))
 }
 
-/// Splits a line at the colons that no backslash escapes.
+/// Splits a line at unescaped colons. A backslash escapes the next character.
 fn fields(line: &str) -> Vec<String> {
     let mut fields = Vec::new();
     let mut field = String::new();
