@@ -9,8 +9,10 @@ use serde_yaml::Value;
 
 /// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/ci.md");
-    let page = fs::read_to_string(page).unwrap();
+    let guides = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides");
+    let pages =
+        ["ci.md", "ci-advanced.md"].map(|name| fs::read_to_string(guides.join(name)).unwrap());
+    let page = pages.concat();
     let mut blocks = page.split("```yaml\n").skip(1).filter_map(|item| item.split("```").next());
     let block = blocks.find(|block| block.contains(text)).expect(text);
     serde_yaml::from_str(block).unwrap()

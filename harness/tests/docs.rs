@@ -116,7 +116,8 @@ fn has_anchor(page: &Path, anchor: &str) -> bool {
         title.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
     };
     let mut headings = text.lines().filter(|line| line.starts_with('#'));
-    headings.any(|heading| to_anchor(heading) == anchor) || text.contains(&format!("id=\"{anchor}\""))
+    headings.any(|heading| to_anchor(heading) == anchor)
+        || text.contains(&format!("id=\"{anchor}\""))
 }
 
 #[test]
@@ -334,7 +335,7 @@ fn execute(page: &str, compare: Comparison) -> usize {
                 compare(&printed, text).unwrap_or_else(|what| panic!("{what}"));
                 checked += 1;
             }
-            "python" => {}
+            "python" | "yaml" => {}
             other => panic!("a block of `{other}`"),
         }
     }
@@ -358,7 +359,10 @@ fn the_driver_in_the_guide_works() {
 #[test]
 #[ignore = "long"]
 fn a_split_brain_by_hand_loses_a_write_as_its_page_says() {
-    assert_eq!(execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap(), shows), 2);
+    assert_eq!(
+        execute(&fs::read_to_string(root().join("docs/guides/by-hand.md")).unwrap(), shows),
+        2
+    );
 }
 
 #[test]

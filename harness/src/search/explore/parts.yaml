@@ -1,36 +1,46 @@
-# The parts from which `splitbrain explore` composes plans. A plan takes one part of each dimension that its
-# shape names (shapes.yaml), and has the faults of all of them.
+# The parts from which `splitbrain explore` composes plans. A plan's shape (see shapes.yaml) names some dimensions,
+# such as the state and the fault. The plan takes one part from each dimension, and injects the faults of all its parts.
 #
-#   weight      the relative frequency of a part, or a shape's relative share of the time; 1 by default
-#   only        the parts of other dimensions with which it combines, by their names or by what they `is`
-#   needs       properties of the store; see `Need` in catalog.rs
-#   reaches     what must happen for a plan to count; see `Goal` in catalog.rs
-#   choose      variables, of whose options a plan takes one. The part of the earlier dimension has priority.
+# A part can have these keys:
+#
+#   weight      how often the part is chosen, relative to the others; for a shape, its share of the time. Default: 1
+#   is          other names for the part, which `only` can use to refer to a group of parts
+#   only        the parts in other dimensions that it combines with
+#   needs       properties that the store must have; see `Need` in catalog.rs
+#   reaches     what must happen in a run for the plan to count; see `Goal` in catalog.rs
+#   choose      variables, each with a list of options. A plan picks one option. If two parts define the same
+#               variable, the part from the earlier dimension wins.
 #
 # Faults are written as in a suite, with these additions:
 #
-#   $name       a variable. Null leaves an entry out, and a list of faults becomes several entries.
-#   ...: $name  the entries of a map
-#   {=: value}  the value itself, even if it looks like this notation
-#   2E, 30/E    a time or a rate in units of the measured failover time
-#   2R          a rate in units of one that keeps the store moderately busy
-#   1E..3E      a random time, or with 1..9 a random number
+#   $name       a variable. If it is null, the entry is left out. A list of faults becomes several entries.
+#   ...: $name  inserts the entries of a map
+#   {=: value}  the literal value, even if it looks like this notation
+#   2E, 30/E    a time or a rate, where E is the measured failover time
+#   2R          a rate, where R keeps the store moderately busy
+#   1E..3E      a random time; 1..9 is a random number
 #   $a + 50ms   a sum of times
 #
-# `at` is 600ms by default, or 200ms with a trigger. A trigger without a label waits 4E per event, plus 4s.
-# These variables come from the
-# description: $task, $service, $scope (with or without the links to services), $widest-scope (with them),
-# $replica (a follower, or any node if no leader is known), $lag (the time after which a follower needs a
-# snapshot), $drop-old-entries ($restart-others if only that makes a leader send one) and $slow-clock (the keys
-# of a `clock-drift` that `max-drift` allows). $file-operation is a trigger for one of the recorded file operations.
+# `at` defaults to 600ms, or to 200ms with a trigger. A trigger without a label waits up to 4E per event, plus 4s.
 #
-# Each dimension begins with the part that needs the least.
+# These variables depend on the target:
+#
+#   $task, $service     one of its maintenance tasks, and one of its services
+#   $scope              the links that a partition cuts, with or without the links to services
+#   $widest-scope       the same, always with the links to services
+#   $replica            a follower, or any node if no leader is known
+#   $lag                how long a follower must be away before it needs a snapshot
+#   $drop-old-entries   $restart-others, if the leader sends a snapshot only after a restart
+#   $slow-clock         the keys for a `clock-drift` that stays within `max-drift`
+#   $file-operation     a trigger for one of the recorded file operations
+#
+# In each dimension, the part with the fewest requirements comes first.
 
 choose:
   clients: [12, 12, 24]
   rate: [1R]
   timeout: [1E + 200ms, 3E]
-  # The load ends soon after the last heal, so this is only a limit.
+  # The workload ends soon after the last heal, so this is only an upper limit.
   duration: [25E + 40s]
   stop: [after-faults]
   mix: [null]
@@ -38,27 +48,27 @@ choose:
   alongside-if-possible: [null]
   # Whether the victim is put to work after the fault; see steps.rs.
   follow-up: [false]
-  # Whether the settings of `snapshots` in the description apply.
+  # Whether to use the target's `snapshots` settings.
   snapshots: [true, true, true, false]
   spare: [false]
   # Whether values are padded, if the target has the setting `value-size`.
   large-values: [false]
 
-  # A state is reached at the time $at, or at the event $ready, which takes at most $wait.
+  # The cluster reaches its state at the time $at, or at the event $ready. We wait at most $wait for that event.
   at: [200ms]
   ready: [null]
   wait: [3s]
   start: [{ label: fault, at: $at, trigger: $ready }]
   caused: [{ event: fault-active, label: cause }]
-  # Too short for a failover, about as long, and longer.
+  # A fault is either too short for a failover, about as long as one, or longer.
   length: [100ms..0.6E, 0.8E..1.5E, 2.5E..3.5E]
-  # The time before a power cut in which syncs do not return.
+  # How long syncs hang before a power failure.
   unsynced: [150ms]
   injected: [{ event: fault-active, label: fault }]
   healed: [{ event: fault-healed, label: fault }]
   restart-others: [{ kill: { node: majority, at: $lag + 400ms, for: 50ms } }]
-  # A delay of all links that keeps the first messages of a new leader in flight until a fault that is
-  # triggered by its election is active.
+  # A delay on all links. When an election triggers a fault, this keeps the new leader's first messages in flight
+  # until the fault is active.
   latency: [30ms + 0.05E, 20ms + 0.03E, 50ms + 0.1E]
 
 parts:
@@ -74,12 +84,12 @@ parts:
       is: [healthy]
       choose: { at: [$lag + 0s..2s], rate: [2R], snapshots: [true] }
 
-    # The client of a write waits until the fault is active.
+    # The fault hits right after an acknowledgement. The client that sent the write waits until the fault is active.
     - name: just-acknowledged
       only: { fault: [crash, partition, pause], victim: [source, leader, all-nodes] }
       choose: { at: [500ms..2s], ready: [{ event: acknowledged-write }] }
 
-    # A follower is down, and returns when another node has been injected.
+    # A follower is down, and comes back once the main fault has hit another node.
     - name: lagging-follower
       weight: 2
       needs: [known-leader]
@@ -94,7 +104,7 @@ parts:
       only: { size: [cluster] }
       reaches: snapshot-installation
       choose: &catching-up
-        # The heal of a kill would be too late, because many stores respond only once they have caught up.
+        # We can't wait for the kill to be healed, because many stores respond only once they have caught up.
         ready: [{ ...: $caused, delay: $lag + 500ms + 0s..2E }]
         wait: [$lag + 2E + 3s]
         rate: [2R]
@@ -121,7 +131,7 @@ parts:
         - partition: { isolate: all, scope: clients, action: reject, until: { trigger: $healed } }
         - kill: { node: leader, label: term, at: 800ms, until: { other-leader: true }, at-most: 6E + 2s }
 
-    # The old leader is cut off with entries of its own, and returns when its successor has been injected.
+    # The old leader is cut off with entries that only it has, and comes back once the main fault is active.
     - name: new-leader
       weight: 2
       needs: [failover-by-cut]
@@ -130,7 +140,7 @@ parts:
       faults:
         - partition: { isolate: leader, action: stall, until: { trigger: $injected }, at-most: $wait }
 
-    # Each node has taken writes alone. They exchange them just after the fault has begun.
+    # Each node has accepted writes in isolation. The nodes exchange these writes just after the fault begins.
     - name: merging
       weight: 5
       needs: [no-single-leader]
@@ -150,7 +160,7 @@ parts:
       faults:
         - task: { name: $task, node: random, label: cause, at: 1500ms..2s, for: 6E + 8s }
 
-    # In the next three, the fault comes first, and the state arises while it is active.
+    # In the next three states, the fault comes first, and the state arises while it is active.
     - name: task-under-fault
       weight: 4
       only: { fault: [degrading], victim: [one-node] }
@@ -267,7 +277,7 @@ parts:
       choose: { refuses: [writes] }
       faults: [{ disk-full: { node: $victim, refuses: $refuses, ...: $start, for: 1E + 500ms } }]
 
-    # The other nodes must have all that the victim loses, so these two need a healthy cluster.
+    # The next two faults destroy data. The other nodes must have a copy of it, so the cluster must be healthy.
     - name: disk-flip
       weight: 2
       needs: [known-leader]
@@ -332,7 +342,7 @@ parts:
     - { name: leader, weight: 4, is: [one-node], needs: [known-leader], choose: { victim: [leader] } }
     - { name: follower, weight: 3, is: [one-node], needs: [known-leader], choose: { victim: [follower] } }
     - { name: any-node, weight: 7, is: [one-node], needs: [no-known-leader], choose: { victim: [random] } }
-    # The node at which the state had its event.
+    # The node where the state's event happened, such as the node that just acknowledged a write.
     - { name: source, weight: 6, is: [one-node], choose: { victim: [source] } }
     - { name: majority, only: { size: [cluster] }, choose: { victim: [majority] } }
     - { name: all-nodes, weight: 3, choose: { victim: [all] } }
@@ -342,8 +352,8 @@ parts:
     - name: heal
       weight: 6
 
-    # The only node that has everything is held back, before the victim can recover from it. So the victim
-    # and the follower that lags elect a leader, and the third node then has to follow that.
+    # We hold back the only node with a complete log, before the victim can recover from it. The victim and the
+    # lagging follower then elect one of themselves, and the third node has to follow that leader.
     - name: victim-leads
       weight: 16
       needs: [failover]
@@ -383,8 +393,8 @@ parts:
       weight: 2
       faults: [{ power-failure: { node: all, trigger: { ...: $healed, delay: 1E..2E }, for: 20ms, down: 50ms } }]
 
-  # A load is `lasting` if it keeps every write, and `contended` if clients often read what others have just
-  # written. Those in which a repeated write shows have the highest weights.
+  # A workload is `lasting` if it keeps every write, and `contended` if clients often read what others have just
+  # written. The highest weights go to the workloads that can detect a write being applied twice.
   workload:
     - name: short-transactions
       weight: 4
@@ -405,7 +415,7 @@ parts:
     - name: registers
       is: [contended, registers]
       choose: { workload: [{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }] }
-    # A stale read shows even if it is possible only for a moment. The other states need more writes, for snapshots.
+    # Catches even a brief window for stale reads. It writes too little for the states that need snapshots.
     - name: one-register
       is: [contended, registers]
       only: { state: [fresh, just-acknowledged, lagging-follower, idle-term, new-leader, merging, election-under-fault] }
@@ -418,7 +428,7 @@ parts:
       weight: 4
       is: [lasting]
       choose: { workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }] }
-    # Several workloads reach more of the store with the same faults.
+    # Running two workloads at once tests more of the store under the same faults.
     - name: watch-and-append
       weight: 4
       is: [lasting]

@@ -1,7 +1,8 @@
-# The shapes of plans. parts.yaml explains the notation. A shape draws a guarantee, a load, a size and its `parts`.
+# The shapes of plans. parts.yaml explains the notation. Every shape draws a guarantee, a workload and a cluster size,
+# and one part from each dimension under its `parts`.
 #
-# A whole schedule is written out only where the exact order of its faults matters.
-# Those cut links with `stall`, because after other cuts TCP would still be silent when the next step begins.
+# We write out a whole schedule only where the exact order of the faults matters. Those schedules cut links with
+# `stall`, because after any other cut, TCP would not yet have recovered when the next step begins.
 
 parts:
   shape:
@@ -13,28 +14,28 @@ parts:
       weight: 45
       parts: &all [state, fault, victim, aftermath]
 
-    # A search opens with one of these for each fault. Simple plans find most bugs, so it returns to them.
+    # A search starts with one such plan for each fault, and keeps returning to them: simple plans find most bugs.
     - name: single-fault
       weight: 50
       parts: [state, fault, victim]
       only: { state: [fresh], size: [usual-size, 1-node] }
       choose: { clients: [12], rate: [0.6R] }
 
-    # The other nodes hide what one node loses, unless that node becomes the leader. This needs a certain state,
-    # fault and aftermath together, which independent choices give too seldom.
+    # If one node loses data, the others hide the loss, unless that node becomes the leader. That takes a particular
+    # state, fault and aftermath, which would too seldom be drawn together by chance.
     - name: succession
       weight: 14
       parts: *all
       only: { state: [lagging-follower], fault: [crash], aftermath: [victim-leads] }
 
-    # A life that is recorded for crash images. Its faults are a random walk; see steps.rs.
+    # A run that we record, to cut crash images from it. Its faults are a random walk; see steps.rs.
     - name: crash-point
       weight: 0
       only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size] }
       choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], timeout: [1s], duration: [4m] }
 
-    # Many transactions wait for each other and for the replicas, while the leader's processes overtake each
-    # other. That changes the order of steps which usually follow each other within microseconds.
+    # Many transactions wait for each other and for the replicas, while we pause the leader's processes at random.
+    # That reorders steps which usually follow each other within microseconds.
     - name: contention
       weight: 35
       only: { workload: [transactions] }
@@ -73,9 +74,9 @@ parts:
               - partition: { halves: random, action: reject, for: 2E, weight: 2 }
               - reset: { node: all, for: 100ms }
 
-    # A power cut tears a record only if that spans several sectors, and one cut seldom hits such a record.
-    # The cuts wait for the end of the slow disks, which leave large batches to write. Then they follow each
-    # other at once, and hit nodes that are still starting.
+    # A power failure can only tear a record that spans several sectors, and a single failure seldom hits one. So we
+    # first slow the disks down, which leaves large batches to write. The power failures start when the slowdown ends.
+    # They come in quick succession, so they also hit nodes that are still starting.
     - name: repeated-torn-writes
       weight: 5
       only: { workload: [lasting], size: [usual-size] }
@@ -87,10 +88,10 @@ parts:
         mix: [{ pause: 150ms, at-most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
       faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 8s } }]
 
-    # A node that is cut off may give up on the others only after seconds, and then answer from its own copy.
-    # In most plans its clients have left by then, or the cut is over. This cut outlasts two waits of 5 s,
-    # because a read that was sent at its start may rightly return the old value.
-    # The rate is so low that the requests which a failover loses do not block all clients of the majority.
+    # An isolated node may take seconds to give up on the others, and only then respond from its own copy. In most
+    # plans, its clients have left by then, or the partition is over. This partition outlasts two waits of 5 s,
+    # because a read that was sent when it began may legitimately return the old value.
+    # The rate is low, so that the requests lost in the failover don't block all the clients on the majority side.
     - name: long-cut
       weight: 5
       reaches: stale-window
@@ -113,7 +114,7 @@ parts:
         - partition: { isolate: leader, action: $action, until: { other-leader: true }, at-most: 6E + 4s }
         - partition: { isolate: source, action: $action, trigger: { event: became-leader, delay: 500ms..2s }, until: { other-leader: true } }
 
-    # The next four measure the failover time.
+    # The next four shapes measure the failover time.
     - name: failover-by-cut
       weight: 0
       needs: [known-leader]
@@ -146,7 +147,7 @@ parts:
       choose: *measuring
       faults: [{ partition: { isolate: n1, scope: $widest-scope, at: 1s, for: 10s } }]
 
-    # The messages of the leader are slow, and then lost. So it hears from a successor that knows less.
+    # The leader's messages are delayed and then lost, so its successor knows less than it does.
     - name: successor-knows-less
       weight: 2
       needs: [failover-by-cut]
@@ -156,8 +157,8 @@ parts:
         - delay: { node: all, by: 50ms + 0.05E, at: 300ms, until: { trigger: { event: became-leader, delay: 1E } } }
         - partition: { isolate: leader, direction: outbound, action: stall, scope: peers, at: 1200ms, until: { trigger: { event: became-leader, delay: 0.5E } } }
 
-    # A cut-off leader collects entries that are never committed. The first messages of its successor to
-    # it are lost, so the successor has to search for the last entry that they share.
+    # An isolated leader collects entries that are never committed. Its successor's first messages to it are lost,
+    # so the successor has to search for the last entry that they share.
     - name: diverged-log
       weight: 3
       needs: [failover-by-cut]
@@ -168,11 +169,12 @@ parts:
         - partition: { isolate: leader, action: stall, for: 3E }
         - reset: { node: source, trigger: { event: fault-active, match: partition, delay: 2.3E }, for: 50ms }
 
-    # All nodes die. A and B return, and A is elected with the vote of B. It is cut off before any of its
-    # entries reach B. Then the old leader C returns, B restarts, and C asks B for its vote in the same epoch.
-    # Both times B starts later than the candidate, so that it does not campaign itself, and a cut holds
-    # the request for its vote until it is back. B must listen before the candidate's first timeout.
-    # Some stores count as back only with a quorum, so those cuts have a limit.
+    # Tests whether node B remembers its vote after a restart. All nodes die. A and B return, and B's vote elects A.
+    # We cut A off before any of its entries reach B. Then the old leader C returns, B restarts, and C asks B for its
+    # vote in the same epoch.
+    # Both times, B starts later than the candidate, so that B doesn't campaign itself, and a partition holds the vote
+    # request until B is back. B must be listening before the candidate's first timeout.
+    # Some stores count as back only once they have a quorum, so those partitions have a time limit.
     - name: forgotten-vote
       weight: 4
       needs: [failover-by-cut]
@@ -194,11 +196,11 @@ parts:
         - &cut-off-successor
           partition: { isolate: source, action: stall, trigger: { event: became-leader }, until: { trigger: { event: became-leader, delay: 0.5E } } }
         - $voter
-        # The three heals are those of the delay, of C and of B.
+        # This waits for three heals: the delay ends, C restarts, and B restarts.
         - partition: { isolate: all, action: stall, trigger: { event: became-leader }, until: { trigger: { event: fault-healed, nth: 3 } }, at-most: 4E + 6s }
 
-    # The same in a store with pre-votes, which an operator's request to lead skips. C has the longer log,
-    # so B cannot pass a pre-vote of its own.
+    # The same for a store with pre-votes. We use promotions, because an operator's request to lead skips the
+    # pre-vote. C has the longer log, so B can't win a pre-vote itself.
     - name: forgotten-vote-promoted
       weight: 2
       needs: [failover-by-cut]
@@ -207,7 +209,7 @@ parts:
       faults:
         - &slow-election
           delay: { node: all, by: $latency, at: 300ms, until: { trigger: { event: became-leader, delay: 100ms } } }
-        # The cut hides the closed connections, on which both followers might campaign at once.
+        # The partition hides the closed connections. If both followers saw them, they might campaign at once.
         - partition: { isolate: leader, action: stall, until: { trigger: { event: became-leader } } }
         - kill: { node: source, trigger: { event: fault-active, match: partition, delay: 0.2E }, until: { trigger: { event: became-leader, delay: 1E } } }
         - promote: { node: follower, trigger: { event: fault-active, match: partition, delay: 0.4E }, for: 0.3E }
@@ -217,7 +219,7 @@ parts:
 
     # Figure 8 of the Raft paper. A is cut off with entries of its own. B is elected, and cut off with
     # entries of its own. A is elected again and copies its old entries, while no client can add a new one.
-    # B is elected again, and overwrites them. At last A leads, so that clients see what it has applied.
+    # B is elected again, and overwrites them. Finally A leads, so that clients see what it has applied.
     - name: figure-8
       weight: 4
       needs: [failover-by-cut]
@@ -238,8 +240,8 @@ parts:
         - partition: { isolate: follower, action: stall, trigger: { event: became-leader, nth: 3, delay: 0.3E }, for: 1.4E }
         - partition: { isolate: leader, action: stall, trigger: { event: became-leader, nth: 3, delay: 1.6E }, until: { trigger: { event: became-leader } } }
 
-    # A follower that is cut off and behind is asked to lead, and again when the first request has timed
-    # out. The leader is deposed meanwhile, and then asked to lead again.
+    # We ask an isolated, lagging follower to lead, and ask again when the first request has timed out. During that
+    # transfer we depose the leader, and later ask it to lead again.
     - name: interrupted-transfer
       weight: 2
       needs: [failover-by-cut]
@@ -266,9 +268,9 @@ parts:
         - partition: { isolate: leader, action: stall, at: 1E + 600ms, until: { trigger: { event: became-leader, delay: 1E } } }
         - $disks
 
-    # The answers of the followers reach the leader ever later. Then its own messages are lost, and the
-    # old answers keep arriving after the others have elected a new leader. The delay also outlasts the
-    # intervals at which stores repeat requests, which seldom shrink with their election timeout.
+    # The followers' responses take longer and longer to reach the leader. Then its own messages are lost, but the
+    # old responses keep arriving after the others have elected a new leader. The delay also outlasts the intervals
+    # at which stores repeat requests, because those seldom shrink with the election timeout.
     - name: late-answers
       weight: 3
       reaches: stale-window
@@ -293,7 +295,7 @@ parts:
         - partition: { groups: [[n1, n4], [n2, n3]], action: stall, trigger: { event: became-leader }, for: 5E }
         - membership: { change: abandon, node: source, trigger: { event: became-leader, delay: 0.7E }, for: 1E }
 
-    # A follower restarts twice while the requests that it has forwarded wait for the disk of the leader.
+    # A follower restarts twice while the requests that it has forwarded wait for the leader's disk.
     - name: quick-restarts
       weight: 2
       needs: [failover-by-cut]
@@ -306,7 +308,7 @@ parts:
         - kill: { node: source, trigger: { event: fault-healed, match: kill, delay: 100ms..250ms }, for: 1ms }
         - kill: { node: source, trigger: { event: fault-healed, match: kill, nth: 2, delay: 100ms..250ms }, for: 1ms }
 
-    # The clock of a cut-off leader is slow, so its lease outlasts the election of another. Followers that
+    # An isolated leader's clock is slow, so its lease outlasts the election of its successor. Followers that
     # lose their connection may campaign as early as they can.
     - name: slow-clock
       weight: 3
@@ -328,5 +330,5 @@ parts:
       faults:
         - partition: { isolate: all, scope: clients, at: 1s, until: { trigger: { event: fault-active, match: wipe } } }
         - wipe: { node: random, at: 3s, for: 50ms }
-        # The others must not fill it before it has taken new writes.
+        # The others must not restore its data before it has accepted new writes.
         - pause: { node: majority, trigger: { event: fault-active, match: wipe }, until: { trigger: { event: fault-healed, match: wipe, delay: 200ms } } }
