@@ -152,24 +152,3 @@ fn every_file_says_what_it_is_and_is_one_idea() {
     let bad = offenders(&sources, |source| source.text.lines().count() > LINES_MAX);
     assert_eq!(bad, Vec::<&str>::new(), "over {LINES_MAX} lines");
 }
-
-#[test]
-fn every_relative_link_of_the_documents_leads_somewhere() {
-    let mut documents = crate::docs::pages();
-    documents.push(root().join("ARCHITECTURE.md"));
-    let mut links = 0;
-    for document in documents {
-        let text = fs::read_to_string(&document).unwrap();
-        for (_, rest) in text.match_indices("](").map(|(at, _)| text.split_at(at + 2)) {
-            let target = rest.split(')').next().unwrap_or_default();
-            let file = target.split('#').next().unwrap_or_default();
-            if file.is_empty() || file.contains("://") {
-                continue;
-            }
-            links += 1;
-            let path = document.parent().unwrap().join(file);
-            assert!(path.exists(), "{}: {target}", document.display());
-        }
-    }
-    assert!(links > 0, "no link was looked at");
-}

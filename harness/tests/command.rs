@@ -154,7 +154,7 @@ fn a_short_run_passes() {
 fn the_report_of_a_run_is_the_same_byte_for_byte() {
     let smoke = Smoke::get();
     let mut report = splitbrain(smoke.directory.path());
-    report.args(["report", "runs/latest", "--charset", "ascii", "--color", "never"]);
+    report.args(["report", "-v", "runs/latest", "--charset", "ascii", "--color", "never"]);
     let (code, stdout, _) = run_to_end(&mut report);
     assert_eq!(code, 0);
     assert_eq!(fs::read_to_string(smoke.suite().join("report.txt")).unwrap(), stdout);

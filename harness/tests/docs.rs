@@ -92,7 +92,7 @@ pub(crate) fn pages() -> Vec<PathBuf> {
 #[test]
 fn every_link_between_pages_leads_somewhere() {
     let mut broken = Vec::new();
-    for page in pages() {
+    for page in pages().into_iter().chain([root().join("ARCHITECTURE.md")]) {
         let text = fs::read_to_string(&page).unwrap();
         let prose = String::from_iter(text.split("```").step_by(2));
         let links = prose.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));

@@ -254,7 +254,7 @@ fn validate_accepts_a_description_and_reports_its_errors_at_their_lines() {
     let (code, text) = splitbrain(directory.path(), &["validate", "base.yml", "kv.yaml"]);
 
     assert_eq!(code, 2, "{text}");
-    for expected in ["ok: base.yml, a description", "kv.yaml:2", "`&&` needs a shell"] {
+    for expected in ["ok: base.yml, a target", "kv.yaml:2", "`&&` needs a shell"] {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
 }
@@ -389,7 +389,7 @@ fn a_service_that_exits_during_the_start_is_named() {
     let description = "like: store\nservices: { cache: { run: 'false' } }\n";
     fs::write(directory.path().join("with-cache.yaml"), description).unwrap();
     let suite = "suite: beside\ntarget: with-cache.yaml\ntests: [{ name: any, workload: { register: {} } }]\n";
-    run(directory.path(), suite, 4, &["it was `cache`"]);
+    run(directory.path(), suite, 4, &["while running `cache`"]);
 }
 
 #[test]

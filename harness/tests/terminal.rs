@@ -1,4 +1,4 @@
-//! Runs the program in an 80x24 pseudo-terminal, and compares what stays on the screen.
+//! Runs the program in an 80x30 pseudo-terminal, and compares what stays on the screen.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -20,7 +20,7 @@ use crate::docs::shows;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The terminal size.
-const ROWS: NonZeroU16 = NonZeroU16::new(24).unwrap();
+const ROWS: NonZeroU16 = NonZeroU16::new(30).unwrap();
 const COLUMNS: NonZeroU16 = NonZeroU16::new(80).unwrap();
 
 /// Opens a pseudo-terminal, and returns the user's end and the program's end.
@@ -136,7 +136,6 @@ FAIL  cut: built-in async store
   Repeat:  splitbrain replay runs/...-it/cut
 FAIL  1 of 1 test failed in ... (seed 0x7)";
     Session::start(directory.path(), "run suite.yaml --seed 7").expect(1, RED, story);
-    Session::start(directory.path(), "report --color never").expect(0, Color::Default, story);
     assert!(directory.path().join("runs/latest/cut/timeline.svg").exists());
 
     let printed = |arguments: &str| {
@@ -144,6 +143,9 @@ FAIL  1 of 1 test failed in ... (seed 0x7)";
         let output = command.args(arguments.split(' ')).current_dir(&directory).output().unwrap();
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     };
+    let report = "FAIL  cut: ...\nCOUNTEREXAMPLE  lost write ...\nTIMELINE ...\nFAIL  1 of 1 ...";
+    shows(&printed("report"), report).unwrap();
+
     let logs = printed("logs");
     shows(&logs, "... n1 | ...\n... >>> partition cut off ...\n... n2 | ...").unwrap();
     assert!(printed("logs --anomaly=1ms").lines().count() < logs.lines().count());

@@ -54,3 +54,17 @@ pub(super) fn alternatives(names: &[&str]) -> String {
         _ => format!("one of `{}`", names.join("`, `")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::nearest;
+
+    #[test]
+    fn an_ambiguous_beginning_gets_no_suggestion() {
+        assert_eq!(
+            nearest("strong", ["strong-read-committed", "strong-session-serializable"]),
+            None
+        );
+        assert_eq!(nearest("serial", ["serializable", "causal"]), Some("serializable"));
+    }
+}

@@ -97,6 +97,19 @@ fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
 }
 
 #[test]
+fn the_short_report_starts_with_the_story_and_the_proof() {
+    let (mut suite, details) = suites::lost_write_on_raft();
+    suite.runs.retain(|run| run.result == splitbrain_record::RunResult::Fail);
+    suite.plan.goals.truncate(1);
+
+    let report = text::digest(&suite, &|run: &RunRecord| details.get(&run.name).cloned(), &PLAIN);
+
+    golden("report-fail.txt", &report);
+    assert!(report.starts_with("FAIL") && report.lines().count() <= 55, "{report}");
+    assert!(report.lines().take(20).any(|line| line.starts_with("COUNTEREXAMPLE")), "{report}");
+}
+
+#[test]
 fn the_reports_of_a_multi_leader_store_match_their_samples() {
     let converged =
         suites::recorded("converged", 0, "every run ended as expected and every gate held");

@@ -612,7 +612,7 @@ mod tests {
                     seconds     2.500 2.600
                                 |--|--|--|
                     fault       1 partition
-                    leads       n1 n3.....
+                    leader      n1 n3.....
         > c0 -> n1  write r0=1  [==]        ok  <- lost write
           c2 -> n3  read r0           [==]  absent
 

@@ -52,7 +52,7 @@ pub(super) fn lines(
 }
 
 fn proof_and_timeline(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let mut lines = run::shown_counterexample(run, detail);
+    let mut lines = run::main_counterexample(run, detail);
     lines.extend(detail.iter().flat_map(|detail| timeline::section(run, detail)));
     lines
 }

@@ -1,9 +1,10 @@
 //! Renders a counterexample as a small table, for a failure's story:
 //!
 //! ```text
-//! time               client  node  request          response
-//! 57.041 – 57.058 s  c412    n1    write r0=390     ok
-//! 57.073 – 58.555 s  c17     n3    read r0          absent
+//! For example, a read returned a value that was overwritten before the read began:
+//! sent      returned  client  node  request       response
+//! 57.041 s  57.058 s  c412    n1    write r0=390  ok
+//! 57.073 s  58.555 s  c17     n3    read r0       absent
 //! ```
 
 use splitbrain_history::operation::Op;
@@ -13,62 +14,67 @@ use splitbrain_judge::violation::Resurrection;
 use splitbrain_record::units;
 
 use super::counterexample::{answered, asked, culprit_value, proof, select_rows};
-use super::table;
+use super::{table, words};
 
 const INDENT: &str = "    ";
+const HEADER: [&str; 6] = ["sent", "returned", "client", "node", "request", "response"];
 
-/// Renders the operations that prove `anomaly`, followed by the conclusion.
+/// Says what `anomaly` means, and lists the operations that prove it.
 pub(super) fn lines(anomaly: &Anomaly, history: &History) -> Vec<String> {
-    let (operations, conclusion) = match Resurrection::behind(anomaly, history) {
-        Some(Resurrection { delete, read, .. }) => {
-            let key = delete.op.key();
-            (vec![delete, read], format!("{key} was deleted, but its old value came back."))
-        }
-        None => {
-            let operations = select_rows(anomaly, &proof(anomaly, history));
-            let conclusion = conclusion(anomaly, &operations);
-            (operations, conclusion)
-        }
-    };
+    // A proof need not include the delete, but the delete is what a reader wants to see.
+    if let Some(Resurrection { delete, read, .. }) = Resurrection::behind(anomaly, history) {
+        return listing(AnomalyKind::Resurrected, &[delete, read], anomaly, history);
+    }
 
-    let element = culprit_value(anomaly, history);
-    let row = |operation: &&Operation| {
-        let node = operation.node.map_or("-".to_string(), |node| node.to_string());
-        let client = operation.client.to_string();
-        vec![time(operation), client, node, asked(operation), answered(operation, element)]
-    };
-    let rows = Vec::from_iter(operations.iter().map(row));
-
-    let mut lines = vec![format!("{INDENT}For example:")];
-    let header = ["time", "client", "node", "request", "response"];
-    lines.extend(table::folded_within(INDENT, &header, &rows));
-    lines.extend(table::wrapped(INDENT, &conclusion));
+    let operations = select_rows(anomaly, &proof(anomaly, history));
+    let mut lines = listing(anomaly.kind, &operations, anomaly, history);
+    if !is_self_explanatory(&operations) {
+        lines.extend(table::wrapped(INDENT, &anomaly.explanation.join(" ")));
+    }
     lines
 }
 
-/// Says why these operations are wrong. For a simple write and read, the checker's explanation would only repeat
-/// the table.
-fn conclusion(anomaly: &Anomaly, operations: &[&Operation]) -> String {
-    let is_write_then_read = matches!(operations, [write, read]
-        if write.op.is_acknowledged_write(&write.outcome)
-            && !matches!(write.op, Op::Transaction(_))
-            && read.op.is_read());
+fn listing(
+    kind: AnomalyKind,
+    operations: &[&Operation],
+    anomaly: &Anomaly,
+    history: &History,
+) -> Vec<String> {
+    let element = culprit_value(anomaly, history);
+    let row = |operation: &&Operation| {
+        let mut response = answered(operation, element);
+        if operations.len() > 2 && operation.id == anomaly.culprit {
+            response += &format!(" <- {}", words::anomaly(kind));
+        }
+        vec![
+            units::moment(operation.invoked.at),
+            operation.completed.map_or("never".to_string(), |end| units::moment(end.at)),
+            operation.client.to_string(),
+            operation.node.map_or("-".to_string(), |node| node.to_string()),
+            asked(operation),
+            response,
+        ]
+    };
+    let rows = Vec::from_iter(operations.iter().map(row));
 
-    match anomaly.kind {
-        AnomalyKind::LostWrite if is_write_then_read => {
-            "The write was acknowledged and never overwritten, but it is gone.".to_string()
-        }
-        AnomalyKind::StaleRead if is_write_then_read => {
-            "The read began after the write was acknowledged, but returned older data.".to_string()
-        }
-        _ => anomaly.explanation.join(" "),
-    }
+    let mut lines = table::wrapped(INDENT, &format!("For example, {}:", kind.meaning()));
+    lines.extend(table::folded_within("  ", &HEADER, &rows));
+    lines
 }
 
-/// Formats the time from the request to the response.
-fn time(operation: &Operation) -> String {
-    match operation.completed {
-        Some(completed) => units::stretch(operation.invoked.at, completed.at),
-        None => format!("from {}", units::moment(operation.invoked.at)),
-    }
+/// Returns whether the checker's explanation would only repeat the table. That is so for a few simple reads or
+/// writes, but not for transactions, counters or logs, whose responses the table can only summarize.
+fn is_self_explanatory(operations: &[&Operation]) -> bool {
+    let is_simple = |operation: &&Operation| {
+        matches!(
+            operation.op,
+            Op::Read { .. }
+                | Op::Write { .. }
+                | Op::CompareAndSet { .. }
+                | Op::Delete { .. }
+                | Op::List { .. }
+                | Op::WriteGuarded { .. }
+        )
+    };
+    matches!(operations.len(), 2 | 3) && operations.iter().all(is_simple)
 }

@@ -64,7 +64,8 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
     let violation = Violation::find(run, &detail.history, &detail.events);
 
-    let mut all = Vec::from_iter(run.faults.iter().flat_map(fault_milestones));
+    let mut all =
+        Vec::from_iter(run.faults.iter().flat_map(|fault| fault_milestones(fault, detail)));
     all.extend(process_milestones(run, detail, &cluster));
     all.extend(final_restart(detail));
 
@@ -134,7 +135,7 @@ pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
+fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
     let Some(began) = fault.began() else { return Vec::new() };
     let subject = Subject::Fault(fault.id);
 
@@ -154,7 +155,8 @@ fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
 
     // A power failure first holds back syncs, and only cuts the power at the end.
     if fault.on_data == Some(OnData::UnsyncedLost) {
-        return vec![subject.at(fault.heal_requested.unwrap_or(began), text)];
+        let cut = first_exit(fault, began, detail).or(fault.heal_requested);
+        return vec![subject.at(cut.unwrap_or(began), text)];
     }
 
     let end = match fault.kind {
@@ -167,6 +169,16 @@ fn fault_milestones(fault: &FaultRecord) -> Vec<Milestone> {
     };
     let end = fault.heal_requested.zip(end).map(|(at, text)| Subject::Heal(fault.id).at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()
+}
+
+/// Returns when the first of a fault's victims exited, not counting exits before `since`.
+fn first_exit(fault: &FaultRecord, since: Micros, detail: &RunDetail) -> Option<Micros> {
+    let is_exit = |event: &Event| {
+        matches!(event, Event::Process { node, change: ProcessChange::Exited { .. }, .. }
+            if fault.victims.contains(node))
+    };
+    let exit = detail.events.iter().find(|record| record.us >= since && is_exit(&record.event))?;
+    Some(exit.us)
 }
 
 /// Returns the restarts and crashes. Nodes that do the same thing at the same time share a line.

@@ -18,28 +18,28 @@ pub(super) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     let anomaly = main_anomaly(&run.judgements, run.main_kind()).map(|main| main.anomaly);
     if let Some(anomaly) = anomaly {
         let key = words::quoted(anomaly.key.as_str());
-        add("  explain      ", format!("splitbrain explain {}", anomaly.kind));
-        add("  list the key ", format!("splitbrain report {folder} --key {key}"));
+        add("  explain       ", format!("splitbrain explain {}", anomaly.kind));
+        add("  list the key  ", format!("splitbrain report {folder} --key {key}"));
     }
     // Not every anomaly has a minimal history.
     if let Some(file) = run.recheck.as_ref().and_then(|recheck| recheck.file.as_ref()) {
-        add("  check proof  ", format!("splitbrain check {folder}/{file}"));
+        add("  check proof   ", format!("splitbrain check {folder}/{file}"));
     }
 
     // Only nodes that we started have logs.
     if run.target.network.is_some() {
         let around = if anomaly.is_some() { " --anomaly" } else { "" };
-        add("  logs         ", format!("splitbrain logs {folder}{around}"));
+        add("  logs          ", format!("splitbrain logs {folder}{around}"));
     }
     if run.result == RunResult::Fail {
-        add("  plot         ", format!("{folder}/timeline.svg"));
+        add("  plot          ", format!("{folder}/timeline.svg"));
     }
 
-    add("  repeat       ", format!("splitbrain replay {folder}"));
+    add("  repeat        ", format!("splitbrain replay {folder}"));
     if run.result == RunResult::Fail
         && (run.verdict == Verdict::Fail || run.main_incident().is_some())
     {
-        add("  shrink       ", format!("splitbrain shrink {folder}"));
+        add("  shrink        ", format!("splitbrain shrink {folder}"));
     }
     lines
 }

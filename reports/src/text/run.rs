@@ -251,6 +251,16 @@ fn describe_loss(loss: &Loss) -> String {
 
 /// Renders the counterexample for a run's main anomaly.
 pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    let total = words::found(&run.judgements).values().sum();
+    counterexample_among(total, run, detail)
+}
+
+/// Like [`shown_counterexample`], but does not mention the run's other anomalies.
+pub(super) fn main_counterexample(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    counterexample_among(1, run, detail)
+}
+
+fn counterexample_among(total: u64, run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
     let listed = main_anomaly::listed(&run.judgements, run.main_kind());
     let Some(first) = listed.first() else { return Vec::new() };
 
@@ -268,6 +278,5 @@ pub(super) fn shown_counterexample(run: &RunRecord, detail: Option<&RunDetail>) 
         faults: &run.faults,
         recheck: run.recheck.as_ref(),
     };
-    let total = words::found(&run.judgements).values().sum();
     counterexample::section(&listed, total, data)
 }

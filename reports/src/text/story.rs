@@ -14,7 +14,7 @@ use super::milestones::{Milestone, Subject, milestones};
 use super::symptoms::Example;
 use super::{RunDetail, answer, assertions, gates, operations, symptoms, table, words};
 
-/// The maximum number of events in a story. This keeps a typical failure within a 24-line terminal.
+/// The maximum number of events in a story. This keeps a failure on one screen.
 const EVENTS_MAX: usize = 9;
 
 /// How many faults take priority over leader changes and restarts.

@@ -10,8 +10,8 @@ use splitbrain_history::verdict::{AnomalyKind, Verdict};
 pub(crate) use splitbrain_judge::wording::{anomalies, distinct, fault, found, row, still_held};
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
-    CheckEnd, CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord,
-    RunResult, SuiteRecord, Symptom, TargetRecord, process_name, units,
+    CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult,
+    SuiteRecord, Symptom, TargetRecord, process_name, units,
 };
 
 /// Formats a run's result.
@@ -269,7 +269,10 @@ pub(super) fn failed_check(run: &RunRecord) -> Option<String> {
         });
     }
 
-    let failed = run.user_checks.iter().filter(|check| check.end == CheckEnd::Exited(1));
+    let has_failed = |name: &str| {
+        run.check(&CheckName::User(name.into())).is_some_and(|check| check.outcome.is_broken())
+    };
+    let failed = run.user_checks.iter().filter(|check| has_failed(&check.name));
     let check = failed.min_by_key(|check| run.expect != Expect::FailCheck(check.name.clone()))?;
     Some(format!("check script {} failed", check.name))
 }

@@ -266,19 +266,19 @@ impl Planner {
         let parts = self.selectable();
         let shape = self.selected_part(SINGLE_FAULT)?;
 
-        let mut harms = self.selected_in(Dimension::Fault);
-        harms.retain(|harm| {
-            shape.combines_with(harm)
-                && self.coverage.count(&harm.name, &harm.name) == 0
-                && self.coverage.attempts(&harm.name) < OPENING_TRIES
+        let mut faults = self.selected_in(Dimension::Fault);
+        faults.retain(|fault| {
+            shape.combines_with(fault)
+                && self.coverage.count(&fault.name, &fault.name) == 0
+                && self.coverage.attempts(&fault.name) < OPENING_TRIES
         });
-        harms.shuffle(&mut self.stream("opening"));
-        harms.sort_by_key(|harm| self.coverage.attempts(&harm.name));
+        faults.shuffle(&mut self.stream("opening"));
+        faults.sort_by_key(|fault| self.coverage.attempts(&fault.name));
 
         let victims = self.selected_in(Dimension::Victim);
-        harms.into_iter().find_map(|harm| {
-            let mut fitting = victims.iter().filter(|victim| victim.combines_with(harm));
-            fitting.find_map(|victim| self.compose(&[shape, harm, victim], &parts, calibration))
+        faults.into_iter().find_map(|fault| {
+            let mut fitting = victims.iter().filter(|victim| victim.combines_with(fault));
+            fitting.find_map(|victim| self.compose(&[shape, fault, victim], &parts, calibration))
         })
     }
 

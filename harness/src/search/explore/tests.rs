@@ -312,7 +312,7 @@ fn a_search_does_not_pass_with_a_guarantee_that_it_has_not_tested() {
 }
 
 #[test]
-fn services_are_harmed_and_cut_off() {
+fn faults_and_partitions_reach_services() {
     let kind = small("services: { locks: { run: 'locks {client}' } }");
     let options =
         Options { shapes: vec!["*service*".into(), "partition".into()], ..with_election(400) };

@@ -75,7 +75,7 @@ fn a_run_joins_only_a_finding_with_the_same_worst_symptom() {
 }
 
 #[test]
-fn harms_that_only_some_runs_have_do_not_split_a_finding() {
+fn fault_classes_that_only_some_runs_have_do_not_split_a_finding() {
     let trials = [
         failed("a", "stale-read", &[Network, Restart]),
         failed("b", "stale-read", &[Network, FaultClass::Clock]),
@@ -86,7 +86,7 @@ fn harms_that_only_some_runs_have_do_not_split_a_finding() {
 }
 
 #[test]
-fn losses_under_unrelated_harms_are_two_findings() {
+fn losses_under_unrelated_faults_are_two_findings() {
     let trials = [failed("a", "lost-write", &[Network]), failed("b", "lost-write", &[Restart])];
 
     assert_eq!(summary(&trials), ["a 1", "b 1"]);

@@ -202,11 +202,11 @@ fn a_canary_must_show_its_anomaly_after_a_fault_took_effect() {
     ];
     insta::assert_snapshot!(decisions.join("\n"), @"
     pass: found stale-read, as predicted
-    fail: gate caused-by-fault: required stale-read follows a fault, measured every stale-read began before the first fault
+    fail: gate caused-by-fault: every stale-read began before the first fault (required: stale-read follows a fault)
     pass: found stale-read, as predicted
     undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
     pass: found lost-write, as predicted
-    fail: gate lost-writes: required <= 0, measured 1
+    fail: gate lost-writes: 1 (required: <= 0)
     undecided: gate lag (<= 5) is unknown: not every node reported its position
     fail: expected stale-read, but not lost-write: 1 of 17 acknowledged writes lost, sent at 2.850 s, 150 ms before fault 1 (kill of n2)
     ");
@@ -226,7 +226,7 @@ fn a_canary_without_its_anomaly_fails_only_if_every_fault_worked() {
     fail: no lost-write was found although every fault took effect
     undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
     undecided: fault 1 (kill of n2) had no effect: process 102 of n2 ended, process 104 replaced it
-    fail: gate came-back: required every node recovers from a fault, measured n2 hangs (fault 1, kill)
+    fail: gate came-back: n2 hangs (fault 1, kill) (required: every node recovers from a fault)
     ");
 }
 

@@ -37,7 +37,7 @@ fn a_known_bug_need_not_appear_but_must_not_outlive_its_date() {
     assert_eq!((absent.result, absent.known_bugs["#7"]), (Pass, false));
 
     let next_day = (r#""day":"2026-11-21""#, r#""day":"2026-11-22""#);
-    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: required none has expired, measured #7 was to be fixed by 2026-11-21");
+    insta::assert_snapshot!(decision("known-bug", &[next_day], &[]), @"fail: gate known-bugs: #7 was to be fixed by 2026-11-21 (required: none has expired)");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_known_crash_covers_only_the_nodes_that_logged_its_text() {
     assert_eq!(result(&[&logged("n1", "no entry")]), Fail);
     assert_eq!(result(&[&logged("n3", "no entry")]), Pass);
     assert_eq!(result(&[&logged("n3", "no entry").replace(":1,", ":7,")]), Fail);
-    insta::assert_snapshot!(decision("crash", &bug, &[&logged("n3", "no entry"), OTHER_CRASH]), @"fail: gate no-crash: required no node crashes, measured n2 logged: panic: bad snapshot");
+    insta::assert_snapshot!(decision("crash", &bug, &[&logged("n3", "no entry"), OTHER_CRASH]), @"fail: gate no-crash: n2 logged: panic: bad snapshot (required: no node crashes)");
 }
 
 #[test]
