@@ -112,6 +112,7 @@ collect "other lints"
 collect "all random cases"
 try_kubernetes
 
+step "API documentation" env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --locked
 step "example of the library" cargo test --locked --quiet --target-dir target/turmoil \
   --manifest-path workloads/examples/turmoil/Cargo.toml
 try_release

@@ -42,7 +42,7 @@ pub(super) struct Error {
     pub path: Path,
 }
 
-/// The kind of [`Error`].
+/// The kind of `Error`.
 #[derive(Debug, thiserror::Error)]
 pub enum ErrorKind {
     /// An unknown key, and the keys that the map accepts.

@@ -3,7 +3,7 @@
 //! A secret is any value that a suite reads with `{env.NAME}`, or an inherited environment variable
 //! with a name like `API_TOKEN`. Plans contain the name, never the value. But a store or command
 //! can print what it was given, so we pass their output through [`masked`], and a run's files
-//! through [`erase`].
+//! through `erase`.
 //!
 //! For example, if a suite uses `{env.DB_PASSWORD}` and a node logs its connection URL, our
 //! messages show `{env.DB_PASSWORD}` in place of the password, and the saved log shows asterisks.

@@ -3,8 +3,8 @@
 //! Opening a target applies its settings, finds its programs, and runs its `version` and `check`
 //! commands. For example, a missing store program is reported here, before any node starts.
 //!
-//! The built-in store gets no special treatment. [`names`](super::names) expands the templates,
-//! [`direct`](super::direct) sends requests to nodes, and [`status_probe`](super::status_probe)
+//! The built-in store gets no special treatment. `names` expands the templates,
+//! `direct` sends requests to nodes, and `status_probe`
 //! reads their status.
 
 use std::collections::BTreeMap;

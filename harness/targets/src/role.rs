@@ -28,7 +28,7 @@ const NOT_LEADER: [&str; 14] = [
 ];
 
 /// Parses a role. If `leader_roles` is not empty, it lists the exact values that mean leader.
-/// Otherwise, we accept `true`, or any [`LEADER`] word that stands alone and isn't negated.
+/// Otherwise, we accept `true`, or any `LEADER` word that stands alone and isn't negated.
 pub fn parse(text: &str, leader_roles: &[String]) -> Role {
     let text = text.trim();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_".contains(c);

@@ -42,7 +42,9 @@ const BACKGROUND_CPU_MAX: f64 = 0.5;
 pub(super) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> {
     let mut own = Cow::Borrowed(suite);
     if suite.has_answer && suite.runs.iter().any(|run| run.purpose == Purpose::Test) {
-        own.to_mut().runs.retain(|run| run.purpose == Purpose::Test);
+        let SuiteRecord { runs, plan, .. } = own.to_mut();
+        let alternatives = Vec::from_iter(runs.extract_if(.., |run| run.purpose != Purpose::Test));
+        plan.goals.retain(|goal| alternatives.iter().all(|run| run.name != goal.name));
     }
     own
 }

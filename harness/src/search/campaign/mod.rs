@@ -1,7 +1,7 @@
 //! The main loop for all commands that choose their runs as they go: `explore`, sweeps, `shrink`
 //! and `replay -n`.
 //!
-//! A [`Strategy`] proposes plans and interprets their results. The campaign runs as many plans at
+//! A `Strategy` proposes plans and interprets their results. The campaign runs as many plans at
 //! once as the machine allows, enforces the time budget, and writes a log so that it can be resumed
 //! or merged.
 //!

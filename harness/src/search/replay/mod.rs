@@ -1,7 +1,7 @@
 //! Derives a replay's plan from a recorded run, and compares the two runs.
 //!
 //! A replay starts the faults at their recorded times and in their recorded order, and chooses the
-//! victims [`by_role`]. For example, if a kill was planned for 2 s but had to wait for a leader
+//! victims `by_role`. For example, if a kill was planned for 2 s but had to wait for a leader
 //! until 2.4 s, the replay kills the current leader at 2.4 s.
 //!
 //! A listed fault that never started stays as planned, so that a replay cannot pass by testing less

@@ -1,6 +1,6 @@
 //! Shrinks a failing plan to the smallest plan that still fails in the same way.
 //!
-//! The [`Minimizer`] is pure, and only proposes smaller plans. This module runs each proposal until
+//! The `Minimizer` is pure, and only proposes smaller plans. This module runs each proposal until
 //! a sequential test decides whether it fails. For example, if the original plan loses a write in
 //! half its runs, one pass doesn't rule out a candidate, so we rerun it until we can tell whether
 //! it fails about as often. At the end we run the result ten more times to measure its failure

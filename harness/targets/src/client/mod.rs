@@ -8,7 +8,7 @@
 //! For example, reading `r0` over HTTP may send `GET /keys/r0` and receive `{"value":"7"}`. The
 //! target's pointer `/value` extracts `"7"` into an `Answer`, which becomes a successful read of 7.
 //!
-//! `http` and [`driver`] implement [`Client`](super::Client), and `prefix` wraps either one to keep
+//! `http` and `driver` implement [`Client`](super::Client), and `prefix` wraps either one to keep
 //! different runs' keys apart. `omissions` finds operation arguments that a target's request
 //! doesn't send, and `backup` serves final reads from a restored backup instead of the store.
 

@@ -336,7 +336,7 @@ impl Request {
         lines.into_iter().find_map(|(method, path)| Some((method, path.as_deref()?)))
     }
 
-    /// Returns which of the [`KINDS`] keys are set.
+    /// Returns which of the `KINDS` keys are set.
     pub fn kinds(&self) -> Vec<&'static str> {
         let Request { get, post, put, patch, delete, command, driver, log, .. } = self;
         let given = KINDS.into_iter().zip([get, post, put, patch, delete, command, driver, log]);

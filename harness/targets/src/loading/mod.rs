@@ -3,7 +3,7 @@
 //! For example, for `target: kv.yaml` we read the file, merge in the target that its `like` names,
 //! make `./kv` an absolute path, and check all keys and placeholders.
 //!
-//! - [`spec`] reads a suite's choice of target, and `standalone` reads a target file without a
+//! - `spec` reads a suite's choice of target, and `standalone` reads a target file without a
 //!   suite.
 //! - `catalog` loads the embedded descriptions, and `known_targets` holds them by name.
 //! - `like` resolves inheritance and included files, and `anchor` resolves paths to the user's

@@ -8,7 +8,7 @@
 //! `{value:number}` is the JSON number 7 rather than a string, and `{value:literal}` is the text
 //! `{value}`.
 //!
-//! This file expands text, URLs and JSON. [`shell`] keeps values from becoming code, and
+//! This file expands text, URLs and JSON. `shell` keeps values from becoming code, and
 //! [`operators`] finds command lines that would need a shell.
 
 pub mod operators;

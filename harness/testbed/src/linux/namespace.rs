@@ -180,7 +180,7 @@ impl Namespace {
     ///
     /// # Errors
     ///
-    /// If the kernel refuses; see [`HELP`].
+    /// If the kernel refuses; see `HELP`.
     pub fn make() -> Result<Namespace> {
         Namespace::with_address(RunAddress::take()?)
     }

@@ -1,7 +1,7 @@
 //! The network between a run's nodes and clients.
 //!
-//! Traffic takes one of two paths. A [`switch`] carries the frames between network namespaces and
-//! between containers. [`proxies`] carry the clients' connections, and also the connections between
+//! Traffic takes one of two paths. A `switch` carries the frames between network namespaces and
+//! between containers. `proxies` carry the clients' connections, and also the connections between
 //! nodes when we can't use a switch. Both implement [`Links`], and a cut on either behaves like a
 //! packet filter on a Linux bridge; `harness/tests/probes/` compares them with a real bridge.
 //!

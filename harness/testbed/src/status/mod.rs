@@ -1,7 +1,7 @@
 //! The cluster's status: which nodes are responding, which replicas are leaders, and how far each
 //! replica has progressed.
 //!
-//! A single [`StatusPoller`] polls the nodes. All other code reads or waits on the
+//! A single `StatusPoller` polls the nodes. All other code reads or waits on the
 //! [`ClusterStatus`] that it publishes, so waiting adds no load to the store under test.
 //!
 //! For example, after we kill the leader n1, its next poll fails and it counts as not responding.

@@ -39,7 +39,7 @@ pub fn effect(history: &History, events: &[EventRecord], began: Micros) -> Effec
 }
 
 /// Returns whether the first fault in an ongoing load has caused a failover, and both writes and
-/// roles have been stable for [`STABLE_FOR`].
+/// roles have been stable for `STABLE_FOR`.
 pub fn is_over(history: &History, events: &[EventRecord]) -> bool {
     let mut steps = events.iter().filter(|record| {
         matches!(

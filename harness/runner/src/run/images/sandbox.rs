@@ -1,6 +1,6 @@
 //! Executes a run in a child process that enters a [`sandbox`].
 //!
-//! The parent writes the [`Request`] to the child's standard input as one line. Any byte after that
+//! The parent writes the `Request` to the child's standard input as one line. Any byte after that
 //! interrupts the run: on Ctrl-C, for example, the parent writes `!`. At end of input, the child
 //! exits immediately, so it never outlives its parent.
 

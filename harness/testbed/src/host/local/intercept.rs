@@ -2,7 +2,7 @@
 //!
 //! For example, to crash a node at its third fsync, we must see that call before the kernel runs
 //! it. So we stop the node's thread at each fsync, and if the file is in its data directory, we
-//! offer the call to the [`Breakpoints`].
+//! offer the call to the `Breakpoints`.
 //!
 //! We wrap the node's command line in the hidden subcommand `__intercept`. It installs a seccomp
 //! filter, sends the filter's listener to the harness over a socket in the node's directory, and
