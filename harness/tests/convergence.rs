@@ -116,7 +116,7 @@ fn a_leader_that_fills_up_without_any_fault_fails() {
 #[ignore = "long"]
 fn discarded_writes_can_be_limited() {
     let run = [REGISTER, CUT_OFF, "gates: { discarded-writes: = 0 }"];
-    gossip("0.2 none", MANY, &run, FAIL, &["gate discarded-writes: required = 0"]);
+    gossip("0.2 none", MANY, &run, FAIL, &["gate discarded-writes: ", "Required: = 0"]);
 }
 
 #[test]

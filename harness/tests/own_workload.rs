@@ -220,9 +220,9 @@ fn a_command_that_never_reaches_the_store_is_a_setup_error() {
 #[test]
 #[ignore = "long"]
 fn a_quiet_period_heals_the_faults_and_assertions_count_in_any_file() {
-    let script = r#"while ask; do sleep 0.02; done 2>/dev/null
+    let script = r#"while (ask); do sleep 0.02; done 2>/dev/null
         "$ANTITHESIS_STOP_FAULTS" 30
-        until ask; do sleep 0.1; done 2>/dev/null
+        until (ask); do sleep 0.1; done 2>/dev/null
         ANTITHESIS_SDK_LOCAL_OUTPUT=$ANTITHESIS_OUTPUT_DIR/other.jsonl report always 'is back' null"#;
     let project = Project::new(&[("test.sh", script)]);
     let keys = "workload: { commands: { run: ./test.sh } }, duration: 60s, stop: after-faults, \

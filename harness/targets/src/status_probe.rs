@@ -126,7 +126,19 @@ impl Target {
             return Some(format!("`{key}: {at}` finds nothing in the status {status}"));
         }
 
-        if is_late { Some(format!("the last status was {status}")) } else { None }
+        if !is_late {
+            return None;
+        }
+
+        // A pointer to the wrong field finds a value too, so show which.
+        let Status { leader, role, .. } = &self.description().status;
+        let mut message = String::new();
+        for (key, pointer) in [("leader", leader), ("role", role)] {
+            if let (Some(at), Some(replica)) = (pointer, replicas.last()) {
+                message += &format!("`{key}: {at}` finds {}, and ", replica.find(at));
+            }
+        }
+        Some(format!("{message}the last status was {status}"))
     }
 
     /// Returns the first pointer that matches nothing in any replica's status, along with its key.

@@ -12,7 +12,9 @@ use consistency_checker::types::counter::sums;
 use splitbrain_history::operation::{Op, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId};
-use splitbrain_record::{Convergence, EventRecord, FaultRecord, Leaders, RunRecord, units};
+use splitbrain_record::{
+    Convergence, Event, EventRecord, FaultRecord, Leaders, Phase, RunRecord, units,
+};
 
 use super::wording;
 use crate::checks::shards;
@@ -49,7 +51,12 @@ pub fn describe(
     let lost: Vec<OperationId> = lost_by_checker.flatten().copied().collect();
     let held = wording::still_held(&loss::still_held(history, &lost));
 
-    format!("{text}, sent at {}, {}{held}", times.when(), times.attribution(faults, &cluster))
+    let cause = if times.follow_final_restart(events) {
+        "after the durability check restarted all nodes".to_string()
+    } else {
+        times.attribution(faults, &cluster)
+    };
+    format!("{text}, sent at {}, {cause}{held}", times.when())
 }
 
 /// A run's anomalies, as a report presents them.
@@ -86,7 +93,11 @@ impl<'h> Violation<'h> {
         };
 
         let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
-        let mut notes = vec![fault_note(&times, &run.faults, &cluster)];
+        let mut notes = vec![if times.follow_final_restart(events) {
+            "This showed only after the durability check restarted all nodes.".to_string()
+        } else {
+            fault_note(&times, &run.faults, &cluster)
+        }];
         notes.extend(affected_groups(&times, &cluster));
         notes.extend(
             run.convergence
@@ -126,7 +137,7 @@ fn fault_note(
     cluster: &ClusterHistory,
 ) -> String {
     if times.unexplained(faults, cluster) > 0 {
-        return "No planned fault had begun when this first happened.".to_string();
+        return "This first happened before any fault, so it needs no fault.".to_string();
     }
 
     let mut blamed = times.blamed(faults, cluster);
@@ -299,6 +310,13 @@ impl<'h> AnomalyTimes<'h> {
     /// Returns whether the operations are writes, which a later fault can still damage.
     fn are_writes(&self) -> bool {
         self.are_lost || self.are_unreplicated
+    }
+
+    /// Returns whether every operation was sent after the audit restarted all nodes. We read all
+    /// data before that restart too, so the restart is a likelier cause than any planned fault.
+    fn follow_final_restart(&self, events: &[EventRecord]) -> bool {
+        let restart = events.iter().find(|record| record.event == Event::Phase(Phase::Restart));
+        restart.is_some_and(|restart| restart.us < self.first())
     }
 
     fn first(&self) -> Micros {

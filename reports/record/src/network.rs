@@ -93,8 +93,8 @@ pub enum NetworkFinding {
     LateRefusal,
     /// A proxy acknowledged bytes in the open direction of a one-way cut.
     OneWayCut,
-    /// A proxy acknowledged bytes on a slow link between nodes without delaying the
-    /// acknowledgement.
+    /// A slow link between nodes went through a proxy. The proxy delays the data, but not the TCP
+    /// acknowledgements, so the sender can't tell that the link is slow.
     SlowLink,
     /// A tunnel between hosts acknowledged bytes on a half-open connection.
     HalfOpenTunnel,

@@ -383,8 +383,7 @@ pub(super) fn remedies(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     };
 
     let is_safe = scenarios::objections(&suite.scenarios, &run.target, &other.target).is_empty();
-    let caveat =
-        if is_safe { "" } else { ", but that setting fails other tests; see `splitbrain report`" };
+    let caveat = if is_safe { "" } else { ", but that setting is known to fail other tests" };
     table::wrapped("  ", &format!("This test had {}{caveat}.", alternative_result(run, other)))
 }
 

@@ -176,7 +176,11 @@ fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<S
         if operation.id == anomaly.culprit {
             // Mark the culprit in the left margin, and name its anomaly at the right.
             line.replace_range(0..1, ">");
-            line.push_str(&format!("  <- {}", words::anomaly(anomaly.kind)));
+            let note = format!("  <- {}", words::anomaly(anomaly.kind));
+            // On a narrow page, the response matters more than the name, which is in the title.
+            if line.chars().count() + note.len() <= page::width() {
+                line.push_str(&note);
+            }
         }
         lines.push(shortened(&line, page::width()));
     }

@@ -1,7 +1,7 @@
 //! What `splitbrain report` prints without `-v`: the story, proof and timeline for each test that
 //! did not pass. The check and measurement tables only appear in the full report.
 
-use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page};
+use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page};
 
 use super::symptoms::Example;
 use super::{RunDetail, answer, brief, database, next, run, story, timeline, verdict, words};
@@ -32,9 +32,13 @@ pub(super) fn lines(
         lines.extend(proof_and_timeline(run, detail(run).as_ref()));
     }
 
+    let has_tests =
+        own.runs.iter().any(|run| matches!(run.purpose, Purpose::Test | Purpose::Canary));
     match &suite.database {
         Some(record) => lines.extend(database::section(suite, record)),
-        None if suite.result == RunResult::Pass => lines.extend(brief::passed(own, detail)),
+        None if suite.result == RunResult::Pass && has_tests => {
+            lines.extend(brief::passed(own, detail))
+        }
         None => {}
     }
     lines.extend(answer::section(suite));
@@ -60,6 +64,12 @@ fn proof_and_timeline(run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String
 /// Renders a line for each test, as `run` does.
 fn outcomes(suite: &SuiteRecord) -> Vec<String> {
     let width = brief::name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
-    let lines = suite.runs.iter().filter_map(|run| brief::outcome_line(run, width));
-    std::iter::once(String::new()).chain(lines).collect()
+    let mut lines = vec![String::new()];
+    lines.extend(suite.runs.iter().filter_map(|run| brief::outcome_line(run, width)));
+
+    // A canary's control has no line of its own, but the user may have asked for just that run.
+    if let ([run], [_]) = (&suite.runs[..], &lines[..]) {
+        lines.push(format!("PASS  {}  a canary's {} run", run.name, words::purpose(&run.purpose)));
+    }
+    lines
 }

@@ -268,6 +268,7 @@ fn effort(report: &ExploreReport) -> Vec<String> {
 
     let mut lines = table::paragraph("", &text);
     lines.extend(progress_in(report, Dimension::Fault, "Faults:    "));
+    lines.extend(other_faults(report));
     lines.extend(progress_in(report, Dimension::Workload, "Workloads: "));
     lines.extend(images);
     lines
@@ -288,6 +289,20 @@ fn progress_in(report: &ExploreReport, dimension: Dimension, label: &str) -> Vec
         text += &format!(" ({})", tested.join(", "));
     }
     table::wrapped(label, &text)
+}
+
+/// Lists the faults that took effect, if no plan has tested a fault by itself. That happens if the
+/// search ended while it measured the failover, or if it ran only fixed schedules.
+fn other_faults(report: &ExploreReport) -> Vec<String> {
+    let mut faults = report.offer.parts.iter().filter(|part| part.dimension == Dimension::Fault);
+    if report.faults.is_empty() || faults.any(|part| report.coverage[&part.name].is_covered()) {
+        return Vec::new();
+    }
+
+    let counts = Vec::from_iter(report.faults.iter().map(|(kind, plans)| {
+        format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
+    }));
+    table::wrapped("Injected:  ", &format!("{}, as part of a fixed schedule", counts.join(", ")))
 }
 
 fn crash_images(images: &ImageCoverage) -> Vec<String> {
@@ -430,7 +445,7 @@ fn plans_with(report: &ExploreReport, part: &OfferedPart) -> Option<String> {
 }
 
 fn not_tried(report: &ExploreReport) -> Vec<String> {
-    let mut by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let mut by_reason: BTreeMap<String, Vec<&OfferedPart>> = BTreeMap::new();
     for part in &report.offer.parts {
         // An obstacle that prevents a pass is always worth showing.
         let prevents_pass = part.obstacle.as_ref().and_then(Obstacle::waiver).is_some();
@@ -447,12 +462,18 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
             }
             (None, _) => continue,
         };
-        by_reason.entry(reason).or_default().push(&part.name);
+        by_reason.entry(reason).or_default().push(part);
     }
 
     let mut lines = Vec::new();
-    for (reason, names) in by_reason {
-        lines.extend(table::wrapped("  - ", &format!("{}: {reason}", names.join(", "))));
+    for (reason, parts) in by_reason {
+        lines.extend(table::wrapped("  - ", &format!("{reason}:")));
+        for alike in parts.chunk_by(|part, next| part.dimension == next.dimension) {
+            let listed = LISTED.iter().find(|(dimension, _)| *dimension == alike[0].dimension);
+            let label = listed.map_or("plans", |(_, label)| label);
+            let names = Vec::from_iter(alike.iter().map(|part| part.name.as_str()));
+            lines.extend(table::wrapped(&format!("    {label:12}"), &names.join(", ")));
+        }
     }
     table::titled("NOT TRIED", lines)
 }

@@ -19,7 +19,7 @@ const OTHER_RUNS_SHOWN: usize = 4;
 pub struct Finding {
     /// The anomaly's or broken gate's name.
     pub kind: String,
-    /// Whether no node could return some acknowledged write.
+    /// Whether an acknowledged write became unreadable on every node.
     pub is_unreadable: bool,
     /// All anomalies and broken gates in the representative run.
     pub symptoms: Vec<String>,

@@ -118,7 +118,7 @@ fn rule(run: &RunRecord) -> String {
 fn about(run: &RunRecord, depth: Depth) -> Vec<String> {
     let mut lines = Vec::new();
     if depth != Depth::Support {
-        lines.extend(table::wrapped("", &run.why));
+        lines.extend(run.why.lines().flat_map(|line| table::wrapped("", line)));
     }
 
     lines.extend(table::wrapped("  target    ", &target(run)));

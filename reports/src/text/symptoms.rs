@@ -7,7 +7,9 @@
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
-use splitbrain_record::{Check, CheckName, Event, Incident, Metric, RunRecord, process_name};
+use splitbrain_record::{
+    Check, CheckName, Event, Incident, Metric, Purpose, RunRecord, process_name,
+};
 
 use super::{RunDetail, example, table, words};
 
@@ -21,6 +23,9 @@ const OUTPUT_LINES: usize = 4;
 /// The maximum length for a sentence, in characters. Sentences may contain text from the store or
 /// the user.
 const SENTENCE_MAX: usize = 300;
+
+const CANARY_NOTE: &str = "This test is a canary: it has an unsafe setting, and must show the anomaly \
+                           in its `expect`. Otherwise the other tests could be missing it too.";
 
 /// Whether a story includes a counterexample. A report leaves it out, because the whole proof follows.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +52,11 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Exampl
     // A canary fails by showing something other than what it predicted, and only the reason
     // explains that.
     if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
-        symptoms = vec![symptom(std::slice::from_ref(&run.why))];
+        let mut sentences = vec![run.why.clone()];
+        if run.purpose == Purpose::Canary {
+            sentences.push(CANARY_NOTE.to_string());
+        }
+        symptoms = vec![symptom(&sentences)];
     }
 
     symptoms.truncate(SHOWN_MAX);
@@ -151,13 +160,19 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, example: Example) -> Opt
 fn gate_failures(run: &RunRecord) -> Vec<Symptom> {
     let has_anomaly = !words::found(&run.judgements).is_empty();
     let mut symptoms = Vec::new();
-    for Check { name, rule, outcome, .. } in unexpected(run) {
+    for Check { name, rule, outcome, measurement, .. } in unexpected(run) {
         // An anomaly comes with its own note on convergence.
         let is_told = name.is_user_defined()
             || (has_anomaly && *name == CheckName::Gate(Metric::Convergence));
         if name.is_gate() && !is_told {
             let headline = format!("gate {name}: {}", outcome.text());
-            symptoms.push(symptom(&[headline, format!("Required: {rule}.")]));
+            let mut required = format!("Required: {rule}.");
+            if measurement
+                .is_some_and(|value| value.at_most.is_some_and(|most| most > value.at_least))
+            {
+                required += " We can measure only a range, and all of it misses the limit.";
+            }
+            symptoms.push(symptom(&[headline, required]));
         }
     }
     symptoms

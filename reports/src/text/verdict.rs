@@ -75,7 +75,10 @@ fn tests(suite: &SuiteRecord) -> String {
     let listed = suite.runs.iter().filter(|run| {
         matches!(run.purpose, Purpose::Test | Purpose::Canary) || run.result != RunResult::Pass
     });
-    units::counted(listed.count() as u64, "test")
+    match listed.count() {
+        0 => units::counted(suite.runs.len() as u64, "run"),
+        count => units::counted(count as u64, "test"),
+    }
 }
 
 fn outcomes(suite: &SuiteRecord) -> String {

@@ -108,7 +108,7 @@ fn describe_leaders(status: &ClusterStatus) -> Diagnostic {
     let (seen, help) = match &leaders[..] {
         [] => (
             "no node claims to be the leader".to_string(),
-            "if the store is leaderless, add `leaders: none` to the target; otherwise see",
+            "check that `leader` or `role` points to the right field; if the store is leaderless, add `leaders: none` to the target; otherwise see",
         ),
         [leader] => (format!("only {leader} claims to be the leader"), "see"),
         _ => (

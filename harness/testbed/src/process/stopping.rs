@@ -35,9 +35,8 @@ impl StopRequest {
         }
     }
 
-    /// Returns whether `status` is a crash, for a process whose wrapper was stopped by this
-    /// request. The process may be the server or any helper, so we also accept the exit code from a
-    /// shell that got the same signal.
+    /// Returns whether a child process crashed while we were stopping its wrapper script. The child
+    /// may be a shell, which reports our signal as an exit code. That is not a crash.
     pub(crate) fn is_crash_behind_wrapper(&self, status: ExitStatus, after: Duration) -> bool {
         match status {
             ExitStatus::Signal(_) => status.kind() == ExitKind::Crash,

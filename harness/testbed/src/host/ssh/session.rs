@@ -179,7 +179,7 @@ impl Session {
         self.errors.read_exact_at(&mut bytes, length - searched).ok();
         let end = String::from_utf8_lossy(&bytes);
 
-        // Skip the lines about forwarded connections, which only failed as a consequence.
+        // When a session breaks, all its forwarded connections fail too. Skip those lines.
         let is_shown = |line: &&str| !line.trim().is_empty() && !line.starts_with("channel ");
         let lines: Vec<&str> = end.lines().filter(is_shown).collect();
 

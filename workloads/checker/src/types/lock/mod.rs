@@ -224,8 +224,8 @@ enum LockViolation {
     ReleasedTwice { first: OperationId },
     /// A holder had the lock before a lower token's tenure could have ended.
     Succession { blocker: Blocker, acquire: Option<OperationId>, holder: ClientId, token: Token },
-    /// The lock was reported as not held during a tenure, no matter which request started the
-    /// tenure.
+    /// The store said that the lock was not held, but a client must have held it at that time,
+    /// whichever of its requests acquired it.
     HeldThroughout { blocker: Blocker },
     /// A holder has more tenures than requests.
     TooFewRequests { holder: ClientId, token: Token },
