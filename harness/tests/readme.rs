@@ -97,7 +97,7 @@ fn the_described_store_passes() {
 #[ignore = "it searches for four minutes"]
 fn only_asynchronous_replication_repeats_an_order_number() {
     let directory = verify(OWN_WORKLOAD);
-    let with_raft = "explore store --commands order-numbers --budget 2m";
+    let with_raft = "explore store --commands order-numbers --focus kill --budget 2m";
     run(directory.path(), with_raft, PASS, "no plan violated a guarantee");
 }
 
@@ -106,7 +106,7 @@ fn only_asynchronous_replication_repeats_an_order_number() {
 fn redis_loses_writes() {
     let directory = verify(REDIS);
     run(directory.path(), "logs runs/latest", PASS, "+switch-master");
-    run(directory.path(), "replay runs/latest", FAIL, "lost");
+    run(directory.path(), "replay runs/latest/master-killed", FAIL, "lost");
 }
 
 #[test]
