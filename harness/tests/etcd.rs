@@ -6,7 +6,7 @@ use std::process::Command;
 
 use splitbrain_targets::installed::Package;
 
-/// Returns the etcd binary that `splitbrain install` unpacked, or else looks on `PATH`.
+/// Returns the etcd binary that `splitbrain install` unpacked, falling back to `PATH`.
 pub(crate) fn program() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut on_path = std::env::split_paths(&path).map(|directory| directory.join("etcd"));

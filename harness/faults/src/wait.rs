@@ -38,7 +38,7 @@ impl WriteCounts {
     }
 }
 
-/// Which nodes a fault may prevent from safely acknowledging writes.
+/// The nodes whose acknowledgements may be unsafe while a fault is active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Blocked {
     #[default]

@@ -43,7 +43,7 @@ pub(super) fn stderr_color() -> bool {
     color(ColorChoice::Auto, std::io::stderr().is_terminal())
 }
 
-/// Returns the screen width, from `COLUMNS` or else from the terminal on stdout.
+/// Returns the screen width, from `COLUMNS` if it is set, and otherwise from the terminal.
 pub(super) fn columns() -> Option<usize> {
     let requested = variable("COLUMNS").and_then(|columns| columns.parse().ok());
     let terminal = || tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));

@@ -72,7 +72,7 @@ fn headline(finding: &Finding) -> String {
     format!("{}: `{}{end}`", finding.title(), String::from_iter(message.chars().take(HEADLINE_MAX)))
 }
 
-/// Returns a structured log line's message, or else the line without its leading timestamp.
+/// Returns a structured log line's message. For a plain line, strips the leading timestamp.
 fn fatal_message(line: &str) -> &str {
     if let Some((_, rest)) = line.split_once("\"msg\":\"") {
         return rest.split('"').next().unwrap_or(rest);

@@ -27,7 +27,7 @@ pub struct Configuration {
 }
 
 impl Description {
-    /// Returns the configurations to test: the ones in `conformance`, or else the default one.
+    /// Returns the configurations to test: the ones in `conformance`, or just the default.
     ///
     /// We also cover every allowed value of each setting in the driver's command line. If no
     /// configuration uses a value, we add a copy of the first configuration with that value.

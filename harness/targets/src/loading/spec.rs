@@ -158,7 +158,7 @@ impl TargetSpec {
         changed
     }
 
-    /// Returns this target's own description, or else looks it up by name in `kinds`.
+    /// Returns this target's own description. If it has none, looks it up by name in `kinds`.
     pub fn kind_in<'k>(&'k self, kinds: &'k KnownTargets) -> Option<&'k Description> {
         self.own.as_deref().or_else(|| kinds.get(&self.kind))
     }

@@ -151,7 +151,7 @@ impl Groups {
     }
 }
 
-/// Returns the last value up to `at`, or else the first.
+/// Returns the last value up to `at`. If all values are later, returns the first.
 fn latest<T>(changes: &[(Micros, T)], at: Micros) -> Option<&T> {
     let later = changes.partition_point(|(since, _)| *since <= at);
     changes.get(later.saturating_sub(1)).map(|(_, value)| value)

@@ -61,7 +61,7 @@ pub struct Options<'b> {
 }
 
 /// Checks a history at a consistency level. If `level` is `None`, uses the level that the history
-/// declares, or else the strongest level.
+/// declares. The default is the strongest level.
 ///
 /// An empty or truncated history never passes, and a checker that panics leaves the verdict
 /// unknown.

@@ -53,7 +53,7 @@ impl<'h> Prefixes<'h> {
         ends.find_map(|end| self.indices.get(&element[..end]).copied())
     }
 
-    /// Returns the key that reads would show `key` under: its set's prefix, or else `key` itself.
+    /// Returns the key that reads would show `key` under. For a set element, that's the prefix.
     pub(crate) fn read_key(&self, key: &'h Key) -> &'h Key {
         self.set_of(key).map_or(key, |set| self.all[set])
     }

@@ -66,7 +66,7 @@ pub(crate) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<
     judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
 }
 
-/// Judges the session guarantee `only`, or else all three. If we can't, the error says why.
+/// Judges the session guarantee `only`, by default all three. If we can't, the error says why.
 fn judge(
     history: &History,
     only: Option<Guarantee>,

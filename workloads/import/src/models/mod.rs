@@ -132,7 +132,7 @@ fn is_knossos(collected: &CollectedOperations<'_>, choices: &Choices<'_>) -> boo
     choices.options.format == Some(Format::Knossos) && !collected.is_elle
 }
 
-/// Returns the `--initial` argument, or else the registers' inferred initial value.
+/// Returns the `--initial` argument. Without it, we infer the registers' initial value.
 fn initial_value<'r>(
     collected: &CollectedOperations<'_>,
     answers: &ResponseSummary,

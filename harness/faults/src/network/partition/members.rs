@@ -30,7 +30,7 @@ impl<T: Clone> ListOrRandom<T> {
         }
     }
 
-    /// Returns the explicit list, or else the list that `draw` returns.
+    /// Returns the explicit list. If there is none, calls `draw` for one.
     pub(super) fn listed_or(&self, draw: impl FnOnce() -> Vec<T>) -> Vec<T> {
         match self {
             ListOrRandom::Listed(members) => members.clone(),

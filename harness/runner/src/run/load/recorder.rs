@@ -174,7 +174,7 @@ impl Recorder {
         writer.map_or(Ok(()), |writer| writer.finish().map(drop))
     }
 
-    /// Writes a line with the next sequence number, timestamped with `at` or else the current time.
+    /// Writes a line with the next sequence number, timestamped with `at` (by default, now).
     fn write(
         &self,
         at: Option<Micros>,

@@ -357,7 +357,7 @@ impl ComposeHost {
         Ok(was_alive)
     }
 
-    /// Returns the target's stop signal, or else the signal that `docker stop` would send.
+    /// Returns the target's stop signal. The default is the signal that `docker stop` sends.
     async fn stop_signal(&self, node: NodeId) -> anyhow::Result<i32> {
         let name = match &self.target.description().launch.stop {
             Some(name) => name.clone(),

@@ -119,7 +119,7 @@ impl Project {
         keys(&self.0["services"])
     }
 
-    /// Returns a service's image, or else its build directory.
+    /// Returns a service's image, or its build directory if it has no image.
     pub fn image(&self, service: &str) -> &str {
         let service = &self.0["services"][service];
         service["image"].as_str().or(service["build"]["context"].as_str()).unwrap_or_default()

@@ -112,7 +112,7 @@ pub fn lacks_writes(events: &[EventRecord], history: &History) -> bool {
     later.filter(|write| write.op.is_acknowledged_write(&write.outcome)).count() < WRITES_WANTED
 }
 
-/// Returns the first proven failure, or else the first unproven result.
+/// Returns the first proven failure. If there is none, returns the first unproven result.
 pub fn worst(services: impl IntoIterator<Item = Service>) -> Service {
     let problems = services.into_iter().filter(|service| *service != Service::Restored);
     problems

@@ -54,7 +54,7 @@ pub(super) fn judge(
     }))
 }
 
-/// Returns each node's last final local read, or else the last final read.
+/// Returns each node's last final local read. If there are none, returns the last final read.
 fn final_state<'o>(reads: &[&'o ParsedOperation]) -> Vec<&'o ParsedOperation> {
     let finals = reads.iter().copied().filter(|read| read.is_final);
     let local = finals.clone().filter(|read| is_local(&read.op));

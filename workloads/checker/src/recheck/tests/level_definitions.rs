@@ -26,7 +26,7 @@ use crate::search::Budget;
 /// Each key's contents: a list's elements, or a register's single value.
 type State = BTreeMap<usize, Vec<i64>>;
 
-/// A step that writes `wrote` to a key, or else a read that returned `saw`.
+/// A step that either writes `wrote` to a key, or reads it and returns `saw`.
 #[derive(Clone, Debug)]
 struct TestStep {
     key: usize,

@@ -33,7 +33,7 @@ enum Loss<'h> {
 struct Balance {
     min: i128,
     max: i128,
-    /// The account's last acknowledged transfer, or else the opening.
+    /// The account's last acknowledged transfer, or its opening if there is none.
     last_change: OperationId,
 }
 

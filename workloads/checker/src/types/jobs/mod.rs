@@ -46,7 +46,7 @@ pub enum Action {
 /// The evidence about one job.
 #[derive(Default)]
 struct Job {
-    /// The first add that may have succeeded, or else an add that failed.
+    /// The first add that may have succeeded. If all adds failed, one of those.
     added: Option<OperationId>,
     /// The first operation to end that shows the job as done: an acknowledged run, or a read that
     /// listed it.

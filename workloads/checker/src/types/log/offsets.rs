@@ -32,7 +32,7 @@ pub(super) struct OffsetEntry {
 
 /// The sends of one message.
 struct Sends {
-    /// The first send that may have succeeded, or else the first send overall.
+    /// The first send that may have succeeded. If all sends failed, the first one.
     by: OperationId,
     /// The number of sends that may have succeeded.
     possible: u32,

@@ -177,7 +177,7 @@ impl Driver {
         Ok(sum)
     }
 
-    /// Runs a transaction: the `then` steps if all conditions hold, or else the `otherwise` steps.
+    /// Runs a transaction: the `then` steps if all conditions hold, and `otherwise` if not.
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
         // A read-only node must refuse even a transaction that only reads: its values may be stale.

@@ -559,7 +559,7 @@ impl MongoDb {
         Ok(answer)
     }
 
-    /// Runs a transaction: the `then` steps if all conditions hold, or else the `otherwise` steps.
+    /// Runs a transaction: the `then` steps if all conditions hold, and `otherwise` if not.
     async fn transact(&self, node: &mut Connection, request: Transaction) -> Result<Json, OpError> {
         // Transaction numbers must increase within a session. Using a new number also aborts any
         // earlier transaction that's still open.
