@@ -116,7 +116,7 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
     assert!(line(&stdout, "regressions").contains("none in"), "{stdout}");
     assert!(line(&stdout, "results").contains("FAIL"), "{stdout}");
     let (code, _, stderr) =
-        splitbrain(directory(), &["gate", "first/latest", "--baseline", "nowhere"]);
+        splitbrain(directory(), &["compare", "first/latest", "--baseline", "nowhere"]);
     assert_eq!(code, 2, "{stderr}");
 }
 

@@ -66,7 +66,7 @@ fn every_fault_has_a_suite_that_requires_its_effect() {
         let suite = splitbrain_runner::suite::parse(&file, &text, &kinds)
             .unwrap_or_else(|error| panic!("{error}"));
         for run in &suite.tests {
-            let insists = run.require.iter().any(|required| required.fault == fault.name);
+            let insists = run.require.iter().any(|required| required.fault == fault.id);
             assert!(
                 insists,
                 "{file}: {} does not require that its `{}` takes effect",

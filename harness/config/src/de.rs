@@ -136,17 +136,12 @@ impl de::Error for Error {
     }
 
     fn unknown_field(key: &str, expected: &'static [&'static str]) -> Error {
-        ErrorKind::UnknownKey(key.to_string(), without_old_spellings(expected)).into()
+        ErrorKind::UnknownKey(key.to_string(), expected.to_vec()).into()
     }
 
     fn missing_field(key: &'static str) -> Error {
         ErrorKind::MissingKey(key).into()
     }
-}
-
-/// Drops aliases such as `at_most`, which serde lists among the fields but errors should not offer.
-fn without_old_spellings(keys: &[&'static str]) -> Vec<&'static str> {
-    keys.iter().copied().filter(|key| !key.contains('_')).collect()
 }
 
 /// Deserializes one tree node.
@@ -361,7 +356,7 @@ impl<'de> SeqAccess<'de> for TupleElements<'_> {
             // The last struct only knows its own keys, but the message should list every struct's
             // keys.
             if let (ErrorKind::UnknownKey(_, known), [_]) = (&mut error.kind, &error.path[..]) {
-                known.extend(without_old_spellings(&taken));
+                known.extend(taken.iter());
             }
             error
         })

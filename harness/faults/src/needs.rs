@@ -383,7 +383,7 @@ fn refuse_unknown_task(fault: &AnyFault, target: &Description) -> Option<Refusal
 
 /// Rejects a fault if the target lists it in `refuses`, or doesn't meet its needs.
 fn refuse_unsupported_fault(fault: &AnyFault, target: &Description) -> Option<Refusal> {
-    let declared = target.general.refuses.get(fault.kind().name()).cloned();
+    let declared = target.general.refuses.get(&fault.kind()).cloned();
     let reason = declared.or_else(|| fault.needs().unmet_by(target))?;
     Some(Refusal { reason, advice: None })
 }
@@ -433,7 +433,7 @@ pub fn unsupported_kinds(target: &Description) -> Vec<&'static str> {
 /// Returns whether `target` meets `kind`'s prerequisite, and the needs of at least one of its
 /// examples.
 fn supports_kind(target: &Description, kind: &Kind) -> bool {
-    if target.general.refuses.contains_key(kind.name) {
+    if target.general.refuses.contains_key(&kind.id) {
         return false;
     }
     if (kind.prerequisite)().is_some_and(|prerequisite| !prerequisite.is_met_by(target)) {

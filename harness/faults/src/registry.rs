@@ -16,6 +16,8 @@ use super::{
 /// A registered kind of fault.
 #[derive(Clone, Copy, Debug)]
 pub struct Kind {
+    /// The kind, as runs record it.
+    pub id: FaultKind,
     /// The name in suites and reports.
     pub name: &'static str,
     /// The line that `splitbrain list faults` prints.
@@ -52,6 +54,7 @@ macro_rules! registry {
 
         /// All kinds of fault, in the order of `splitbrain list faults`.
         pub const KINDS: &[Kind] = &[$(Kind {
+            id: FaultKind::$kind,
             name: FaultKind::$kind.name(),
             summary: $summary,
             examples: || $group::$file::$fault::examples().into_iter().map(AnyFault::$fault).collect(),

@@ -141,7 +141,6 @@ enum Action {
     #[command(subcommand)]
     Cluster(cluster::ClusterAction),
     /// Compare a run with earlier ones, and fail if it got worse
-    #[command(alias = "gate")]
     #[command(override_usage = "splitbrain compare [OPTIONS] <RUN> --baseline <RUN>...")]
     Compare(compare::Args),
     /// Merge the results of `run --part` into one report

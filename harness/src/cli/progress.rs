@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    EarlyViolation, Event, FaultId, FaultStep, Purpose, Role, RunRecord, TargetRecord, process_name,
+    EarlyViolation, Event, FaultId, FaultKind, FaultStep, Purpose, Role, RunRecord, TargetRecord,
+    process_name,
 };
 use splitbrain_reports::text::{self, Style};
 use splitbrain_runner::run::batch::Progress;
@@ -82,7 +83,7 @@ impl Progress for Results {
 
 /// What we know about a fault from the events so far.
 struct ShownFault {
-    kind: String,
+    kind: FaultKind,
     /// We remember the victims, because only a fault's first event names them.
     victims: Vec<String>,
     /// Whether the fault is active. Only the progress bar tracks this.
@@ -94,7 +95,7 @@ impl ShownFault {
     fn planned_in(run: &PlannedRun) -> BTreeMap<FaultId, ShownFault> {
         let mut faults = BTreeMap::new();
         for planned in &run.faults {
-            let kind = planned.fault.kind().to_string();
+            let kind = planned.fault.kind();
             faults.insert(planned.id, ShownFault { kind, victims: Vec::new(), is_in_force: false });
         }
         faults
@@ -280,7 +281,7 @@ impl Lines {
 
         let ShownFault { kind, victims, .. } = &*fault;
         print_fitted(|| {
-            text::progress::fault(at, id, kind, victims, step, operations_ok, &self.style)
+            text::progress::fault(at, id, *kind, victims, step, operations_ok, &self.style)
         });
     }
 }

@@ -6,7 +6,7 @@
 
 use glob::Pattern;
 use splitbrain_faults::{AnyFault, KINDS, Selector};
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, FaultKind};
 
 /// One entry in `except`.
 #[derive(Clone, Debug)]
@@ -61,11 +61,11 @@ impl Exception {
 
 /// Returns the fault kinds that a target can use to rule out this fault. A failed system call also
 /// counts as a disk error.
-pub(super) fn kinds_of(fault: &AnyFault) -> Vec<&'static str> {
+pub(super) fn kinds_of(fault: &AnyFault) -> Vec<FaultKind> {
     if fault.needs().fails_call {
-        vec![fault.kind().name(), "disk-error"]
+        vec![fault.kind(), FaultKind::DiskError]
     } else {
-        vec![fault.kind().name()]
+        vec![fault.kind()]
     }
 }
 
@@ -81,10 +81,9 @@ pub(super) fn check(
 
     for fault in faults {
         let mut hits_minority = false;
-        for exception in exceptions
-            .iter()
-            .filter(|exception| kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind)))
-        {
+        for exception in exceptions.iter().filter(|exception| {
+            kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind.name()))
+        }) {
             if exception.applies_to(fault, has_hit_minority) {
                 return Err(format!("not guaranteed: {}", exception.why));
             }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde_json::json;
 use splitbrain_config::from_json;
+use splitbrain_record::FaultKind;
 
 use super::description::Description;
 use super::description::exploration::Guarantee;
@@ -17,10 +18,18 @@ use super::loading::spec::TargetSpec;
 pub const COMMANDS: &str = "commands";
 
 /// The faults that would hit only our own program.
-const ON_THE_PROGRAM: [&str; 3] = ["upgrade", "stall", "rolling-restart"];
+const ON_THE_PROGRAM: [FaultKind; 3] =
+    [FaultKind::Upgrade, FaultKind::Stall, FaultKind::RollingRestart];
 
 /// The faults that need a network.
-const ON_LINKS: [&str; 6] = ["partition", "delay", "bandwidth", "reset", "half-open", "packet"];
+const ON_LINKS: [FaultKind; 6] = [
+    FaultKind::Partition,
+    FaultKind::Delay,
+    FaultKind::Bandwidth,
+    FaultKind::Reset,
+    FaultKind::HalfOpen,
+    FaultKind::Packet,
+];
 
 /// Faults that only run if a suite asks for them, because even correct commands may fail under
 /// them.
@@ -57,7 +66,7 @@ impl TargetSpec {
         spec
     }
 
-    fn commands_refusing(on_links: &[&str]) -> TargetSpec {
+    fn commands_refusing(on_links: &[FaultKind]) -> TargetSpec {
         let keys = json!({ "name": COMMANDS, "nodes": 1, "run": command_line() });
         let mut description: Description = from_json(&keys).expect("these keys are valid");
 
@@ -66,7 +75,7 @@ impl TargetSpec {
             (on_links, "a test without a target has no network"),
         ];
         for (faults, reason) in reasons {
-            let refusals = faults.iter().map(|fault| (fault.to_string(), reason.to_string()));
+            let refusals = faults.iter().map(|fault| (*fault, reason.to_string()));
             description.general.refuses.extend(refusals);
         }
         TargetSpec { nodes: 1, own: Some(Arc::new(description)), ..TargetSpec::named(COMMANDS) }

@@ -6,12 +6,14 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::FaultKind;
+
 /// The coverage for one fault kind and form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CoverageRecord {
     /// The kind, such as `partition`.
-    pub fault: String,
+    pub fault: FaultKind,
     /// The form, such as `isolate`. Empty if the kind has only one form.
     pub form: String,
     /// The number of planned faults.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::Micros;
 
+use super::FaultKind;
 use super::coverage::{ClusterState, VictimRole};
 
 /// A threshold on a measure, such as `recovery: "<= 3s"`.
@@ -237,7 +238,8 @@ serde_as_string!(Day);
 #[serde(deny_unknown_fields)]
 pub struct Requirement {
     /// The kind of fault, such as `kill`.
-    pub fault: String,
+    #[schemars(with = "String")]
+    pub fault: FaultKind,
     /// The form of the fault, such as `isolate` for a partition. Default: any.
     pub form: Option<String>,
     /// The role that one of the victims must have reported just before the fault. Default: any.
@@ -258,7 +260,7 @@ fn one() -> u64 {
 impl fmt::Display for Requirement {
     /// Writes a phrase such as "kill of a leader while electing >= 2".
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.fault)?;
+        f.write_str(self.fault.name())?;
         if let Some(form) = &self.form {
             write!(f, " {form}")?;
         }

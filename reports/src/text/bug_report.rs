@@ -7,11 +7,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::wording;
-use splitbrain_record::FaultEnding;
-use splitbrain_record::FaultKind;
-use splitbrain_record::{Crash, FaultRecord, Restart, RunRecord, units};
+use splitbrain_record::{
+    CheckName, Crash, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, units,
+};
 
 use super::{Finding, FoundImage, milestones, words};
 
@@ -307,17 +306,17 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
 }
 
 fn expected(finding: &Finding, run: &RunRecord) -> String {
-    if let Some(command) = finding.kind.strip_prefix("command:") {
+    if let Symptom::Check(CheckName::Command(command)) = &finding.kind {
         return format!("After these steps, {command} succeeds.");
     }
-    if let Some(gate) = run.gates().find(|gate| gate.name.to_string() == finding.kind) {
+    if let Some(gate) = run.gates().find(|gate| Symptom::Check(gate.name.clone()) == finding.kind) {
         return format!(
             "After these steps, {}.",
             gate.rule.replace("the heal", "the last fault ends")
         );
     }
 
-    match AnomalyKind::ALL.iter().find(|kind| kind.name() == finding.kind) {
+    match finding.kind.anomaly() {
         Some(kind) => {
             format!("No client sees this anomaly: {}.", kind.meaning().trim_end_matches('.'))
         }
@@ -331,14 +330,15 @@ fn observed(finding: &Finding, run: &RunRecord) -> Vec<String> {
         Some(line) => block("A node crashes with", "text", std::slice::from_ref(line)),
         None => without_fault_numbers(why, run),
     }];
-    if finding.fatal_line.is_some() && finding.symptoms.iter().any(|symptom| symptom == "came-back")
+    if finding.fatal_line.is_some()
+        && finding.symptoms.contains(&Symptom::Check(CheckName::CameBack))
     {
         blocks.push("It does not come back.".to_string());
     }
 
     let judgements = run.workloads().flat_map(|workload| &workload.judgements);
     let mut anomalies = judgements.flat_map(|judgement| &judgement.anomalies);
-    if let Some(example) = anomalies.find(|anomaly| anomaly.kind.name() == finding.kind)
+    if let Some(example) = anomalies.find(|anomaly| Some(anomaly.kind) == finding.kind.anomaly())
         && !why.contains(&example.explanation.join(" "))
     {
         blocks.push(block("For example", "text", &example.explanation));

@@ -69,7 +69,7 @@ mod tests {
             cluster: ClusterState::Steady,
             count: 2,
         }];
-        let (fault, form) = ("kill".into(), String::new());
+        let (fault, form) = (splitbrain_record::FaultKind::Kill, String::new());
         let kills = CoverageRecord { fault, form, planned: 3, seen: 2, cells };
         let lines = section(&[kills]);
         assert_eq!(lines.len(), 5, "a blank, title, header, two roles");

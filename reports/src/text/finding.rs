@@ -7,7 +7,7 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{Crash, CrashImage, page, units};
+use splitbrain_record::{CheckName, Crash, CrashImage, Symptom, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
@@ -17,12 +17,12 @@ const OTHER_RUNS_SHOWN: usize = 4;
 /// A set of runs that failed for the same cause. One run represents them all.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// The anomaly's or broken gate's name.
-    pub kind: String,
+    /// The anomaly or broken gate that these runs share.
+    pub kind: Symptom,
     /// Whether an acknowledged write became unreadable on every node.
     pub is_unreadable: bool,
     /// All anomalies and broken gates in the representative run.
-    pub symptoms: Vec<String>,
+    pub symptoms: Vec<Symptom>,
     /// The representative run's fault classes, such as `power-failure`.
     pub fault_classes: Vec<String>,
     /// The time from the search's start until the first run with this cause ended.
@@ -92,31 +92,19 @@ impl FoundImage {
 impl Finding {
     /// Returns a few words that distinguish this finding from the others.
     pub fn title(&self) -> String {
-        let symptom = match self.fatal_line {
-            _ if self.is_unreadable => "unreadable data",
-            Some(_) => "a crash",
-            None => match self.kind.as_str() {
-                "duplicate" => "a write applied or delivered twice",
-                "no-crash" => "a crash",
-                "lost-write" => "lost writes",
-                "resurrected" => "deleted data that comes back",
-                "came-back" => "a node that does not recover",
-                "divergence" => "replicas that differ",
-                "settled" => "a node that does not catch up",
-                "stale-read" => "stale reads",
-                "aborted-read" => "a read of a write that had failed",
-                kind => kind,
-            },
+        let is_crash = self.fatal_line.is_some() || self.kind == Symptom::Check(CheckName::NoCrash);
+        let symptom = match &self.image {
+            _ if self.is_unreadable => "unreadable data".to_string(),
+            Some(found) if is_crash => {
+                return format!("a crash on recovery from a {}", found.image.crash);
+            }
+            None if is_crash => "a crash".to_string(),
+            _ => phrase(&self.kind),
         };
-        let command = symptom.strip_prefix("command:").map(|name| format!("a failure of {name}"));
-        let symptom = command.as_deref().unwrap_or(symptom);
 
         match &self.image {
-            Some(found) if symptom == "a crash" => {
-                format!("a crash on recovery from a {}", found.image.crash)
-            }
             Some(found) => format!("{symptom} after a {}", found.image.crash),
-            None => finding_title(symptom, &self.fault_classes),
+            None => finding_title(&symptom, &self.fault_classes),
         }
     }
 
@@ -133,6 +121,24 @@ impl Finding {
             _ => runs,
         }
     }
+}
+
+/// Describes a symptom in everyday words, or falls back to its name.
+fn phrase(symptom: &Symptom) -> String {
+    let phrase = match symptom {
+        Symptom::Anomaly(AnomalyKind::Duplicate) => "a write applied or delivered twice",
+        Symptom::Anomaly(AnomalyKind::LostWrite) => "lost writes",
+        Symptom::Anomaly(AnomalyKind::Resurrected) => "deleted data that comes back",
+        Symptom::Anomaly(AnomalyKind::Divergence) => "replicas that differ",
+        Symptom::Anomaly(AnomalyKind::StaleRead) => "stale reads",
+        Symptom::Anomaly(AnomalyKind::AbortedRead) => "a read of a write that had failed",
+        Symptom::Check(CheckName::CameBack) => "a node that does not recover",
+        Symptom::Check(CheckName::Settled) => "a node that does not catch up",
+        Symptom::Check(CheckName::Command(name)) => return format!("a failure of {name}"),
+        Symptom::Anything => "a failure",
+        other => return other.to_string(),
+    };
+    phrase.to_string()
 }
 
 /// Formats a symptom with the fault classes that it appeared under.
@@ -172,11 +178,11 @@ fn details(finding: &Finding) -> Vec<String> {
     if let Some(line) = finding.fatal_line.as_ref().filter(|line| !finding.why.contains(*line)) {
         add("fatal line", line);
     }
-    if let Some(kind) = AnomalyKind::ALL.iter().find(|kind| kind.name() == finding.kind) {
+    if let Some(kind) = finding.kind.anomaly() {
         add("meaning", kind.meaning());
     }
     finding.remarks.iter().for_each(|remark| add("note", remark));
-    add("symptoms", &finding.symptoms.join(", "));
+    add("symptoms", &Vec::from_iter(finding.symptoms.iter().map(Symptom::to_string)).join(", "));
     match &finding.image {
         Some(found) => add("crash", &format!("{}. {}", finding.plan, found.needs())),
         None => add("plan", &finding.plan),

@@ -5,7 +5,7 @@
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{FaultId, FaultStep, Phase, Purpose, TargetRecord, units};
+use splitbrain_record::{FaultId, FaultKind, FaultStep, Phase, Purpose, TargetRecord, units};
 
 use super::{Style, theme, words};
 
@@ -28,7 +28,7 @@ pub fn run_begins(
 pub fn fault(
     at: Micros,
     id: FaultId,
-    kind: &str,
+    kind: FaultKind,
     victims: &[String],
     step: &FaultStep,
     operations_ok: u64,
@@ -102,8 +102,8 @@ mod tests {
         let skipped = FaultStep::Skipped { reason: "no node led within 5 s".into() };
         let lines = [
             run_begins(1, 5, &run.name, &run.purpose, &run.target, &run.workload, &style),
-            fault(at(3_004), FaultId(1), "kill", &hit, &FaultStep::InForce, 1_931, &style),
-            fault(at(5_000), FaultId(2), "pause", &[], &skipped, 2_400, &style),
+            fault(at(3_004), FaultId(1), FaultKind::Kill, &hit, &FaultStep::InForce, 1_931, &style),
+            fault(at(5_000), FaultId(2), FaultKind::Pause, &[], &skipped, 2_400, &style),
             violation(at(5_100), AnomalyKind::StaleRead, "read r1 saw 5", &style),
             frozen(at(5_350), &[NodeId(1), NodeId(2)], &style),
         ];

@@ -7,7 +7,7 @@
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::schedule::{FaultTiming, ON_TIME};
-use splitbrain_record::{FaultId, RunRecord, TargetRecord, units};
+use splitbrain_record::{FaultId, FaultKind, RunRecord, TargetRecord, units};
 
 use super::{Style, table, theme, words};
 
@@ -32,7 +32,7 @@ pub struct ReplayedFault {
     /// The fault's number in the replay.
     pub id: FaultId,
     /// The kind of fault.
-    pub kind: String,
+    pub kind: FaultKind,
     /// Whether the fault waits for a condition, in which case its start times aren't comparable.
     pub on_condition: bool,
     /// The timing and victims in the recorded run.
@@ -155,7 +155,7 @@ fn fault(fault: &ReplayedFault) -> Vec<String> {
     };
     vec![
         fault.id.0.to_string(),
-        fault.kind.clone(),
+        fault.kind.to_string(),
         moment(fault.then.requested),
         moment(fault.now.requested),
         words::duration_cell(offset(fault)),
@@ -184,7 +184,7 @@ mod tests {
         let mut now = suite.runs.first().unwrap().clone();
         let kill = |id, then, now| ReplayedFault {
             id: FaultId(id),
-            kind: "kill".into(),
+            kind: FaultKind::Kill,
             on_condition: false,
             then,
             now,

@@ -197,7 +197,7 @@ fn fault_rows(timeline: &Timeline) -> Vec<String> {
         for span in &spans {
             columns[span.first..=span.last].fill(theme::fault(span.fault));
         }
-        lines.push(row(&spans[0].kind, &columns.into_iter().collect::<String>()));
+        lines.push(row(spans[0].kind.name(), &columns.into_iter().collect::<String>()));
     }
     lines
 }

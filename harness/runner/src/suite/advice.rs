@@ -167,6 +167,12 @@ fn unknown(
         [.., Step::Key(key), Step::Index(_), Step::Name(_)] if key == "faults" => {
             advice.problem.message = format!("unknown fault `{word}`");
         }
+        [.., Step::Key(key), Step::Name(_)] if key == "refuses" => {
+            advice.problem.message = format!("unknown fault `{word}`");
+        }
+        [.., Step::Key(key)] if key == "fault" => {
+            advice.problem.message = format!("unknown fault `{word}`");
+        }
         [.., Step::Key(key), Step::Name(_)] if key == "gates" => {
             advice.problem.message = format!("unknown gate `{word}`");
         }

@@ -8,7 +8,7 @@ use splitbrain_record::{Cause, Goal, RunResult, SuitePlan};
 use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
 
 use super::catalog::{Dimension, NO_FAULTS};
-use super::{images, is_life, is_preparation};
+use super::{images, is_preparation, is_recording};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 
@@ -91,7 +91,7 @@ fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
 /// Names the goals that a run started to test: its faults, workload and guarantee. A recorded run's
 /// only goal is recovery from its recording.
 fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
-    if is_life(trial) {
+    if is_recording(trial) {
         return vec![format!("the recovery from {}", trial.plan)];
     }
     if trial.result == RunResult::Environment && trial.faults.is_empty() {

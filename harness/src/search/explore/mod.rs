@@ -171,7 +171,7 @@ impl<'a> Explorer<'a> {
 
         let budget = self.options.budget;
         let searched = campaign.run(&mut self, budget);
-        images::remove_lives(&campaign);
+        images::remove_recordings(&campaign);
         searched?;
 
         self.save_offer(&mut campaign)?;
@@ -250,7 +250,7 @@ impl<'a> Explorer<'a> {
     }
 
     fn new_plan(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
-        if self.is_too_late(campaign.log.plans().filter(|trial| !is_life(trial)), campaign) {
+        if self.is_too_late(campaign.log.plans().filter(|trial| !is_recording(trial)), campaign) {
             return None;
         }
 
@@ -272,9 +272,9 @@ impl<'a> Explorer<'a> {
         }
 
         if self.may_record(campaign)
-            && let Some(life) = self.images.next_life(&mut self.planner, campaign)
+            && let Some(recorded) = self.images.next_recording(&mut self.planner, campaign)
         {
-            return Some(life);
+            return Some(recorded);
         }
         self.images.next_image(&self.planner.space, log)
     }
@@ -285,10 +285,10 @@ impl<'a> Explorer<'a> {
         let is_asked_for = self.planner.is_named(CRASH_POINT);
         let is_first = !campaign.has_results() && campaign.running().next().is_none();
 
-        let lives = campaign.log.trials.iter().filter(|trial| is_life(trial));
-        let longest = lives.map(|trial| Duration::from_micros(trial.took.0)).max();
+        let recordings = campaign.log.trials.iter().filter(|trial| is_recording(trial));
+        let longest = recordings.map(|trial| Duration::from_micros(trial.took.0)).max();
         let has_time = self.time_left(campaign)
-            > longest.map_or(TIME_FOR_FIRST_LIFE, |life| life * TIME_IN_LIVES);
+            > longest.map_or(TIME_FOR_FIRST_LIFE, |recorded| recorded * TIME_IN_LIVES);
 
         if is_asked_for { is_first || has_time } else { has_time && self.options.plans.is_none() }
     }
@@ -337,7 +337,7 @@ impl Strategy for Explorer<'_> {
         let files = if is_needed { Files::Keep } else { Files::Remove };
 
         if run.plan.is_recorded() {
-            self.images.assess_life(run, &self.planner.space, log, files);
+            self.images.assess_recording(run, &self.planner.space, log, files);
         } else if is_needed && run.trial.cut.is_some() && run.trial.failure.is_some() {
             self.images.try_milder_crashes(&run.trial);
         }
@@ -407,7 +407,7 @@ fn is_preparation(parts: &[String]) -> bool {
 }
 
 /// Returns whether a run was recorded for crash images.
-fn is_life(trial: &Trial) -> bool {
+fn is_recording(trial: &Trial) -> bool {
     trial.has_part(CRASH_POINT)
 }
 
@@ -431,7 +431,7 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
         if let Some(suite) = &trial.suite {
             let mut plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
-            plan.imaging = is_life(trial).then_some(Imaging::Record);
+            plan.imaging = is_recording(trial).then_some(Imaging::Record);
             proposals.push(Proposal { plan, parts: trial.parts.clone() });
         }
     }

@@ -8,7 +8,7 @@ use splitbrain_reports::text::{ExploreReport, KeptRun, PartCoverage};
 use splitbrain_results::directory::{self, SuiteDirectory};
 
 use super::calibration::Cause;
-use super::{goals, images, is_life};
+use super::{goals, images, is_recording};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::findings;
@@ -45,7 +45,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         _ => findings::last_line(&findings, summary),
     };
 
-    let plans = log.plans().filter(|trial| !is_life(trial));
+    let plans = log.plans().filter(|trial| !is_recording(trial));
     let finished = plans.clone().filter(|trial| !trial.is_cut_short);
     let is_open = |trial: &&Trial| !log.runs_of(&trial.plan).any(Trial::is_conclusive);
     let (incomplete, undecided): (Vec<&Trial>, Vec<&Trial>) =

@@ -189,7 +189,7 @@ impl Planner {
     /// Returns a plan to record for crash images, using the given guarantee's settings. `index` is
     /// how many recordings the guarantee has had so far; the second recording uses large values.
     /// Returns `None` if recording is impossible or not selected.
-    pub(super) fn next_life(
+    pub(super) fn next_recording(
         &mut self,
         guarantee: &str,
         index: usize,
@@ -206,10 +206,10 @@ impl Planner {
             _ => &[],
         };
         let mut loads = preferred.iter().filter_map(|name| self.selected_part(name));
-        let life = loads
+        let recorded = loads
             .find_map(|load| self.compose(&[&shape, guarantee, load], &parts, calibration))
             .or_else(|| self.compose(&[&shape, guarantee], &parts, calibration))?;
-        Some(self.start(life))
+        Some(self.start(recorded))
     }
 
     /// Returns whether the user wants any plans besides the recordings for crash images.

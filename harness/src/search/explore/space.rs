@@ -244,32 +244,32 @@ impl Space {
 
     /// Returns the whole-cluster crashes that a recorded run's store claims to survive, mildest
     /// first.
-    pub(super) fn crashes(&self, life: &PlannedRun, variant: &Variant) -> Vec<Crash> {
-        FaultContext::for_plan(life, variant).crashes()
+    pub(super) fn crashes(&self, recorded: &PlannedRun, variant: &Variant) -> Vec<Crash> {
+        FaultContext::for_plan(recorded, variant).crashes()
     }
 
     /// Returns a recorded run's plan with its faults replaced, so that it only runs each of the
     /// target's tasks on one node.
     pub(super) fn with_tasks(
         &self,
-        life: &PlannedRun,
+        recorded: &PlannedRun,
         variant: &Variant,
         node: NodeId,
     ) -> Result<PlannedRun, Refusal> {
         let node = node.to_string();
-        let rng = &mut life.seed.stream("tasks");
+        let rng = &mut recorded.seed.stream("tasks");
         let draw = &mut Draw::new(Vec::new(), Calibration::ASSUMED.units(), rng);
 
         let mut faults = Vec::new();
         let steps = steps::tasks(&variant.description, &node);
-        FaultContext::for_plan(life, variant).add_steps(
+        FaultContext::for_plan(recorded, variant).add_steps(
             &mut faults,
             &steps,
             json!({ "at": "0s" }),
             "0s",
             draw,
         )?;
-        Ok(self.plan(Run { faults, ..life.to_suite(&life.name).tests.remove(0) })?)
+        Ok(self.plan(Run { faults, ..recorded.to_suite(&recorded.name).tests.remove(0) })?)
     }
 
     /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.
@@ -542,7 +542,7 @@ impl<'a> FaultContext<'a> {
 
         if let Some(why) = exception::kinds_of(fault)
             .into_iter()
-            .find_map(|kind| description.general.refuses.get(kind))
+            .find_map(|kind| description.general.refuses.get(&kind))
         {
             return Err(why.clone());
         }

@@ -108,15 +108,18 @@ fn a_search_opens_with_each_kind_of_fault() {
 }
 
 #[test]
-fn a_life_visits_each_kind_of_event_that_its_guarantee_allows() {
-    let life = |kind| {
+fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
+    let recorded = |kind| {
         let mut search = Search::new(kind, 1, with_election(400));
         let guarantee = search.planner.space.subject.variants[0].name.clone();
-        search.planner.next_life(&guarantee, 1, &search.log).map(|life| to_yaml(&life.plan))
+        search
+            .planner
+            .next_recording(&guarantee, 1, &search.log)
+            .map(|recorded| to_yaml(&recorded.plan))
     };
 
     // This machine may be unable to record.
-    let Some(plan) = life(full()) else { return };
+    let Some(plan) = recorded(full()) else { return };
     for part in ["stop:", "task:", "node: leader", "node: follower", "node: all", "value-size"] {
         assert!(plan.contains(part), "no {part} in {plan}");
     }
@@ -124,7 +127,7 @@ fn a_life_visits_each_kind_of_event_that_its_guarantee_allows() {
     let forgetful = small(
         "survives: kill, explore: { guarantees: [{ except: { kill of majority: no log } }] }",
     );
-    assert_eq!(life(forgetful), None);
+    assert_eq!(recorded(forgetful), None);
 }
 
 #[test]

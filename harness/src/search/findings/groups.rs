@@ -9,10 +9,10 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_record::{Crash, FaultClass};
+use splitbrain_record::{Crash, FaultClass, Symptom};
 
 use super::log_lines;
-use super::symptoms::{Severity, are_alike, name};
+use super::symptoms::{Severity, are_alike};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Failure, LinePattern, Observation, Trial};
 
@@ -57,12 +57,13 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Returns the names of all symptoms in this case's run, most severe first.
-    pub(super) fn symptoms(&self) -> Vec<String> {
-        let mut names: Vec<String> =
-            self.failure.symptoms.iter().map(|observation| name(&observation.symptom)).collect();
-        names.dedup();
-        names
+    /// Returns all symptoms in this case's run, most severe first.
+    pub(super) fn symptoms(&self) -> Vec<Symptom> {
+        let observations = self.failure.symptoms.iter();
+        let mut symptoms =
+            Vec::from_iter(observations.map(|observation| observation.symptom.clone()));
+        symptoms.dedup();
+        symptoms
     }
 
     /// Returns the names of the run's fault classes.

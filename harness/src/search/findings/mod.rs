@@ -154,7 +154,7 @@ fn describe(
     let first_seen = cases.iter().map(|case| case.trial.seconds).fold(f64::INFINITY, f64::min);
 
     Finding {
-        kind: symptoms::name(&observation.symptom).to_string(),
+        kind: observation.symptom.clone(),
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms(),
         fault_classes: shown.fault_classes(),
@@ -229,11 +229,14 @@ impl ExampleRank {
 fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     let mut others: Vec<&Case<'_>> = kept.iter().filter(|case| !case.is_like(shown)).collect();
     // An extra symptom may come from a different bug.
-    others.sort_by_key(|case| case.symptoms().iter().all(|name| shown.symptoms().contains(name)));
+    others.sort_by_key(|case| {
+        case.symptoms().iter().all(|symptom| shown.symptoms().contains(symptom))
+    });
 
     let mut runs = Vec::new();
     for case in others {
-        let symptoms = case.symptoms().join(" and ");
+        let symptoms =
+            Vec::from_iter(case.symptoms().iter().map(ToString::to_string)).join(" and ");
         let why = match case.crash() {
             Some(crash) => format!("{symptoms} after a {crash}"),
             None => text::finding_title(&symptoms, &case.fault_classes()),

@@ -59,8 +59,3 @@ pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
         severity => severity == Severity::for_symptom(second),
     }
 }
-
-/// Returns the anomaly's or gate's name.
-pub(super) fn name(symptom: &Symptom) -> String {
-    if *symptom == Symptom::Anything { "failure".to_string() } else { symptom.to_string() }
-}

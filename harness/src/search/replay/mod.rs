@@ -77,7 +77,7 @@ impl ReplayPlan {
         let faults = self.plan.faults.iter().zip(&self.recorded_ids);
         let pairs = faults.map(|(fault, recorded_id)| ReplayedFault {
             id: fault.id,
-            kind: fault.fault.kind().to_string(),
+            kind: fault.fault.kind(),
             on_condition: !matches!(fault.start, Start::At(_)),
             then: recorded.faults.get(recorded_id).cloned().unwrap_or_default(),
             now: timings.get(&fault.id).cloned().unwrap_or_default(),

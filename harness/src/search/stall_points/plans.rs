@@ -5,6 +5,7 @@ use splitbrain_config::from_json;
 use splitbrain_config::units::{Rate, Time};
 use splitbrain_config::usage::usage;
 use splitbrain_faults::schedule::Schedule;
+use splitbrain_record::FaultKind;
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
@@ -125,7 +126,7 @@ impl<'a> Planner<'a> {
     ) -> anyhow::Result<PlannedRun> {
         let stall =
             |point: &Point| json!({ "node": point.victim.name(), "function": point.function });
-        self.in_turn(name, "stall", points.iter().map(stall).collect(), length)
+        self.in_turn(name, FaultKind::Stall, points.iter().map(stall).collect(), length)
     }
 
     /// Returns the same run with plain pauses in place of the stalls.
@@ -136,7 +137,7 @@ impl<'a> Planner<'a> {
         length: Time,
     ) -> anyhow::Result<PlannedRun> {
         let pause = |point: &Point| json!({ "node": point.victim.name() });
-        self.in_turn(name, "pause", points.iter().map(pause).collect(), length)
+        self.in_turn(name, FaultKind::Pause, points.iter().map(pause).collect(), length)
     }
 
     /// Plans a run with `faults` of one `kind`, each lasting `length`. Each fault starts once the
@@ -144,7 +145,7 @@ impl<'a> Planner<'a> {
     fn in_turn(
         &self,
         name: &str,
-        kind: &str,
+        kind: FaultKind,
         faults: Vec<Json>,
         length: Time,
     ) -> anyhow::Result<PlannedRun> {
@@ -169,7 +170,7 @@ impl<'a> Planner<'a> {
             // A stall waits for a function that may never be called. `drawn` marks the fault as optional,
             // so that skipping it does not make the run undecided.
             fault["drawn"] = json!(true);
-            scheduled.push(json!({ kind: fault }));
+            scheduled.push(json!({ kind.name(): fault }));
         }
         self.plan(name, duration, scheduled)
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use serde_with::skip_serializing_none;
 use splitbrain_config::{Either, from_json};
-use splitbrain_record::Leaders;
+use splitbrain_record::{FaultKind, Leaders};
 
 use super::exploration::Exploration;
 use super::timeouts::TimeoutsSpec;
@@ -51,7 +51,8 @@ pub struct General {
     /// docs/reference/search.md.
     pub explore: Exploration,
     /// Faults that the store does not support, with the reason.
-    pub refuses: BTreeMap<String, String>,
+    #[schemars(with = "BTreeMap<String, String>")]
+    pub refuses: BTreeMap<FaultKind, String>,
     /// The built-in store's switches, which it reports itself; `None` for other stores.
     #[serde(skip)]
     pub switches: Option<Vec<String>>,

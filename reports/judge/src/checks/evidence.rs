@@ -450,7 +450,7 @@ mod tests {
     #[test]
     fn a_requirement_counts_the_faults_that_match_all_its_keys() {
         let hit = |fault: &str, victim, cluster| Hit {
-            fault: fault.to_string(),
+            fault: fault.parse().unwrap(),
             form: String::new(),
             victims: [victim].into(),
             cluster: [cluster].into(),

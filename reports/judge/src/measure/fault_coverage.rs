@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    ClusterState, CoverageCell, CoverageRecord, EventRecord, FaultRecord, VictimRole,
+    ClusterState, CoverageCell, CoverageRecord, EventRecord, FaultKind, FaultRecord, VictimRole,
 };
 
 use super::cluster::{ClusterHistory, NodeState};
@@ -29,7 +29,7 @@ use super::cluster::{ClusterHistory, NodeState};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hit {
     /// The fault kind.
-    pub fault: String,
+    pub fault: FaultKind,
     /// The fault's form, such as `isolate`. Empty if its kind has only one form.
     pub form: String,
     /// The victims' roles.
@@ -63,7 +63,7 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
     }
 
     Some(Hit {
-        fault: fault.kind.to_string(),
+        fault: fault.kind,
         form: fault.form.clone(),
         victims,
         cluster: states(cluster, faults, fault, at),
@@ -72,9 +72,9 @@ fn find_hit(fault: &FaultRecord, faults: &[FaultRecord], cluster: &ClusterHistor
 
 /// Counts a run's hits by fault kind and form.
 pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
-    let mut planned: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    let mut planned: BTreeMap<(FaultKind, &str), u64> = BTreeMap::new();
     for fault in faults {
-        *planned.entry((fault.kind.name(), &fault.form)).or_default() += 1;
+        *planned.entry((fault.kind, &fault.form)).or_default() += 1;
     }
 
     let mut records = Vec::new();
@@ -82,7 +82,7 @@ pub fn matrix(faults: &[FaultRecord], hits: &[Hit]) -> Vec<CoverageRecord> {
         let matching: Vec<&Hit> =
             hits.iter().filter(|hit| hit.fault == kind && hit.form == form).collect();
         records.push(CoverageRecord {
-            fault: kind.to_string(),
+            fault: kind,
             form: form.to_string(),
             planned,
             seen: matching.len() as u64,
@@ -108,9 +108,9 @@ fn count_cells(hits: &[&Hit]) -> Vec<CoverageCell> {
 
 /// Adds up the matrices of several runs.
 pub fn sum<'a>(runs: impl IntoIterator<Item = &'a [CoverageRecord]>) -> Vec<CoverageRecord> {
-    let mut sum: BTreeMap<(String, String), CoverageRecord> = BTreeMap::new();
+    let mut sum: BTreeMap<(FaultKind, String), CoverageRecord> = BTreeMap::new();
     for record in runs.into_iter().flatten() {
-        let key = (record.fault.clone(), record.form.clone());
+        let key = (record.fault, record.form.clone());
         let Some(known) = sum.get_mut(&key) else {
             sum.insert(key, record.clone());
             continue;
@@ -206,7 +206,7 @@ mod tests {
 
     fn only(fault: &str, victim: VictimRole, cluster: &[ClusterState]) -> Hit {
         Hit {
-            fault: fault.into(),
+            fault: fault.parse().unwrap(),
             form: String::new(),
             victims: [victim].into(),
             cluster: cluster.iter().copied().collect(),

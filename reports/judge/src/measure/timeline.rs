@@ -7,7 +7,7 @@
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros, Operation};
-use splitbrain_record::{EventRecord, FaultId, FaultRecord, ReplicaComparison};
+use splitbrain_record::{EventRecord, FaultId, FaultKind, FaultRecord, ReplicaComparison};
 
 use super::cluster::{ClusterHistory, NodeState};
 use super::group_timeline::{self, GroupRow};
@@ -89,7 +89,7 @@ pub struct Span {
     /// The fault.
     pub fault: FaultId,
     /// The fault's kind.
-    pub kind: String,
+    pub kind: FaultKind,
     /// The first column that the fault touches.
     pub first: usize,
     /// The last column that the fault touches.
@@ -234,7 +234,7 @@ impl Timeline {
             Some(healed) => self.column_of(healed).unwrap_or(last_column),
             None => last_column,
         };
-        Some(Span { fault: fault.id, kind: fault.kind.to_string(), first, last: last.max(first) })
+        Some(Span { fault: fault.id, kind: fault.kind, first, last: last.max(first) })
     }
 }
 
@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn faults_and_roles_fall_into_their_columns() {
         let timeline = timeline(5);
-        let span = Span { fault: FaultId(1), kind: "kill".into(), first: 1, last: 2 };
+        let span = Span { fault: FaultId(1), kind: FaultKind::Kill, first: 1, last: 2 };
         assert_eq!(timeline.faults, [span]);
         assert_eq!(timeline.nodes[0].1, [NodeState::Leader; 5]);
         assert_eq!(timeline.nodes[1].1[0], NodeState::Follower);

@@ -6,7 +6,7 @@ use splitbrain_config::units::Time;
 use splitbrain_faults::schedule::{End, PlannedFault, Schedule, Start};
 use splitbrain_faults::{AnyFault, Injection};
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Effect, Event, FaultId, FaultRecord, FaultStep};
+use splitbrain_record::{Effect, Event, FaultId, FaultKind, FaultRecord, FaultStep};
 use splitbrain_results::directory::write;
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::events::Subscription;
@@ -60,7 +60,7 @@ impl<'a> Faults<'a> {
         self.injection.add(planned.clone(), self.run.plan.fault_plan().rng(id));
         self.planned.push(planned);
 
-        Ok(await_in_force(events, id, kind.name()).await)
+        Ok(await_in_force(events, id, kind).await)
     }
 
     /// Heals all faults, and describes each fault's effect.
@@ -101,7 +101,7 @@ impl<'a> Faults<'a> {
 }
 
 /// Follows fault `id`'s events until it's active, skipped or over, and replies with the outcome.
-async fn await_in_force(mut events: Subscription, id: FaultId, kind: &str) -> Reply {
+async fn await_in_force(mut events: Subscription, id: FaultId, kind: FaultKind) -> Reply {
     let mut hit = String::new();
     while let Some(record) = events.recv().await {
         let Event::Fault { fault, step } = &record.event else { continue };

@@ -1,7 +1,7 @@
-//! Groups the moments in a recorded run (a "life") into classes, and picks one crash point from
+//! Groups the moments in a recorded run into classes, and picks one crash point from
 //! each.
 //!
-//! A life has thousands of file operations, but most are the same few over and over. We expect a
+//! A recorded run has thousands of file operations, but most are the same few over and over. We expect a
 //! store to recover from two crashes in the same way if they share these traits:
 //!
 //! 1. the kind of crash, and the operation that was about to happen, ignoring numbers in file
@@ -29,7 +29,7 @@ use splitbrain_results::directory::RunDirectory;
 use splitbrain_testbed::FileCall;
 
 use super::directory_model::{DirectoryModel, Operation};
-use super::life::{Cut, FileOperation, Life, Zero};
+use super::recorded::{Cut, FileOperation, RecordedRun, Zero};
 
 /// The maximum number of preceding operations that an image lists. The same limit applies to
 /// unsynced changes.
@@ -42,7 +42,7 @@ const REPEATED_MIN: usize = 6;
 /// A sync counts as slow if it ends this long after the node's last file operation.
 const SLOW_SYNC: Micros = Micros(100_000);
 
-/// Everything that happened in a life apart from the file operations.
+/// Everything that happened in a recorded run apart from the file operations.
 pub(super) struct Timeline {
     pub zero: Zero,
     /// The times at which we may cut.
@@ -70,7 +70,7 @@ pub(super) fn find(
     nodes: &[NodeId],
     timeline: &Timeline,
     seed: Seed,
-) -> anyhow::Result<Life> {
+) -> anyhow::Result<RecordedRun> {
     let mut classes = Classes {
         timeline,
         first_starts: BTreeMap::new(),
@@ -89,7 +89,7 @@ pub(super) fn find(
     }
 
     classes.operations.retain(|_, count| *count >= REPEATED_MIN);
-    Ok(Life {
+    Ok(RecordedRun {
         cuts: classes.chosen.into_values().map(|(_, cut)| cut).collect(),
         operations: classes.operations.into_keys().collect(),
         why_no_cuts: None,

@@ -2,7 +2,7 @@
 //! possible crash.
 //!
 //! ```text
-//! a life:    an ordinary run on a recording file layer --> verify --> cuts, one for each class
+//! recording: an ordinary run on a recording file layer --> verify --> cuts, one for each class
 //! an image:  cut --> restore the nodes' data and the history --> recovery --> the ordinary audit and judge
 //! ```
 //!
@@ -18,13 +18,13 @@
 mod classes;
 mod directory_model;
 mod file_names;
-mod life;
+mod recorded;
 pub(super) mod recovery;
 mod restore;
 pub mod sandbox;
 
-pub(super) use self::life::save_clock;
-pub use self::life::{Cut, FileOperation, Life};
+pub(super) use self::recorded::save_clock;
+pub use self::recorded::{Cut, FileOperation, RecordedRun};
 pub use self::restore::saved_image;
 pub(super) use self::restore::{keep_image, restore};
 pub use crate::suite::plan::{Imaging, Source};

@@ -1,6 +1,6 @@
-//! Turns a finished life's recordings into the cuts that are worth testing.
+//! Turns a finished run's recordings into the cuts that are worth testing.
 //!
-//! A life is an ordinary run whose file operations we recorded, and a cut is a moment at which we
+//! A recorded run is an ordinary run whose file operations we saved, and a cut is a moment at which we
 //! simulate a crash, such as "a power failure just before n2 syncs its log". We first verify that
 //! the recordings reproduce the real data directories. Then we work out when it's safe to cut, and
 //! pick one cut per class.
@@ -36,9 +36,9 @@ const HEAD_START: Duration = Duration::from_secs(2);
 const PAGE: u64 = 4096;
 const SPLIT_WRITE_MAX: Micros = Micros(200_000);
 
-/// What a search can use from a life.
+/// What a search can use from a recorded run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Life {
+pub struct RecordedRun {
     /// One cut per class, covering all kinds of crash.
     pub cuts: Vec<Cut>,
     /// The file operations that the nodes repeat under load.
@@ -47,7 +47,7 @@ pub struct Life {
     pub why_no_cuts: Option<String>,
 }
 
-/// A moment in a life at which we can crash the cluster.
+/// A moment in a recorded run at which we can crash the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cut {
     /// The resulting crash image.
@@ -76,7 +76,7 @@ pub struct FileOperation {
     pub pattern: String,
 }
 
-/// A life's time zero, as measured by two other clocks.
+/// A recorded run's time zero, as measured by two other clocks.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Zero {
     /// Time zero on the clock that the recordings use.
@@ -86,8 +86,8 @@ pub(super) struct Zero {
 }
 
 impl Zero {
-    pub(super) fn read(life: &RunDirectory) -> anyhow::Result<Zero> {
-        read_json(&clock_file(life))
+    pub(super) fn read(recorded: &RunDirectory) -> anyhow::Result<Zero> {
+        read_json(&clock_file(recorded))
     }
 
     pub(super) fn to_monotonic(self, at: Micros) -> Duration {
@@ -105,7 +105,7 @@ impl Zero {
     }
 }
 
-/// Prepares a life's directory, and saves how the run's clock maps to the recordings' clock.
+/// Prepares a recorded run's directory, and saves how the run's clock maps to the recordings' clock.
 pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyhow::Result<()> {
     // If we read the two clocks too far apart, an image could lack a write that its history shows
     // as acknowledged.
@@ -122,30 +122,30 @@ pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyh
     write(&clock_file(directory), serde_json::to_vec(&zero)?)
 }
 
-impl Life {
-    /// Reads the saved analysis for a finished life. The error says why its recordings can't be
+impl RecordedRun {
+    /// Reads the saved analysis for a finished run. The error says why its recordings can't be
     /// used.
-    pub fn read(directory: &RunDirectory) -> Result<Life, String> {
-        read_json(&life_file(directory))
+    pub fn read(directory: &RunDirectory) -> Result<RecordedRun, String> {
+        read_json(&cuts_file(directory))
             .unwrap_or_else(|_| Err("the run did not finish".to_string()))
     }
 
-    /// Analyzes the recordings when a life ends, and saves the result for [`Life::read`].
+    /// Analyzes the recordings when the run ends, and saves the result for [`RecordedRun::read`].
     pub(super) fn save(
         plan: &PlannedRun,
         target: &Target,
         directory: &RunDirectory,
     ) -> anyhow::Result<()> {
-        let life = Life::examine(plan, target, directory)
+        let recorded = RecordedRun::examine(plan, target, directory)
             .map_err(|error| with_outer_paths(format!("{error:#}")));
-        write(&life_file(directory), serde_json::to_vec(&life)?)
+        write(&cuts_file(directory), serde_json::to_vec(&recorded)?)
     }
 
     fn examine(
         plan: &PlannedRun,
         target: &Target,
         directory: &RunDirectory,
-    ) -> anyhow::Result<Life> {
+    ) -> anyhow::Result<RecordedRun> {
         let events = read_events(&directory.events())?;
         for record in &events {
             match &record.event {
@@ -158,7 +158,10 @@ impl Life {
                     if commands.iter().all(|(_, kind)| *kind != CommandKind::Eventually) =>
                 {
                     let why = "an image needs an `eventually_` command that checks it";
-                    return Ok(Life { why_no_cuts: Some(why.to_string()), ..Life::default() });
+                    return Ok(RecordedRun {
+                        why_no_cuts: Some(why.to_string()),
+                        ..RecordedRun::default()
+                    });
                 }
                 _ => {}
             }
@@ -287,12 +290,12 @@ fn half_written(directory: &RunDirectory, zero: Zero) -> anyhow::Result<Vec<Rang
     Ok(periods)
 }
 
-fn clock_file(life: &RunDirectory) -> PathBuf {
-    life.recordings().path().join("clock.json")
+fn clock_file(recorded: &RunDirectory) -> PathBuf {
+    recorded.recordings().path().join("clock.json")
 }
 
-fn life_file(life: &RunDirectory) -> PathBuf {
-    life.recordings().path().join("life.json")
+fn cuts_file(recorded: &RunDirectory) -> PathBuf {
+    recorded.recordings().path().join("cuts.json")
 }
 
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {

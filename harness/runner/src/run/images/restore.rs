@@ -19,7 +19,7 @@ use splitbrain_record::{Crash, CrashImage};
 use splitbrain_results::directory::{RunDirectory, write};
 use splitbrain_results::sparse::{Links, copy};
 
-use super::life::{Zero, read_json};
+use super::recorded::{Zero, read_json};
 use super::{Imaging, Source};
 use crate::run::evaluate::read_history;
 
@@ -29,7 +29,7 @@ pub(in crate::run) fn restore(
     source: &Source,
     run: &RunDirectory,
 ) -> anyhow::Result<()> {
-    let (Source::Life(origin) | Source::Saved(origin)) = source;
+    let (Source::Recorded(origin) | Source::Saved(origin)) = source;
     let history = until(read_history(&RunDirectory::at(origin).history())?, image.at);
 
     run.image().create(0)?;
@@ -75,7 +75,7 @@ fn description(image: &RunDirectory) -> PathBuf {
 
 fn write_data(image: &CrashImage, source: &Source, to: &RunDirectory) -> anyhow::Result<()> {
     match source {
-        Source::Life(life) => cut(image, &RunDirectory::at(life), to),
+        Source::Recorded(recorded) => cut(image, &RunDirectory::at(recorded), to),
         Source::Saved(saved) => {
             for name in ["nodes", "scratch"].into_iter().filter(|name| saved.join(name).exists()) {
                 copy(&saved.join(name), &to.path().join(name), Links::Keep)?;
@@ -85,8 +85,8 @@ fn write_data(image: &CrashImage, source: &Source, to: &RunDirectory) -> anyhow:
     }
 }
 
-fn cut(image: &CrashImage, life: &RunDirectory, to: &RunDirectory) -> anyhow::Result<()> {
-    let zero = Zero::read(life)?;
+fn cut(image: &CrashImage, recorded: &RunDirectory, to: &RunDirectory) -> anyhow::Result<()> {
+    let zero = Zero::read(recorded)?;
     let time = zero.to_monotonic(image.at);
     let loss = match image.crash {
         Crash::Kill => Loss::Nothing,
@@ -97,12 +97,12 @@ fn cut(image: &CrashImage, life: &RunDirectory, to: &RunDirectory) -> anyhow::Re
 
     to.create(image.started.last().map_or(0, |node| node.0))?;
     for &node in &image.started {
-        life.copy_configuration(node, zero.to_wall(image.at), to)?;
-        replay(&life.recording_of(node), time, loss, &to.data(node))?;
+        recorded.copy_configuration(node, zero.to_wall(image.at), to)?;
+        replay(&recorded.recording_of(node), time, loss, &to.data(node))?;
     }
 
-    if life.recording_of_scratch().exists() {
-        replay(&life.recording_of_scratch(), time, Loss::Nothing, &to.scratch())?;
+    if recorded.recording_of_scratch().exists() {
+        replay(&recorded.recording_of_scratch(), time, Loss::Nothing, &to.scratch())?;
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use super::{Imaging, Life};
+use super::{Imaging, RecordedRun};
 use crate::run::pool::Pool;
 use crate::run::{self, RunContext};
 use crate::suite;
@@ -98,7 +98,7 @@ fn serve() -> anyhow::Result<()> {
 
     // The file layers may still be writing, so do this before the reaper kills them.
     if plan.is_recorded() {
-        Life::save(&plan, &target, &directory)?;
+        RecordedRun::save(&plan, &target, &directory)?;
     }
     pool.shutdown()
 }

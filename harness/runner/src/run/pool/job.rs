@@ -83,7 +83,7 @@ impl Job {
                     .unwrap_or_else(|error| tracing::error!("{error:#}"));
             }
 
-            // Crash images need the files next to a life's data, and read its history many times.
+            // Crash images need the files next to a recorded run's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data)?;
             if !keep_data {

@@ -8,7 +8,7 @@ use splitbrain_record::CrashImage;
 /// Whether a run is the source of crash images, or starts from one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Imaging {
-    /// The run is a *life*: it records its file operations, and finally lists the images that can
+    /// The run records its file operations, and finally lists the images that can
     /// be cut from them.
     Record,
     /// The run starts from an image instead of an empty cluster, and has no load of its own.
@@ -18,8 +18,8 @@ pub enum Imaging {
 /// Where an image's data comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Source {
-    /// The data is cut from the life in this directory.
-    Life(PathBuf),
+    /// The data is cut from the recorded run in this directory.
+    Recorded(PathBuf),
     /// An earlier run saved the data in this directory.
     Saved(PathBuf),
 }

@@ -53,15 +53,17 @@ pub(super) fn check(
 fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let kinds: BTreeSet<&str> =
         run.possible_faults().map(|spec| spec.fault.kind().name()).collect();
-    if kinds.contains(required.fault.as_str()) {
+    if kinds.contains(required.fault.name()) {
         return true;
     }
 
     let kinds = Vec::from_iter(kinds);
     let label = if kinds.is_empty() { "it has no faults".to_string() } else { one_of(&kinds) };
     let message = format!("this test has no fault `{}`", required.fault);
-    let problem = problems.add(path.key("fault"), message).label(label);
-    problem.help = similar(&required.fault, kinds, "plan such a fault, or remove the requirement");
+    problems
+        .add(path.key("fault"), message)
+        .label(label)
+        .help("plan such a fault, or remove the requirement");
     false
 }
 
@@ -69,7 +71,7 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
 /// check passed.
 fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let Some(form) = &required.form else { return true };
-    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind().name() == required.fault);
+    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
     let forms: BTreeSet<&str> = of_kind.filter_map(|spec| spec.fault.form()).collect();
     if forms.contains(form.as_str()) {
         return true;
@@ -165,7 +167,7 @@ fn count_fitting_faults(run: &Run, required: &Requirement, duration: Time) -> u6
 /// Returns whether a fault may count towards a requirement. A named or random node may have any
 /// role.
 fn may_hit(fault: &AnyFault, required: &Requirement) -> bool {
-    let is_meant = fault.kind().name() == required.fault
+    let is_meant = fault.kind() == required.fault
         && required.form.as_deref().is_none_or(|form| Some(form) == fault.form());
     if !is_meant {
         return false;

@@ -22,7 +22,7 @@ use splitbrain_record::{Crash, CrashImage, RunResult};
 use splitbrain_reports::text::ImageCoverage;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::sparse::{Links, copy};
-use splitbrain_runner::run::images::{Cut, Imaging, Life, Source};
+use splitbrain_runner::run::images::{Cut, Imaging, RecordedRun, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::loading::VALUE_SIZE;
 
@@ -48,7 +48,7 @@ const ONLY_POWER_FAILURES: &str = "the store writes through a shared mapping, so
                                    failures, which it does not claim to survive";
 
 /// A recorded run whose images we can test.
-struct RecordedLife {
+struct Origin {
     plan: PlannedRun,
     /// The index of the guarantee that the run tested.
     variant: usize,
@@ -57,7 +57,7 @@ struct RecordedLife {
 
 /// One guarantee's recordings in this session.
 #[derive(Clone, Copy, Default)]
-struct Lives {
+struct Progress {
     started: usize,
     /// Whether another recording is impossible, or unlikely to show a new file operation.
     is_exhausted: bool,
@@ -67,8 +67,8 @@ pub(super) struct ImageSearch {
     /// Whether to test power failures under strict POSIX rules.
     is_posix: bool,
     /// Recording progress, indexed by guarantee.
-    progress: Vec<Lives>,
-    lives: Vec<RecordedLife>,
+    progress: Vec<Progress>,
+    origins: Vec<Origin>,
     queue: Queue,
     /// Cuts to test first: milder crashes at the same points as new findings.
     urgent: Vec<(Cut, usize)>,
@@ -93,8 +93,8 @@ impl ImageSearch {
             .filter_map(|(trial, _)| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok());
         ImageSearch {
             is_posix,
-            progress: vec![Lives::default(); space.subject.variants.len()],
-            lives: Vec::new(),
+            progress: vec![Progress::default(); space.subject.variants.len()],
+            origins: Vec::new(),
             queue,
             urgent: Vec::new(),
             proposed: HashMap::new(),
@@ -103,14 +103,14 @@ impl ImageSearch {
     }
 
     /// Returns a plan to record, if the search needs one.
-    pub(super) fn next_life(
+    pub(super) fn next_recording(
         &mut self,
         planner: &mut Planner,
         campaign: &Campaign<'_>,
     ) -> Option<Proposal> {
         let recording = campaign.running().filter(|run| run.plan.is_recorded()).count();
-        let is_needed = |lives: &Lives| match lives.started {
-            _ if lives.is_exhausted => false,
+        let is_needed = |progress: &Progress| match progress.started {
+            _ if progress.is_exhausted => false,
             0 => true,
             1..FIRST_LIVES => self.queue.len() < WAITING_MIN || recording == 0,
             started => started < LIVES_MAX && self.queue.len() < WAITING_MIN && recording == 0,
@@ -121,15 +121,15 @@ impl ImageSearch {
         needed.sort_by_key(|index| self.progress[*index].started);
 
         needed.into_iter().find_map(|index| {
-            let lives = &mut self.progress[index];
+            let progress = &mut self.progress[index];
             let guarantee = planner.space.subject.variants[index].name.clone();
-            let life = planner.next_life(&guarantee, lives.started, &campaign.log);
+            let recorded = planner.next_recording(&guarantee, progress.started, &campaign.log);
 
-            lives.started += 1;
-            lives.is_exhausted = life.is_none();
-            life.map(|life| Proposal {
-                plan: PlannedRun { imaging: Some(Imaging::Record), ..life.plan },
-                ..life
+            progress.started += 1;
+            progress.is_exhausted = recorded.is_none();
+            recorded.map(|recorded| Proposal {
+                plan: PlannedRun { imaging: Some(Imaging::Record), ..recorded.plan },
+                ..recorded
             })
         })
     }
@@ -137,19 +137,19 @@ impl ImageSearch {
     /// Returns a run on the most novel image.
     pub(super) fn next_image(&mut self, space: &Space, log: &Log) -> Option<Proposal> {
         let (cut, index) = self.urgent.pop().or_else(|| self.queue.pop())?;
-        let life = &self.lives[index];
-        let variant = &space.subject.variants[life.variant];
+        let recorded = &self.origins[index];
+        let variant = &space.subject.variants[recorded.variant];
 
-        let mut plan = PlannedRun { faults: Vec::new(), ..life.plan.clone() };
+        let mut plan = PlannedRun { faults: Vec::new(), ..recorded.plan.clone() };
         if cut.image.is_in_task {
             plan = space
-                .with_tasks(&life.plan, variant, cut.image.node)
-                .expect("the life had the same tasks");
+                .with_tasks(&recorded.plan, variant, cut.image.node)
+                .expect("the recorded run had the same tasks");
         }
         plan.name = format!("image-{:04}", self.next);
         plan.imaging = Some(Imaging::Recover(
             Box::new(cut.image.clone()),
-            Source::Life(life.directory.clone()),
+            Source::Recorded(recorded.directory.clone()),
         ));
 
         self.next += log.header.part.1;
@@ -170,28 +170,28 @@ impl ImageSearch {
     /// takes to trigger the bug. For example, if a power failure loses data, we also try a plain
     /// kill.
     pub(super) fn try_milder_crashes(&mut self, trial: &Trial) {
-        let (cut, life) = &self.proposed[&trial.plan];
+        let (cut, recorded) = &self.proposed[&trial.plan];
         let milder = [Crash::PowerFailure].into_iter().chain(cut.can_kill.then_some(Crash::Kill));
 
         for crash in milder.filter(|crash| *crash < cut.image.crash) {
             let cut = Cut { image: CrashImage { crash, ..cut.image.clone() }, ..cut.clone() };
             let mut known = self.urgent.iter().chain(self.proposed.values());
             if !known.any(|(other, _)| *other == cut) {
-                self.urgent.push((cut, *life));
+                self.urgent.push((cut, *recorded));
             }
         }
     }
 
     /// Fills in a recorded run's trial, and queues its images. `files` says whether we must keep
     /// its directory.
-    pub(super) fn assess_life(
+    pub(super) fn assess_recording(
         &mut self,
         run: &mut FinishedRun,
         space: &Space,
         log: &Log,
         files: Files,
     ) {
-        let recording = self.add_life(run, space, log, files);
+        let recording = self.add_recording(run, space, log, files);
 
         // The faults only serve to produce file operations, so the run is complete even if one of
         // them didn't start.
@@ -201,14 +201,14 @@ impl ImageSearch {
         run.trial.recording = recording.ok();
     }
 
-    fn add_life(
+    fn add_recording(
         &mut self,
         run: &FinishedRun,
         space: &Space,
         log: &Log,
         files: Files,
     ) -> Result<Recording, String> {
-        let life = Life::read(&run.directory)?;
+        let recorded = RecordedRun::read(&run.directory)?;
         let directory = set_aside(&run.directory, files).map_err(|error| format!("{error:#}"))?;
 
         let variants = &space.subject.variants;
@@ -225,11 +225,11 @@ impl ImageSearch {
         }
 
         let (mut cuts, excluded): (Vec<Cut>, Vec<Cut>) =
-            life.cuts.into_iter().partition(|cut| crashes.contains(&cut.image.crash));
+            recorded.cuts.into_iter().partition(|cut| crashes.contains(&cut.image.crash));
         let why_empty = if cuts.is_empty() && !excluded.is_empty() {
             Some(ONLY_POWER_FAILURES.to_string())
         } else {
-            life.why_no_cuts
+            recorded.why_no_cuts
         };
 
         // Each guarantee has its own settings, and so its own classes.
@@ -237,9 +237,9 @@ impl ImageSearch {
             cut.traits = cut.traits.map(|value| Seed(value).child(&variants[index].name).0);
         }
 
-        let lives = &mut self.progress[index];
+        let progress = &mut self.progress[index];
         let has_news = cuts.iter().any(|cut| !self.queue.knows_operation(cut));
-        lives.is_exhausted |= cuts.is_empty() || (lives.started > FIRST_LIVES && !has_news);
+        progress.is_exhausted |= cuts.is_empty() || (progress.started > FIRST_LIVES && !has_news);
 
         let has_large_values =
             run.plan.target.all_settings().get(VALUE_SIZE).is_some_and(|size| !size.is_empty());
@@ -247,24 +247,24 @@ impl ImageSearch {
         for cut in cuts.into_iter().filter(|cut| is_in_share(cut.class(), log)) {
             // An image with small values is much cheaper to write.
             if !has_large_values {
-                self.queue.replace(&cut, self.lives.len());
+                self.queue.replace(&cut, self.origins.len());
             }
-            self.queue.push(cut, self.lives.len());
+            self.queue.push(cut, self.origins.len());
         }
-        self.lives.push(RecordedLife { plan: run.plan.clone(), variant: index, directory });
-        Ok(Recording { classes, operations: life.operations, why_empty })
+        self.origins.push(Origin { plan: run.plan.clone(), variant: index, directory });
+        Ok(Recording { classes, operations: recorded.operations, why_empty })
     }
 }
 
 /// Deletes a search's recordings, which may be large.
-pub(super) fn remove_lives(campaign: &Campaign<'_>) {
+pub(super) fn remove_recordings(campaign: &Campaign<'_>) {
     fs::remove_dir_all(campaign.batch.directory.path().join(LIVES)).ok();
 }
 
 /// Moves a recorded run to where the campaign won't delete it, and returns the new path. If `files`
 /// says to keep the run, we leave a copy behind, minus the recording data.
-fn set_aside(life: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
-    let path = std::path::absolute(life.path())?;
+fn set_aside(recorded: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
+    let path = std::path::absolute(recorded.path())?;
     let new_path = path.with_file_name(LIVES).join(path.file_name().expect("a run has a name"));
 
     fs::create_dir_all(path.with_file_name(LIVES))?;
@@ -273,7 +273,7 @@ fn set_aside(life: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
         fs::create_dir(&path)?;
     } else {
         copy(&new_path, &path, Links::Keep)?;
-        life.recordings().remove()?;
+        recorded.recordings().remove()?;
     }
     Ok(new_path)
 }
@@ -313,7 +313,7 @@ pub(super) fn time_spent(log: &Log) -> (Duration, Duration) {
         let trials = log
             .trials
             .iter()
-            .filter(|trial| (trial.cut.is_some() || super::is_life(trial)) == serves_images);
+            .filter(|trial| (trial.cut.is_some() || super::is_recording(trial)) == serves_images);
         Duration::from_micros(trials.map(|trial| trial.took.0).sum())
     };
     (sum(true), sum(false))

@@ -20,18 +20,18 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Adds a cut, unless we already have its class.
-    pub(super) fn push(&mut self, cut: Cut, life: usize) {
+    pub(super) fn push(&mut self, cut: Cut, recorded: usize) {
         if self.classes.insert(cut.class()) {
-            self.waiting.push((cut, life));
+            self.waiting.push((cut, recorded));
         }
     }
 
     /// Replaces a waiting cut in the same class, if there is one.
-    pub(super) fn replace(&mut self, cut: &Cut, life: usize) {
+    pub(super) fn replace(&mut self, cut: &Cut, recorded: usize) {
         if let Some(waiting) =
             self.waiting.iter_mut().find(|(other, _)| other.class() == cut.class())
         {
-            *waiting = (cut.clone(), life);
+            *waiting = (cut.clone(), recorded);
         }
     }
 
@@ -47,9 +47,9 @@ impl Queue {
         };
 
         let (index, _) = self.waiting.iter().enumerate().min_by_key(rank)?;
-        let (cut, life) = self.waiting.swap_remove(index);
+        let (cut, recorded) = self.waiting.swap_remove(index);
         self.mark_tried(&cut);
-        Some((cut, life))
+        Some((cut, recorded))
     }
 
     pub(super) fn mark_tried(&mut self, cut: &Cut) {
