@@ -200,6 +200,7 @@ impl Space {
         let is_large = value(draw, "large-values")?
             && variant.description.general.set.contains_key(VALUE_SIZE);
         let snapshots = value(draw, "snapshots")? && !is_large;
+        let snapshots = snapshots && self.allows_snapshots(parts, variant, &workload)?;
         let mut target = self.target(variant, nodes, value(draw, "spare")?, snapshots)?;
         let mut rate = value(draw, "rate")?;
         if is_large {
@@ -211,7 +212,7 @@ impl Space {
         let stop = value(draw, "stop")?;
         if !self.subject.given.is_suite {
             let is_long = stop == Stop::AtEnd && duration > KEY_BY_KEY_MAX;
-            check_key_count(&workload, &variant.description, is_long, snapshots)?;
+            check_key_count(&workload, &variant.description, is_long)?;
         }
 
         let has_leases = relies_on_leases(&workload) || alongside.iter().any(relies_on_leases);
@@ -240,6 +241,28 @@ impl Space {
             mix,
             ..variant.base.to_suite(&variant.base.name).tests.remove(0)
         })
+    }
+
+    /// Returns whether a plan can use the target's `snapshots` settings. If the workload has too
+    /// many keys for them, the plan goes without, unless one of its parts depends on snapshots.
+    fn allows_snapshots(
+        &self,
+        parts: &[&Part],
+        variant: &Variant,
+        workload: &WorkloadSpec,
+    ) -> Result<bool, String> {
+        let description = &variant.description;
+        let needs_few_keys =
+            description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.few_keys);
+        let is_set = matches!(workload.adapted(&description.capabilities()), WorkloadSpec::Set(_));
+        if self.subject.given.is_suite || !(needs_few_keys && is_set) {
+            return Ok(true);
+        }
+
+        if parts.iter().any(|part| part.choose.contains_key("snapshots")) {
+            return Err("the target's snapshots need few keys".to_string());
+        }
+        Ok(false)
     }
 
     /// Returns the whole-cluster crashes that a recorded run's store claims to survive, mildest
@@ -694,18 +717,12 @@ fn check_key_count(
     workload: &WorkloadSpec,
     description: &Description,
     is_long: bool,
-    wants_snapshots: bool,
 ) -> Result<(), String> {
     let WorkloadSpec::Set(set) = workload.adapted(&description.capabilities()) else {
         return Ok(());
     };
     if is_long && set.by_key {
         return Err("without `list`, reading the set would take too long".to_string());
-    }
-    if wants_snapshots
-        && description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.few_keys)
-    {
-        return Err("the target's snapshots need few keys".to_string());
     }
     Ok(())
 }

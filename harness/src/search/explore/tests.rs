@@ -154,6 +154,26 @@ fn a_victim_runs_each_task_restarts_and_leads() {
     assert_eq!(kinds, ["task", "kill", "partition", "partition", "pause"]);
 }
 
+/// Regression test: most such plans were refused, so the search could conclude by chance that
+/// `fresh` is impossible, and blame the failover for it.
+#[test]
+fn a_workload_with_many_keys_goes_without_optional_snapshots() {
+    let mut store = full();
+    let extra = "{ run: kv, snapshots: { few-keys: true } }";
+    store.launch.snapshots = Description::parse(extra).unwrap().launch.snapshots;
+    let space = Search::new(store, 1, with_election(400)).planner.space;
+
+    let draft = |state: &str, seed: u64| {
+        let names = ["composed", state, "kill", "leader", "heal", "guarantee-1", "set", "3-nodes"];
+        let parts = space.catalog.named(&names.map(String::from));
+        space.draft(&parts, Calibration::ASSUMED, &mut Seed(seed).stream("plan"))
+    };
+    for seed in 0..20 {
+        assert_eq!(draft("fresh", seed).err(), None);
+        assert!(draft("serving", seed).is_err());
+    }
+}
+
 #[test]
 fn a_slow_election_removes_no_part() {
     let mut search = Search::new(full(), 1, with_election(12_000));
