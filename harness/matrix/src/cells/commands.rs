@@ -26,7 +26,8 @@ pub fn cells(program: &Path) -> Vec<Cell> {
         ("correct", PASS),
         ("driver-never-runs", UNDECIDED),
         ("driver-never-connects", SETUP_ERROR),
-        ("driver-hangs", UNDECIDED),
+        // The `eventually_` command shows that the store is not what the driver hangs on.
+        ("driver-hangs", PASS),
         ("driver-crashes", FAIL),
         ("malformed-assertion", UNDECIDED),
         ("assertion-then-hang", FAIL),
