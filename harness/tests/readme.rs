@@ -112,7 +112,7 @@ fn redis_loses_writes() {
 #[test]
 #[ignore = "it downloads three stores"]
 fn the_published_bugs_reproduce() {
-    run(root(), "install etcd@3.4.23 pysyncobj hashicorp-raft", PASS, "");
+    run(root(), "install etcd pysyncobj hashicorp-raft", PASS, "");
     verify(PUBLISHED_BUGS);
 }
 
