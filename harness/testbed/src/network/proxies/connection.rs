@@ -58,7 +58,13 @@ impl LinkPair {
         self.outbound.action() == Some(CutAction::Reject)
     }
 
+    /// Waits while a cut drops packets. The kernel may have completed the dialler's handshake just
+    /// before the cut, and then no socket sees a packet to drop, so we count the handshake here.
     async fn await_handshake_possible(&self) {
+        if let Some(link) = self.dropping() {
+            link.counters().dropped += 1;
+        }
+
         while let Some(link) = self.dropping() {
             link.watch()
                 .wait_for(|action| matches!(action, None | Some(CutAction::Stall)))
@@ -274,5 +280,24 @@ impl Drop for ResetOnDrop<'_> {
             let _ = self.dialler.set_zero_linger();
             let _ = self.acceptor.set_zero_linger();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    /// Regression test: if this was the link's only traffic, the partition seemed to have no effect.
+    #[test]
+    fn a_handshake_that_waits_for_the_heal_counts_as_dropped() {
+        let links = LinkPair::exempt(NodeId(1));
+        assert!(links.await_handshake_possible().now_or_never().is_some());
+        assert_eq!(links.outbound.evidence().dropped, 0);
+
+        links.outbound.change_cuts(|cuts| cuts.add(CutAction::Drop));
+        assert!(links.await_handshake_possible().now_or_never().is_none());
+        assert_eq!(links.outbound.evidence().dropped, 1);
     }
 }

@@ -103,7 +103,8 @@ impl LinkState {
     }
 
     pub(super) fn evidence(&self) -> LinkEvidence {
-        LinkEvidence { dropped: self.filter.dropped(), ..*self.counters() }
+        let counters = *self.counters();
+        LinkEvidence { dropped: counters.dropped + self.filter.dropped(), ..counters }
     }
 
     /// Subscribes to faults that break this link's connections. A connection must keep the receiver
