@@ -96,7 +96,7 @@ pub(super) struct Args {
 
     /// Instead of searching, stall a thread at each function that runs under load
     #[arg(long, help_heading = "Stall points")]
-    #[arg(conflicts_with_all = ["runs", "shape", "workload", "shapes_from", "random", "election", "waive", "crash_points", "posix"])]
+    #[arg(conflicts_with_all = ["runs", "focus", "workload", "shapes_from", "random", "election", "waive", "crash_points", "posix"])]
     stall_points: bool,
     /// Try only the functions whose names contain this, where * stands for any text; can be repeated
     #[arg(long, value_name = "PATTERN", value_parser = function_pattern, requires = "stall_points", help_heading = "Stall points")]

@@ -414,8 +414,11 @@ mod tests {
         assert_eq!(grouped, visible);
     }
 
+    /// We build without clap's debug assertions, but the zsh generator also panics if a flag
+    /// conflicts with one that doesn't exist.
     #[test]
-    fn the_definition_is_consistent() {
-        command().debug_assert();
+    fn flags_conflict_only_with_existing_flags() {
+        let shell = clap_complete::Shell::Zsh;
+        clap_complete::generate(shell, &mut command(), "splitbrain", &mut std::io::sink());
     }
 }
