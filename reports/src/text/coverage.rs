@@ -58,7 +58,7 @@ fn name(record: &CoverageRecord) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_record::CoverageCell;
+    use splitbrain_record::{CoverageCell, FaultKind};
 
     use super::*;
 
@@ -69,8 +69,13 @@ mod tests {
             cluster: ClusterState::Steady,
             count: 2,
         }];
-        let (fault, form) = (splitbrain_record::FaultKind::Kill, String::new());
-        let kills = CoverageRecord { fault, form, planned: 3, seen: 2, cells };
+        let kills = CoverageRecord {
+            fault: FaultKind::Kill,
+            form: String::new(),
+            planned: 3,
+            seen: 2,
+            cells,
+        };
         let lines = section(&[kills]);
         assert_eq!(lines.len(), 5, "a blank, title, header, two roles");
         assert!(lines[3].contains(" 2 ") && !lines[4].contains('2'), "{lines:?}");

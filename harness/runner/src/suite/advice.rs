@@ -110,6 +110,16 @@ fn is_fault(name: &str) -> bool {
     KINDS.iter().any(|kind| kind.name == name)
 }
 
+/// Returns whether the path ends where a fault's name belongs.
+fn names_fault(path: &[Step]) -> bool {
+    match path {
+        [.., Step::Key(key), Step::Index(_), Step::Name(_)] => key == "faults",
+        [.., Step::Key(key), Step::Name(_)] => key == "refuses",
+        [.., Step::Key(key)] => key == "fault",
+        _ => false,
+    }
+}
+
 /// If the path leads into a fault, returns the fault's kind.
 fn fault_at(path: &Path) -> Option<&str> {
     path.windows(3).find_map(|steps| match steps {
@@ -164,15 +174,7 @@ fn unknown(
 ) -> Option<String> {
     let is_anomaly = || AnomalyKind::ALL.iter().any(|kind| kind.name() == word);
     match &failure.path[..] {
-        [.., Step::Key(key), Step::Index(_), Step::Name(_)] if key == "faults" => {
-            advice.problem.message = format!("unknown fault `{word}`");
-        }
-        [.., Step::Key(key), Step::Name(_)] if key == "refuses" => {
-            advice.problem.message = format!("unknown fault `{word}`");
-        }
-        [.., Step::Key(key)] if key == "fault" => {
-            advice.problem.message = format!("unknown fault `{word}`");
-        }
+        path if names_fault(path) => advice.problem.message = format!("unknown fault `{word}`"),
         [.., Step::Key(key), Step::Name(_)] if key == "gates" => {
             advice.problem.message = format!("unknown gate `{word}`");
         }

@@ -66,7 +66,8 @@ pub(crate) fn check_one(history: &History, guarantee: Guarantee, budget: Budget<
     judge(history, Some(guarantee), budget).unwrap_or_else(|why| Judgement::unknown(name, why))
 }
 
-/// Judges the session guarantee `only`, by default all three. If we can't, the error says why.
+/// Checks one session guarantee, or all three if `only` is `None`. The error says why they cannot
+/// be checked.
 fn judge(
     history: &History,
     only: Option<Guarantee>,

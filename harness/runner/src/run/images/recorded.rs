@@ -76,7 +76,7 @@ pub struct FileOperation {
     pub pattern: String,
 }
 
-/// A recorded run's time zero, as measured by two other clocks.
+/// The moment when a recorded run began, on two other clocks.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Zero {
     /// Time zero on the clock that the recordings use.
