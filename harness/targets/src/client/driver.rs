@@ -44,8 +44,8 @@ const GRACE: Duration = Duration::from_millis(250);
 /// must not exhaust our memory.
 const LINE_MAX: u64 = 64 << 20;
 
-/// We consider a driver broken after this many consecutive requests get no response. A busy machine
-/// causes only one or two.
+/// We consider a driver broken after this many consecutive requests get no response in time. Late
+/// responses don't help: the history would show an outage that isn't the store's.
 const SILENCES_MAX: u64 = 20;
 
 /// A running driver, shared by all clients in a run.
@@ -251,7 +251,10 @@ impl Driver {
             self.waiting.lock().remove(&id);
             let silences = self.silences.fetch_add(1, Ordering::Relaxed) + 1;
             if silences == SILENCES_MAX {
-                self.blame(format!("it did not respond to {SILENCES_MAX} requests in a row"));
+                self.blame(format!(
+                    "it did not respond in time to {SILENCES_MAX} requests in a row; it is stuck, \
+                     it ignores `timeout_ms`, or the machine is overloaded"
+                ));
             }
             return None;
         };
