@@ -44,8 +44,8 @@ const GRACE: Duration = Duration::from_millis(250);
 /// must not exhaust our memory.
 const LINE_MAX: u64 = 64 << 20;
 
-/// We consider a driver broken after this many consecutive requests get no response in time. Late
-/// responses don't help: the history would show an outage that isn't the store's.
+/// We consider a driver broken after this many consecutive timeouts, even if it responds later.
+/// Otherwise, a slow driver would look like an outage of the store.
 const SILENCES_MAX: u64 = 20;
 
 /// A running driver, shared by all clients in a run.

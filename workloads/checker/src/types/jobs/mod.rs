@@ -46,7 +46,7 @@ pub enum Action {
 /// The evidence about one job.
 #[derive(Default)]
 struct Job {
-    /// The first add that may have succeeded, or a failed add if there is no other.
+    /// The first add that may have succeeded, or a failed add if all of them failed.
     added: Option<OperationId>,
     /// The first operation to end that shows the job as done: an acknowledged run, or a read that
     /// listed it.
