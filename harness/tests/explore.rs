@@ -79,14 +79,6 @@ fn two_bugs_in_one_run_get_separate_pages() {
 }
 
 #[test]
-#[ignore = "long"]
-fn a_search_sees_wrong_answers_that_come_after_the_timeouts_of_the_store() {
-    let toy = Toy::new().nodes(3).with_positions().flaw("late-fallback");
-
-    explore(toy, "--focus long-cut --election 200ms --seed 1 -n 1", FAIL, &["long-cut"]);
-}
-
-#[test]
 fn a_known_bug_does_not_fail_a_search() {
     // The crash races with the check that the node has resumed, so `came-back` may break too.
     let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";

@@ -48,6 +48,7 @@ mod same_result;
 mod schema;
 mod search;
 mod stalls;
+mod standard;
 mod start;
 mod stopping;
 mod suites;

@@ -115,7 +115,7 @@ fn explore_check_and_replay_agree_on_a_known_bug() {
     let ends = |arguments, text| ends(directory.path(), arguments, PASS, &[text]);
 
     ends(
-        "explore suite.yaml --focus no-faults -n 1 --election 200ms --no-shrink",
+        "explore suite.yaml --focus single-fault --focus pause -n 1 --election 200ms --no-shrink",
         "only known bugs",
     );
     ends("check runs/latest", "same result");

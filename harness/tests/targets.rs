@@ -279,7 +279,7 @@ fn init_writes_a_valid_suite() {
     let (code, text) = splitbrain(directory.path(), &args);
     assert_eq!(code, 0, "{text}");
     let suite = fs::read_to_string(directory.path().join("first.yaml")).unwrap();
-    for found in [r#""value":"/value""#, "role: \"/role\"", "epoch: \"/epoch\""] {
+    for found in ["value: /value", "role: /role", "epoch: /epoch"] {
         assert!(suite.contains(found), "no {found} in\n{suite}");
     }
     let (code, text) = splitbrain(directory.path(), &["validate", "first.yaml"]);
@@ -302,7 +302,7 @@ fn the_suite_of_init_sees_wrong_answers_that_come_late() {
         let (code, text) = splitbrain(directory.path(), &init);
         assert_eq!(code, 0, "{text}");
 
-        let run = ["run", "suite.yaml", "--only", "late-answers", "--seed", "1"];
+        let run = ["run", "suite.yaml", "--only", "long-partition", "--seed", "1"];
         let (code, text) = splitbrain(directory.path(), &run);
         assert_eq!(code, expected, "{text}");
     }
@@ -336,9 +336,30 @@ fn init_says_that_the_driver_must_be_edited_for_another_store() {
     let (code, text) =
         splitbrain(directory.path(), &["init", "--run", run, "--driver", "driver.py"]);
 
-    assert!(code == 0 && text.contains("does not work with your store yet"), "{text}");
+    assert!(code == 4 && text.contains("does not work with your store yet"), "{text}");
     assert!(text.contains("next: edit driver.py"), "{text}");
     assert!(directory.path().join("suite.yaml").exists());
+}
+
+#[test]
+fn init_writes_its_file_and_names_the_line_if_the_store_does_not_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let args = [
+        "init",
+        "--run",
+        "false {client}",
+        "--nodes=1",
+        "--read",
+        "GET /{key}",
+        "--write",
+        "PUT /{key} {value}",
+    ];
+
+    let (code, text) = splitbrain(directory.path(), &args);
+
+    assert!(code == 4 && text.contains("correct `run` at suite.yaml:5"), "{text}");
+    let suite = fs::read_to_string(directory.path().join("suite.yaml")).unwrap();
+    assert_eq!(suite.lines().nth(4), Some("  run: false {client}"));
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn a_pass_ends_with_its_verdict() {
     let summary = "\
 Results for built-in raft store after ... operations and 0 faults:
   ✓ no anomalies (consistency: linearizable)
-  ✓ no lost writes (... verified after restarting all nodes)
+  ✓ no lost writes (... verified after restarting all nodes), but no power ...
 Warning: the store was not tested under faults. Add `faults` to a test.
 PASS  1 test passed in ... (seed 0x7)";
 
@@ -157,9 +157,8 @@ FAIL  1 of 1 test failed in ... (seed 0x7)";
 #[test]
 fn a_search_ends_with_its_verdict() {
     let directory = tempfile::tempdir().unwrap();
-    let arguments =
-        "explore store --focus no-faults --workload set --election 1s -n 1 -j 1 --seed 7";
-    let screen = "...  PASS  no faults (set workload)\nTried 1 plan in ...\nPASS  no plan ...";
+    let arguments = "explore store --focus single-fault --focus pause --set nodes=3 --workload set --election 1s -n 1 -j 1 --seed 7";
+    let screen = "...  PASS  ...\nTried 1 plan in ...\nPASS  no plan ...";
     Session::start(directory.path(), arguments).expect(0, GREEN, screen);
 }
 

@@ -1,114 +1,98 @@
 #!/usr/bin/env python3
-"""Runs stores with their default settings under the same four faults, and writes the table of docs/stores.md.
+"""Runs the standard suite on stores with their default settings, and writes the table in docs/stores.md.
 
 Usage: scripts/dev/compare-stores.py DIRECTORY [STORE...]
 
-A STORE can be NAME@VERSION. Without a STORE it runs all that are in the table. The runs stay in DIRECTORY. Only the rows of the stores
-that ran are replaced. SPLITBRAIN=FILE names the program, and JOBS=N runs N stores at a time (2).
+A STORE can be NAME@VERSION. Without a STORE it runs all that are in the table. The runs stay in DIRECTORY. Only the
+rows of the stores that ran are replaced. SPLITBRAIN=FILE names the program.
 """
 import json
 import os
 import re
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs/stores.md"
 PROGRAM = os.environ.get("SPLITBRAIN", ROOT / "target/debug/splitbrain")
-HEADER = "| store | kill | pause | partition | power cut |\n|---|---|---|---|---|\n"
+HEADER = "| store | tests passed | lost writes in | other results |\n|---|---|---|---|\n"
 
-LOAD = {"clients": 24, "rate": 30, "duration": "16s", "timeout": "2s"}
-SCHEDULE = {"at": "2s", "for": "10s"}
-# It never overwrites a value, so every lost write is found.
-WORKLOAD = {"set": {"lists": 0}}
+# Many stores serve stale reads by default, so we only ask that writes last. A set never overwrites a value, so every
+# lost write is found.
+GUARANTEE = {"consistency": "eventual", "workloads": ["set"]}
 # Kafka has a partition for each key, so it gets the same values in a few logs.
-OTHER_WORKLOADS = {"kafka": "log"}
-# The forms of each fault. A store gets the first that it supports.
-FAULTS = {
-    "kill": [{"kill": {"node": victim, **SCHEDULE}} for victim in ("leader", "n1")],
-    "pause": [{"pause": {"node": victim, **SCHEDULE}} for victim in ("leader", "n1")],
-    "partition": [{"partition": {"isolate": victim, **SCHEDULE}} for victim in ("leader", "n1")],
-    "power-failure": [{"power-failure": {"node": "all", "at": "4s", "for": "1s"}}],
-}
-# The words for the most common anomalies. Any other has its own name.
-SHORT_NAMES = {"lost-write": "**lost**", "divergence": "**diverged**", "stale-read": "stale"}
+OTHER_GUARANTEES = {"kafka": {"workloads": ["log"]}}
 
 
-def base_name(store):
-    return store.partition("@")[0]
+def suite(store):
+    """Returns a suite without tests, whose target has none of our safe settings, exceptions and known bugs."""
+    name, _, version = store.partition("@")
+    explore = {"set": None, "known": None, "guarantees": [OTHER_GUARANTEES.get(name, GUARANTEE)]}
+    target = {"like": name, "explore": explore}
+    if version:
+        target["set"] = {"version": version}
+    return json.dumps({"suite": name, "target": target})
 
 
-def suite(store, runs):
-    return json.dumps({"suite": base_name(store), "target": store, "defaults": LOAD, "tests": runs})
-
-
-def supported_runs(store):
-    """Yields a run for each fault that the store supports in some form."""
-    workload = OTHER_WORKLOADS.get(base_name(store), WORKLOAD)
-    for name, forms in FAULTS.items():
-        for fault in forms:
-            run = {"name": name, "workload": workload, "faults": [fault]}
-            checked = subprocess.run([PROGRAM, "validate", "-"], input=suite(store, [run]), capture_output=True, text=True)
-            if checked.returncode == 0:
-                yield run
-                break
-
-
-def cell(run):
-    """Returns the worst that a run has shown."""
+def symptom(run):
+    """Returns the worst that a run has shown, given that it did not pass."""
     found = {kind for judgement in run["judgements"] for kind in judgement["found"]}
-    for kind, name in SHORT_NAMES.items():
-        if kind in found:
-            return name
     if found:
-        return min(found)
+        return "lost-write" if "lost-write" in found else min(found)
 
     broken = [check["name"] for check in run["checks"] if "broken" in check["outcome"]]
-    if run["result"] == "fail" and broken:
-        return f"gate `{broken[0]}`"
-    return "ok" if run["result"] == "pass" else "undecided"
+    return f"gate `{broken[0]}`" if run["result"] == "fail" else run["result"]
 
 
 def run_store(store, directory):
     """Runs a store, and returns its row."""
     out = directory / store
     command = [PROGRAM, "run", "-", "--seed", "1", "--quiet", "--out", out]
-    text = suite(store, list(supported_runs(store)))
-    code = subprocess.run(command, input=text, text=True, stdout=subprocess.DEVNULL).returncode
+    code = subprocess.run(command, input=suite(store), text=True, stdout=subprocess.DEVNULL).returncode
     summary = out / "latest/summary.json"
     if not summary.exists():
         sys.exit(f"{store} did not run (exit code {code}); is it installed?")
-
-    line = row(store, json.loads(summary.read_text())["runs"])
-    print(line, end="", flush=True)
-    return line
+    return row(store, json.loads(summary.read_text())["runs"])
 
 
 def row(store, runs):
-    has_page = (ROOT / f"workloads/stores/{base_name(store)}/README.md").exists()
-    name = f"[{store}](../workloads/stores/{base_name(store)}/README.md)" if has_page else store
+    page = f"workloads/stores/{store.partition('@')[0]}/README.md"
+    name = f"[{store}](../{page})" if (ROOT / page).exists() else store
     version = re.search(r"\d[\d.]*", runs[0]["target"].get("version", ""))
     if version and "@" not in store:
         name += f" {version.group()}"
 
-    cells = dict.fromkeys(FAULTS, "not run") | {run["name"]: cell(run) for run in runs}
-    return f"| {name} | {' | '.join(cells.values())} |\n"
+    tests_by_symptom = {}
+    for run in runs:
+        if run["result"] != "pass":
+            tests_by_symptom.setdefault(symptom(run), []).append(run["name"])
+
+    passed = sum(run["result"] == "pass" for run in runs)
+    lost = ", ".join(tests_by_symptom.pop("lost-write", []))
+    others = "; ".join(f"{what} in {', '.join(tests)}" for what, tests in tests_by_symptom.items())
+    return f"| {name} | {passed} of {len(runs)} | {lost} | {others} |\n"
+
+
+def read_page():
+    """Returns the text before the table, its rows by store, and the text after it."""
+    before, rest = PAGE.read_text().split(HEADER)
+    table = re.match(r"(\|.*\n)*", rest).group()
+    rows = {re.search(r"[\w@.-]+", line).group(): line for line in table.splitlines(keepends=True)}
+    return before, rows, rest[len(table):]
 
 
 def main():
     if len(sys.argv) < 2:
         sys.exit(__doc__)
-    before, _, rest = PAGE.read_text().partition(HEADER)
-    table = re.match(r"(\|.*\n)*", rest).group()
-    rows = {re.search(r"[\w@.-]+", line).group(): line for line in table.splitlines(keepends=True)}
 
-    stores = sys.argv[2:] or list(rows)
-    with ThreadPoolExecutor(int(os.environ.get("JOBS", 2))) as pool:
-        rows.update(zip(stores, pool.map(lambda store: run_store(store, Path(sys.argv[1])), stores)))
+    for store in sys.argv[2:] or list(read_page()[1]):
+        line = run_store(store, Path(sys.argv[1]))
+        print(line, end="", flush=True)
 
-    PAGE.write_text(before + HEADER + "".join(rows[store] for store in sorted(rows)) + rest[len(table):])
+        before, rows, after = read_page()
+        rows[store] = line
+        PAGE.write_text(before + HEADER + "".join(rows[name] for name in sorted(rows)) + after)
 
 
 if __name__ == "__main__":

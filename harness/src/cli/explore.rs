@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_reports::text::{self, ExploreStep, Finding, Waiver};
+use splitbrain_record::Waiver;
+use splitbrain_reports::text::{self, ExploreStep, Finding};
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::run::batch::{Batch, Targets};
 use splitbrain_runner::run::pool::Pool;
@@ -46,13 +47,13 @@ pub(super) struct Args {
     /// Time limit for the search
     #[arg(long, value_name = "TIME", default_value = "20m")]
     budget: Time,
-    /// Maximum number of plans or crash images to try, not counting measurements, recordings and repetitions
+    /// Maximum number of plans or crash images to try, not counting standard tests, recordings and repetitions
     #[arg(short = 'n', long, value_name = "N", value_parser = number(1..=999_999))]
     runs: Option<u32>,
     /// Stop at the first finding
     #[arg(long)]
     first: bool,
-    /// Use only plans with this fault, workload or other part, such as 'disk-*'; can be repeated
+    /// Skip the standard suite, and use only plans with this fault, workload or other part, such as 'disk-*'; can be repeated
     #[arg(long, value_name = "GLOB")]
     focus: Vec<String>,
     /// Use only these workloads
@@ -112,7 +113,8 @@ fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
-        let (subject, seed) = args.subject.load(args.seed, &splitbrain_targets::kinds()?)?;
+        let (mut subject, seed) = args.subject.load(args.seed, &splitbrain_targets::kinds()?)?;
+        subject.probe_driver(pool);
         let jobs = if subject.allows_parallel_runs() { args.jobs } else { args.jobs.or(Some(1)) };
         let search = Search {
             args,
@@ -259,6 +261,6 @@ impl Search<'_> {
     }
 
     fn parallelism(&self) -> Parallelism {
-        self.jobs.map_or_else(|| Parallelism::measured(self.pool.size()), Parallelism::fixed)
+        Parallelism::new(self.jobs, self.pool.size())
     }
 }

@@ -70,7 +70,15 @@ impl Output {
             given_settings: Vec::new(),
             scenarios: Vec::new(),
         };
-        Ok(Batch { pool, targets, directory, origin, keep_data: false, began: Instant::now() })
+        Ok(Batch {
+            pool,
+            targets,
+            directory,
+            origin,
+            keep_data: false,
+            jobs: Some(1),
+            began: Instant::now(),
+        })
     }
 
     /// Creates a directory named after the current time and `name`.

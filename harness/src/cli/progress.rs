@@ -18,6 +18,7 @@ use splitbrain_record::{
 use splitbrain_reports::text::{self, Style};
 use splitbrain_runner::run::batch::Progress;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::stop::Stop;
 
 use super::{eprint, print, style};
 
@@ -52,9 +53,15 @@ struct Results {
 }
 
 impl Progress for Results {
-    fn batch_begins(&self, runs: &[PlannedRun]) {
+    fn expect_names(&self, names: &[String]) {
         *self.name_width.lock() =
-            text::name_width(runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+            text::name_width(names.iter().map(|name| (name.as_str(), &Purpose::Test)));
+    }
+
+    fn batch_begins(&self, runs: &[PlannedRun]) {
+        let needed = text::name_width(runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
+        let mut width = self.name_width.lock();
+        *width = needed.max(*width);
         self.live.batch_begins(runs);
     }
 
@@ -164,7 +171,7 @@ impl Progress for Bar {
         self.bar.set_style(style.expect("the template is right").progress_chars(characters));
 
         let total: Duration = runs.iter().map(length).sum();
-        self.bar.set_length(total.as_millis() as u64);
+        self.bar.set_length(self.bar.length().unwrap_or(0) + total.as_millis() as u64);
         self.bar.set_draw_target(ProgressDrawTarget::stderr());
     }
 
@@ -253,7 +260,9 @@ impl fmt::Display for CurrentRun {
 
 /// Returns a run's expected duration.
 fn length(run: &PlannedRun) -> Duration {
-    run.duration.duration() + OVERHEAD
+    // With `stop: after-faults`, the duration is only an upper limit.
+    let limit = if run.stop == Stop::AfterFaults { Duration::from_secs(12) } else { Duration::MAX };
+    run.duration.duration().min(limit) + OVERHEAD
 }
 
 /// Prints one line when a run starts, and when a fault starts or ends.

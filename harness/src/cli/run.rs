@@ -10,11 +10,15 @@ use anyhow::bail;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuiteRecord, units};
+use splitbrain_record::{
+    Cause, Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuitePlan, SuiteRecord, Waiver,
+    units,
+};
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
 use splitbrain_runner::run::batch::selection::{self, Part};
 use splitbrain_runner::run::batch::{Batch, Targets};
+use splitbrain_runner::run::pool::parallelism::Parallelism;
 use splitbrain_runner::run::pool::{Aborted, Pool};
 use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
 use splitbrain_runner::suite::plan::{self, PlannedRun};
@@ -26,7 +30,8 @@ use splitbrain_testbed::host::ssh::HostName;
 
 use super::output::Output;
 use super::sources::{self, HashedSuite};
-use super::{CommandResult, Failure, database, eprint, number, print, style, with_pool};
+use super::{CommandResult, Failure, database, eprint, number, print, style, subject, with_pool};
+use crate::search::standard::StandardSuite;
 
 /// We suggest `prune` once `--out` grows beyond this many bytes. We never remove results ourselves,
 /// because they may be the only evidence for a rare failure.
@@ -35,8 +40,11 @@ const LARGE: u64 = 1 << 30;
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Suite files, or names from `splitbrain list suites`, also as NAME@VERSION; by default the built-in
-    /// release suite
+    /// release suite. A target, or a suite without tests, gets the standard suite
     suite: Vec<PathBuf>,
+    /// Run the standard suite on the target, instead of the suite's own tests
+    #[arg(long, requires = "suite", conflicts_with = "urls", help_heading = "Selection")]
+    standard: bool,
     /// Run only the tests whose names match; `*` matches any text. A canary includes its control and
     /// its fault-free run
     #[arg(long, value_name = "GLOB", help_heading = "Selection")]
@@ -53,6 +61,12 @@ pub(super) struct Args {
     /// pass. For a named suite, the report shows what these settings lose under each fault
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Run")]
     set: Vec<Assignment>,
+    /// Number of tests to run side by side; by default as many as CPUs and memory allow
+    #[arg(short, long, value_name = "K", value_parser = number(1..=64), help_heading = "Run")]
+    jobs: Option<u32>,
+    /// Pass even if the `machine`, or a missing `failover`, ruled out some standard tests
+    #[arg(long, value_name = "OBSTACLE", value_delimiter = ',', help_heading = "Run")]
+    waive: Vec<Waiver>,
     /// Run the nodes on these hosts instead of the suite's; ssh must connect without a prompt
     #[arg(long, value_name = "A,B,C", value_delimiter = ',', help_heading = "Run")]
     hosts: Vec<HostName>,
@@ -78,6 +92,9 @@ struct PlannedSuite {
     sha256: String,
     seed: Seed,
     part: Option<PartRecord>,
+    /// The standard tests, which are planned as their measurements come in.
+    standard: Option<StandardSuite>,
+    /// The suite's own tests.
     runs: Vec<PlannedRun>,
     targets: Targets,
     /// Other settings to try if a run fails, or `None` if the report has no "answer" table (see
@@ -92,18 +109,14 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
     }
 
-    with_pool(jobs(args), &|pool| run_suites(args, verbose, pool))
+    let workers = jobs(args).unwrap_or_else(Parallelism::workers_max);
+    with_pool(workers, &|pool| run_suites(args, verbose, pool))
 }
 
-/// Returns how many runs may execute at once; a busy machine gets fewer. We only run the built-in
-/// release suite in parallel, because its runs mostly wait. Other suites may have heavy nodes or
-/// latency gates. With `-v`, interleaved logs would be unreadable.
-fn jobs(args: &Args) -> u32 {
-    if !args.suite.is_empty() || !args.hosts.is_empty() || tracing::enabled!(tracing::Level::INFO) {
-        return 1;
-    }
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    processors.min(4) as u32 + 2
+/// Returns how many tests run side by side, or `None` for as many as the machine has room for.
+/// With `-v`, interleaved logs would be unreadable.
+fn jobs(args: &Args) -> Option<u32> {
+    args.jobs.or(tracing::enabled!(tracing::Level::INFO).then_some(1))
 }
 
 /// Runs the suites one after another, and returns the exit code for the worst result.
@@ -111,8 +124,8 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     // Report errors in all suites before the first cluster starts.
     let kinds = splitbrain_targets::kinds()?;
     let mut suites = Vec::new();
-    for loaded in sources::load(&args.suite)? {
-        suites.push(prepare(args, loaded, &kinds)?);
+    for loaded in load(args, &kinds)? {
+        suites.push(prepare(args, loaded, pool, &kinds)?);
     }
 
     suggest_pruning(&args.output);
@@ -147,6 +160,13 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
     Ok(code)
 }
 
+fn load(args: &Args, kinds: &KnownTargets) -> Result<Vec<HashedSuite>, Failure> {
+    if args.standard {
+        return args.suite.iter().map(|path| sources::load_store(path, kinds)).collect();
+    }
+    sources::load(&args.suite)
+}
+
 /// Prints a note if the results directory has grown large.
 fn suggest_pruning(output: &Output) {
     let bytes = on_disk(&output.out);
@@ -163,6 +183,7 @@ fn suggest_pruning(output: &Output) {
 fn prepare(
     args: &Args,
     loaded: HashedSuite,
+    pool: &Pool,
     kinds: &KnownTargets,
 ) -> Result<PlannedSuite, Failure> {
     let HashedSuite { mut suite, sha256 } = loaded;
@@ -175,12 +196,15 @@ fn prepare(
     // The alternatives are other settings that we can try if a run fails.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
-    if let Some(glob) = &args.only {
+    let standard = prepare_standard(args, &mut suite, pool, kinds)?;
+    if standard.is_none()
+        && let Some(glob) = &args.only
+    {
         selection::retain_matching(&mut suite, kinds, glob)?;
     }
     // Check the settings only now, because they don't have to be valid for the tests that `--only`
     // removed.
-    if !args.set.is_empty() {
+    if !args.set.is_empty() && !suite.tests.is_empty() {
         settings::check(&suite, kinds).map_err(Failure::usage)?;
     }
 
@@ -188,7 +212,7 @@ fn prepare(
     // what the store lost with these settings. Only that table needs the scenarios and the
     // alternatives. The default suite keeps its ordinary report, which our pre-release checks use
     // to show an explained failure.
-    let has_answer = !args.set.is_empty() && !args.suite.is_empty();
+    let has_answer = !args.set.is_empty() && !args.suite.is_empty() && standard.is_none();
     let scenarios = if has_answer { scenarios::list(&suite, kinds) } else { Vec::new() };
     let alternatives = has_answer.then_some(alternatives);
 
@@ -209,17 +233,60 @@ fn prepare(
     }
 
     let runs = plan_runs(&suite, args.repeat, seed, kinds)?;
-    let targets = Targets::open(&runs, jobs(args))?;
+    let mut possible = runs.clone();
+    if let Some(standard) = &standard {
+        possible.extend(plan_runs(&standard.preview(&suite.suite), 1, seed, kinds)?);
+    }
+    let targets = Targets::open(&possible, args.jobs.unwrap_or(1))?;
     Ok(PlannedSuite {
         name: suite.suite,
         sha256,
         seed,
         part: part_record,
+        standard,
         runs,
         targets,
         alternatives,
         scenarios,
     })
+}
+
+/// Returns the standard tests, if the suite has any that `--only` selects. In that case, `suite`
+/// keeps only those of its own tests that run as well.
+fn prepare_standard(
+    args: &Args,
+    suite: &mut Suite,
+    pool: &Pool,
+    kinds: &KnownTargets,
+) -> Result<Option<StandardSuite>, Failure> {
+    if !args.standard && !suite.has_standard_tests() {
+        return Ok(None);
+    }
+    if args.part.is_some() {
+        return Err(Failure::usage(Diagnostic::new(
+            "--part cannot split the standard suite, whose first tests decide the others",
+            "write it to a file with `splitbrain plan --standard`, and split that",
+        )));
+    }
+
+    let mut subject = subject::for_standard_suite(suite, &args.set, kinds)?;
+    subject.probe_driver(pool);
+    let standard = StandardSuite::new(subject, args.only.as_deref(), args.repeat)?;
+    if args.standard {
+        suite.tests.clear();
+    }
+    standard.check_names(suite)?;
+
+    let Some(glob) = &args.only else { return Ok(Some(standard)) };
+    if selection::retain_matching(suite, kinds, glob).is_err() {
+        let own = suite.tests.drain(..).map(|test| test.name);
+        let names: Vec<String> = standard.names().into_iter().chain(own).collect();
+        if !standard.is_selected() {
+            let help = format!("the tests are {}", names.join(", "));
+            return Err(Failure::usage(Diagnostic::new(format!("no test matches `{glob}`"), help)));
+        }
+    }
+    Ok(standard.is_selected().then_some(standard))
 }
 
 /// Plans each test in a suite `repeat` times.
@@ -259,10 +326,12 @@ fn run_suite(
     pool: &Pool,
     kinds: &KnownTargets,
 ) -> anyhow::Result<RunResult> {
-    let PlannedSuite { name, sha256, seed, part, runs, targets, alternatives, scenarios } = suite;
+    let PlannedSuite { name, sha256, seed, part, standard, runs, targets, alternatives, scenarios } =
+        suite;
 
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
+    batch.jobs = jobs(args);
     batch.origin.suite_sha256 = Some(sha256);
     batch.origin.part = part;
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
@@ -280,7 +349,10 @@ fn run_suite(
         ));
     }
 
-    let mut summary = batch.run(&runs, args.output.progress())?;
+    let mut summary = match &standard {
+        Some(standard) => run_standard(args, &batch, standard, &runs)?,
+        None => batch.run(&runs, args.output.progress())?,
+    };
 
     // Trying alternatives adds unplanned runs. `splitbrain merge` doesn't expect any in `--part`
     // results, and `--stop-on-violation` asks us to finish quickly.
@@ -300,6 +372,32 @@ fn run_suite(
         Err(error) => return Err(error),
     }
     Ok(summary.result)
+}
+
+/// Runs the standard tests stage by stage, and then the suite's `own` tests.
+fn run_standard(
+    args: &Args,
+    batch: &Batch<'_>,
+    standard: &StandardSuite,
+    own: &[PlannedRun],
+) -> anyhow::Result<SuiteRecord> {
+    let progress = args.output.progress();
+    progress.expect_names(&standard.names());
+
+    // The summary must not pass if this process is killed between two stages.
+    let mut summary = batch.summary(SuitePlan::default(), Vec::new());
+    summary.plan.add_gap(Cause::Interrupted, "the standard suite has not finished");
+
+    while !batch.pool.signals.is_interrupted() {
+        let due = standard.due(&summary.runs, batch.origin.seed);
+        if due.is_empty() {
+            summary.plan.gaps.clear();
+            standard.conclude(&summary.runs, &args.waive, &mut summary.plan);
+            break;
+        }
+        summary = batch.run_after(summary, &due, progress.clone())?;
+    }
+    batch.run_after(summary, own, progress)
 }
 
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.

@@ -3,16 +3,18 @@
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use splitbrain_config::FILE_MAX;
+use serde_json::{Value as Json, json};
+use splitbrain_config::{Document, FILE_MAX, from_json};
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::hash::{hexadecimal, sha256};
 use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_runner::suite::validate::validate;
 use splitbrain_runner::suite::{self, Suite, settings};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::Package;
-use splitbrain_targets::loading::standalone;
+use splitbrain_targets::loading::{TargetSpec, standalone};
 
 use super::Failure;
 
@@ -65,14 +67,20 @@ pub(super) fn random_seed() -> Seed {
     Seed(u64::from(now.timestamp_subsec_nanos()) ^ (now.timestamp() as u64 & 0xffff_ffff))
 }
 
-/// Plans the test whose name is exactly `only`, or by default the first test.
+/// Plans the test whose name is exactly `only`, or by default the first test. A suite without
+/// tests gets one without faults.
 pub(super) fn plan_one(
     suite: &Suite,
     seed: Seed,
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
-    let runs =
-        plan::expand(suite, &splitbrain_targets::kinds()?, seed, None).map_err(Failure::usage)?;
+    let kinds = splitbrain_targets::kinds()?;
+    if suite.tests.is_empty() {
+        let suite = with_first_workload(|workload| with_one_test(suite, &workload, &kinds))?;
+        return plan_one(&suite, seed, only);
+    }
+
+    let runs = plan::expand(suite, &kinds, seed, None).map_err(Failure::usage)?;
     if let Some(run) = runs.iter().find(|run| only.is_none_or(|only| run.name == only)) {
         return Ok(run.clone());
     }
@@ -84,6 +92,57 @@ pub(super) fn plan_one(
     )))
 }
 
+/// Returns the first suite that `build` can make with a basic workload, trying registers first.
+pub(super) fn with_first_workload(
+    build: impl Fn(Json) -> Result<Suite, Failure>,
+) -> Result<Suite, Failure> {
+    build(json!({ "register": { "compare-and-sets": 0 } })).or_else(|register_failure| {
+        let others = ["set", "append", "counter", "log", "queue", "lock", "bank"];
+        others.into_iter().find_map(|name| build(json!(name)).ok()).ok_or(register_failure)
+    })
+}
+
+fn with_one_test(suite: &Suite, workload: &Json, kinds: &KnownTargets) -> Result<Suite, Failure> {
+    let test = from_json(&json!({ "name": "nothing-breaks", "workload": workload }))
+        .expect("this is a test");
+    let suite = Suite { tests: vec![test], ..suite.clone() };
+
+    let Some(problem) = validate(&suite, kinds).into_iter().next() else { return Ok(suite) };
+    Err(Failure::usage(Diagnostic::new(problem.message, problem.help.unwrap_or(problem.label))))
+}
+
+/// Loads a target or a suite. A target takes precedence over a shipped suite with the same name.
+pub(super) fn load_store(path: &Path, kinds: &KnownTargets) -> Result<HashedSuite, Failure> {
+    let text = if is_suite(path, kinds) { read(path, kinds)? } else { suite_for_target(path) };
+    parse(text, kinds)
+}
+
+/// Returns whether `path` names a suite, and no target.
+pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
+    let name = path.display().to_string();
+    let is_shipped = suite::named(&TargetSpec::named_with_version(&name).kind).is_some();
+    let has_suite_keys = |text: String| {
+        let document = Document::parse(&name, &text);
+        document.is_ok_and(|document| {
+            ["suite", "tests"].iter().any(|key| document.root.get(key).is_some())
+        })
+    };
+
+    !is_target(path, kinds)
+        && (name == "-" || is_shipped || std::fs::read_to_string(path).is_ok_and(has_suite_keys))
+}
+
+fn is_target(path: &Path, kinds: &KnownTargets) -> bool {
+    let name = TargetSpec::named_with_version(&path.to_string_lossy()).kind;
+    kinds.get(&name).is_some() || standalone::text_of(path).is_some()
+}
+
+/// Returns a suite without tests for a target name or a target file.
+fn suite_for_target(path: &Path) -> SuiteText {
+    let suite = json!({ "suite": "standard", "target": path.to_string_lossy() });
+    SuiteText { name: "TARGET".to_string(), text: suite::write(&suite, &[]), version: None }
+}
+
 /// Returns the valid suites, and the errors for the invalid ones. Loads the built-in suite if
 /// `paths` is empty.
 pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
@@ -92,7 +151,7 @@ pub(super) fn load_valid(paths: &[PathBuf]) -> Result<LoadedSuites, Failure> {
 
     let default = [PathBuf::from("release")];
     for path in if paths.is_empty() { &default } else { paths } {
-        match read(path).and_then(|text| parse(text, &kinds)) {
+        match read(path, &kinds).and_then(|text| parse(text, &kinds)) {
             Ok(suite) => loaded.valid.push(suite),
             Err(failure) => loaded.errors.push(failure.text),
         }
@@ -110,20 +169,16 @@ fn parse(source: SuiteText, kinds: &KnownTargets) -> Result<HashedSuite, Failure
     Ok(HashedSuite { suite, sha256: hexadecimal(&sha256(&text)) })
 }
 
-/// Reads a suite's text. `path` is a shipped suite (`NAME` or `NAME@VERSION`), `-` for stdin, or
-/// otherwise a file.
-fn read(path: &Path) -> Result<SuiteText, Failure> {
+/// Reads a suite's text. `path` is a shipped suite (`NAME` or `NAME@VERSION`), `-` for stdin, a
+/// target, or otherwise a file.
+fn read(path: &Path, kinds: &KnownTargets) -> Result<SuiteText, Failure> {
     let Package { name, version } = Package::parse(&path.to_string_lossy());
     if let Some((file, text)) = suite::named(&name) {
         Ok(SuiteText { name: file.to_string(), text: text.to_string(), version })
     } else if path == Path::new("-") {
         Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()?, version: None })
-    } else if standalone::text_of(path).is_some() {
-        let file = path.display();
-        Err(Failure::usage(Diagnostic::new(
-            format!("{file} is a target, not a suite"),
-            format!("search it with `splitbrain explore {file}`, or name it in a suite's `target`"),
-        )))
+    } else if is_target(path, kinds) {
+        Ok(suite_for_target(path))
     } else {
         Ok(SuiteText { name: path.display().to_string(), text: read_file(path)?, version: None })
     }

@@ -1,25 +1,26 @@
 //! Loads the store that a search tests. The user can give a target name, a target file, or a test
 //! in a suite.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
-use splitbrain_config::Document;
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
-use splitbrain_runner::suite::{self, Suite};
+use splitbrain_runner::suite::{self, Run, Suite};
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::loading::DEFAULT_NODES;
 
 use super::{Failure, sources};
+use crate::search::standard::StandardSuite;
 use crate::search::subject::{Given, Subject};
 
 /// The arguments that name the store.
 #[derive(clap::Args)]
 pub(super) struct SubjectArgs {
-    /// Target name (NAME or NAME@VERSION), target file, or suite file. A suite also fixes the workload
+    /// Target name (NAME or NAME@VERSION), target file, or suite file. A suite with tests also fixes the workload
     /// and the number of nodes
     #[arg(default_value = "store")]
     target: PathBuf,
@@ -47,51 +48,38 @@ impl SubjectArgs {
         seed: Option<Seed>,
         kinds: &KnownTargets,
     ) -> Result<(Subject, Seed), Failure> {
-        let is_suite = is_suite(&self.target, kinds);
-        let suite = if let Some(directory) = &self.commands {
-            if is_suite {
+        let is_suite = sources::is_suite(&self.target, kinds);
+        let suite = match &self.commands {
+            Some(_) if is_suite => {
                 return Err(Failure::usage(Diagnostic::new(
                     "--commands needs a target, but got a suite",
                     "write `workload: { commands: { in: DIR } }` in the suite instead",
                 )));
             }
-            self.suite_of_commands(directory, kinds)?
-        } else if is_suite {
-            let (loaded, _) = sources::load_one(Some(&self.target), seed)?;
-            self.adapt(loaded, kinds)?
-        } else {
-            self.suite_of_target(kinds)?
+            Some(directory) => self.suite_of_commands(directory, kinds)?,
+            None => sources::load_store(&self.target, kinds)?.suite,
         };
-
         let seed = seed.or(suite.seed).unwrap_or_else(sources::random_seed);
+        let suite = self.adapt(suite, kinds)?;
+
+        if suite.has_standard_tests() && self.only.is_none() {
+            return Ok((for_standard_suite(&suite, &self.set, kinds)?, seed));
+        }
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
-
-        let settings = self.set.iter().map(|assignment| assignment.name().to_string()).collect();
-        Ok((
-            Subject::new(
-                plan,
-                Given { is_suite: is_suite || self.commands.is_some(), settings },
-                kinds,
-            )?,
-            seed,
-        ))
-    }
-
-    /// Returns a suite with a single test, using the first workload that the target supports.
-    fn suite_of_target(&self, kinds: &KnownTargets) -> Result<Suite, Failure> {
-        let run = json!({ "target": self.target.display().to_string() });
-        suite_with_any_workload("explore", &run, kinds, &|suite| self.adapt(suite, kinds))
+        let given = Given { is_suite: true, settings: names(&self.set) };
+        Ok((Subject::new(plan, given, kinds)?, seed))
     }
 
     fn suite_of_commands(&self, directory: &Path, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let run = json!({ "target": self.target.display().to_string(), "clients": 3 });
         let workload = json!({ "commands": { "in": directory.display().to_string() } });
-        self.adapt(suite_with_workload("explore", &run, workload, kinds)?, kinds)
+        suite_with_workload("explore", &run, workload, kinds)
     }
 
     /// Applies `--set` and `--consistency` to every test.
     fn adapt(&self, suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
         let (mut suite, _) = settings::apply(suite, &self.set, kinds).map_err(Failure::usage)?;
+        suite.consistency = self.consistency.or(suite.consistency);
         for run in &mut suite.tests {
             run.consistency = self.consistency.or(run.consistency);
         }
@@ -103,6 +91,63 @@ impl SubjectArgs {
     }
 }
 
+/// Returns the store that a suite's standard tests run on. The suite must already have the
+/// settings in `set`.
+pub(super) fn for_standard_suite(
+    suite: &Suite,
+    set: &[Assignment],
+    kinds: &KnownTargets,
+) -> Result<Subject, Failure> {
+    let mut settings = names(set);
+
+    // The user's commands are the only way to test an application or an embedded database.
+    if suite.tests.first().is_some_and(|first| first.workload.is_commands()) {
+        let plan = sources::plan_one(suite, Seed(0), None)?;
+        return Ok(Subject::new(plan, Given { is_suite: true, settings }, kinds)?);
+    }
+
+    let Some(target) = &suite.target else {
+        let message = format!("the suite `{}` has no target for the standard tests", suite.suite);
+        return Err(Failure::usage(Diagnostic::new(message, "add `target` at its top level")));
+    };
+    settings.extend(target.all_settings().into_keys());
+    let usual_size = kinds.get(&target.kind).and_then(|kind| kind.size()).unwrap_or(DEFAULT_NODES);
+    if target.nodes != usual_size {
+        settings.insert("nodes".to_string());
+    }
+
+    let plan = sources::plan_one(&Suite { tests: Vec::new(), ..suite.clone() }, Seed(0), None)?;
+    Ok(Subject::new(plan, Given { is_suite: false, settings }, kinds)?)
+}
+
+/// Returns `suite` with its standard tests written out, if it has any.
+pub(super) fn with_standard_tests(suite: Suite, kinds: &KnownTargets) -> Result<Suite, Failure> {
+    if !suite.has_standard_tests() {
+        return Ok(suite);
+    }
+    let standard = StandardSuite::new(for_standard_suite(&suite, &[], kinds)?, None, 1)?;
+    standard.check_names(&suite)?;
+    let mut whole = standard.preview(&suite.suite);
+
+    // The user's tests keep what they would have inherited from their own suite.
+    for own in &suite.tests {
+        let mut target = own.target.clone().or(suite.target.clone());
+        target.take_if(|target| Some(target.with_defaults(kinds)) == whole.target);
+        let regions = own.regions.clone().or(suite.regions.clone());
+        whole.tests.push(Run { target, regions, consistency: own.level(&suite), ..own.clone() });
+    }
+    Ok(Suite {
+        seed: suite.seed,
+        defaults: suite.defaults,
+        require_assertions: suite.require_assertions,
+        ..whole
+    })
+}
+
+fn names(set: &[Assignment]) -> BTreeSet<String> {
+    set.iter().map(|assignment| assignment.name().to_string()).collect()
+}
+
 /// Returns a suite with a single test built from the keys in `run`. We use the first workload that
 /// the target supports after `adapt`, trying registers first.
 pub(super) fn suite_with_any_workload(
@@ -111,18 +156,9 @@ pub(super) fn suite_with_any_workload(
     kinds: &KnownTargets,
     adapt: &dyn Fn(Suite) -> Result<Suite, Failure>,
 ) -> Result<Suite, Failure> {
-    let try_workload = |workload| suite_with_workload(name, run, workload, kinds).and_then(adapt);
-
-    let register_failure = match try_workload(json!({ "register": { "compare-and-sets": 0 } })) {
-        Ok(suite) => return Ok(suite),
-        Err(failure) => failure,
-    };
-    for workload in ["set", "append", "counter", "log", "queue", "lock", "bank"] {
-        if let Ok(suite) = try_workload(json!(workload)) {
-            return Ok(suite);
-        }
-    }
-    Err(register_failure)
+    sources::with_first_workload(|workload| {
+        suite_with_workload(name, run, workload, kinds).and_then(adapt)
+    })
 }
 
 /// Returns a validated suite with a single test, built from the keys in `run` and this workload.
@@ -140,21 +176,4 @@ fn suite_with_workload(
     let document = json!({ "suite": name, "target": target, "tests": [run] });
     suite::parse("TARGET", &suite::write(&document, &[]), kinds)
         .map_err(|error| Failure::invalid_document(&error))
-}
-
-/// Returns whether `path` names a suite. A target name takes precedence over a shipped suite with
-/// the same name.
-pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
-    let name = path.display().to_string();
-    let without_version = TargetSpec::named_with_version(&name).kind;
-    if kinds.names().any(|known| known == without_version) {
-        return false;
-    }
-
-    let has_runs = |text: String| {
-        Document::parse(&name, &text).is_ok_and(|document| document.root.get("tests").is_some())
-    };
-    name == "-"
-        || suite::named(&without_version).is_some()
-        || std::fs::read_to_string(path).is_ok_and(has_runs)
 }

@@ -16,7 +16,7 @@ use splitbrain_targets::loading::standalone;
 use splitbrain_testbed::host::ssh::HostName;
 
 use super::sources::{self, HashedSuite};
-use super::{CommandResult, Failure, print, style};
+use super::{CommandResult, Failure, print, style, subject};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -58,7 +58,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             if !args.hosts.is_empty() {
                 suite.hosts = args.hosts.clone();
             }
-            report.add_suite(&suite, &kinds)?;
+            report.add_suite(&subject::with_standard_tests(suite, &kinds)?, &kinds)?;
         }
     }
 

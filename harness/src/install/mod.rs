@@ -102,9 +102,7 @@ impl<'a> Installer<'a> {
 
     /// Starts and stops a cluster to check that the store works, and then commits the installation.
     fn check(&mut self, run: &PlannedRun) -> anyhow::Result<String> {
-        let started = cluster::with_running(self.pool, run, async |target, _| {
-            Ok(format!("{} {}", target.name(), target.version()).trim_end().to_string())
-        });
+        let started = cluster::identify(self.pool, run);
         if self.pool.signals.is_interrupted() {
             bail!(Interrupted);
         }

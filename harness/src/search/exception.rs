@@ -6,7 +6,7 @@
 
 use glob::Pattern;
 use splitbrain_faults::{AnyFault, KINDS, Selector};
-use splitbrain_record::{Diagnostic, FaultKind};
+use splitbrain_record::{Diagnostic, FaultKind, Restart};
 
 /// One entry in `except`.
 #[derive(Clone, Debug)]
@@ -45,6 +45,17 @@ impl Exception {
             );
         }
         Ok(Exception { kinds: pattern, victims, why: why.to_string() })
+    }
+
+    /// Returns the exceptions for a target that declares the harshest restart that it `survives`.
+    pub(super) fn beyond(survives: Restart) -> Vec<Exception> {
+        let faults: &[&str] = match survives {
+            Restart::PowerFailure => &[],
+            Restart::Kill => &["power-failure", "disk-torn"],
+            Restart::Nothing => &["power-failure", "disk-torn", "kill of majority"],
+        };
+        let why = "the target's `survives` rules it out";
+        faults.iter().map(|faults| Exception::new(faults, why).expect("this is a fault")).collect()
     }
 
     /// Returns whether a fault of a matching kind may hit the victims that this exception names.

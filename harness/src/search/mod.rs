@@ -1,7 +1,8 @@
 //! Commands that use earlier results to decide which plans to run next.
 //!
-//! [`explore`] searches for a plan that fails, [`shrink`] minimizes a failing plan, and [`replay`]
-//! repeats a recorded run. Each is a strategy for the shared [`campaign`] loop.
+//! The [`standard`] suite scales a fixed list of tests to a store. [`explore`] goes on to search
+//! for a plan that fails, [`shrink`] minimizes a failing plan, and [`replay`] repeats a recorded run.
+//! These three are strategies for the shared [`campaign`] loop.
 //!
 //! For example, `explore` may find that a plan with five faults loses a write. `shrink` then
 //! reduces it to the two faults that matter, and `replay -n 10` measures how often those two
@@ -11,10 +12,14 @@ pub mod campaign;
 mod exception;
 pub mod explore;
 mod findings;
+mod plans;
 pub mod replay;
 pub mod shrink;
 pub mod stall_points;
+pub mod standard;
 pub mod subject;
+#[cfg(test)]
+mod testing;
 
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;

@@ -1,4 +1,4 @@
-//! The store that a search tests, with one variant for each of its guarantees.
+//! The store that the standard suite or a search tests, with one variant for each guarantee.
 //!
 //! For example, a target may guarantee durability with `sync: always`, and make an exception for
 //! power failures with periodic syncs. That gives us two variants, each with its own settings and
@@ -7,11 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
+use serde_json::json;
 use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
+use splitbrain_history::operation::{Capability, OpKind, Reason};
 use splitbrain_record::{Diagnostic, Expect, Purpose};
 use splitbrain_runner::run::batch::inputs;
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::probe::cluster::refusal_of_keys;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -53,6 +57,8 @@ pub(super) struct Variant {
     pub exceptions: Vec<Exception>,
     /// The guarantee, as the target states it.
     pub guarantee: Guarantee,
+    /// How the driver refused to write a plain key, if it did.
+    refusal_of_keys: Option<Reason>,
 }
 
 impl Subject {
@@ -98,6 +104,37 @@ impl Subject {
             subject.variants.push(subject.variant(base.clone(), guarantee, number)?);
         }
         Ok(subject)
+    }
+
+    /// Finds out whether the user's driver can read and write plain keys. `can` only lists the
+    /// other operations, so a driver for logs or locks may have no keys at all. This briefly starts
+    /// a cluster, unless the target leaves no doubt.
+    pub fn probe_driver(&mut self, pool: &Pool) {
+        let first = &self.variants[0];
+        let client = &first.description.client;
+        let implies_keys = |capability: &Capability| {
+            matches!(
+                capability,
+                Capability::CompareAndSet | Capability::Delete | Capability::AtomicList
+            )
+        };
+        let is_in_doubt = !self.given.is_suite
+            && first.base.target.own.is_some()
+            && first.guarantee.workloads.is_empty()
+            && client.driver.is_some()
+            && !client.can.iter().any(implies_keys);
+        if !is_in_doubt {
+            return;
+        }
+
+        let without_keys = json!(["log", "queue", "lock", "append", "counter", { "counter": { "sums": false } }, "siblings"]);
+        let Some(workload) = first.first_supported(&without_keys) else { return };
+        // If the store doesn't start, the first test will say so.
+        let refusal =
+            refusal_of_keys(pool, &PlannedRun { workload, ..first.base.clone() }).ok().flatten();
+        for variant in &mut self.variants {
+            variant.refusal_of_keys.clone_from(&refusal);
+        }
     }
 
     /// Returns whether several clusters can run at the same time.
@@ -172,6 +209,11 @@ impl Subject {
             base.consistency = Some("eventual".parse().expect("this is a level"));
         }
 
+        // Counters, locks and logs have no levels to choose from, and are checked at the strongest.
+        if !self.given.is_suite {
+            base.consistency.take_if(|level| level.is_strongest());
+        }
+
         // `except` names the faults under which the store does not make this guarantee.
         let mut exceptions = Vec::new();
         for (faults, why) in &guarantee.except {
@@ -179,7 +221,8 @@ impl Subject {
                 .map_err(|error| usage(format!("`except` of {name}: {error}")))?;
             exceptions.push(exception);
         }
-        Ok(Variant { name, base, description, sizes, exceptions, guarantee })
+        exceptions.extend(description.admin.survives.into_iter().flat_map(Exception::beyond));
+        Ok(Variant { name, base, description, sizes, exceptions, guarantee, refusal_of_keys: None })
     }
 
     /// Returns the cluster sizes to try, starting with the usual size. `own` is the target's own
@@ -216,6 +259,12 @@ impl Variant {
             return Err("the target lacks an operation".to_string());
         }
 
+        if let Some(reason) = &self.refusal_of_keys
+            && adapted.kinds().contains(&OpKind::Write)
+        {
+            return Err(format!("the driver refused a write at every node ({reason})"));
+        }
+
         let level = self.base.consistency;
         let keeps_siblings = level.and_then(|level| level.conflicts()) == Some(Conflicts::Siblings);
         let is_listed = self.guarantee.workloads.is_empty()
@@ -234,6 +283,14 @@ impl Variant {
     pub(super) fn first_supported(&self, choices: &serde_json::Value) -> Option<WorkloadSpec> {
         let choices: Vec<WorkloadSpec> = from_json(choices).expect("these are workloads");
         choices.into_iter().find(|workload| self.check_workload(workload).is_ok())
+    }
+
+    /// Returns the selectors for the services in a cluster of this size. A service is a process
+    /// that belongs to no node.
+    pub(super) fn services(&self, nodes: u16) -> Vec<String> {
+        let processes = self.description.numbered_sidecars(nodes + self.base.target.spares());
+        let services = processes.iter().filter(|(_, process)| process.parent.is_none());
+        services.map(|(node, _)| node.to_string()).collect()
     }
 
     /// Returns how many clients to use in a plan that asks for `wanted`. With the user's commands,

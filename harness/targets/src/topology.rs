@@ -250,7 +250,7 @@ impl Topology {
     }
 
     /// Finds the node that a store refers to by name, number, address or learned name.
-    pub(super) fn node_of(&self, text: &str) -> Option<NodeId> {
+    pub fn node_of(&self, text: &str) -> Option<NodeId> {
         if let Some(node) = self.learned.lock().get(text) {
             return Some(*node);
         }

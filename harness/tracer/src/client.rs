@@ -62,6 +62,9 @@ pub struct ClocksRead {
     pub skew: Skew,
     /// The clocks that the server has read since the skew was set.
     pub clocks: Vec<ClockKind>,
+    /// The clocks that any of the node's programs has read since then, or `None` if we can't see
+    /// what the server reads.
+    pub by_any_program: Option<Vec<ClockKind>>,
     /// A source such as `/proc/uptime` from which the node has read a skewed clock's real value,
     /// bypassing the skew.
     pub unshifted: Option<String>,

@@ -52,8 +52,8 @@ use thiserror::Error;
 pub use workloads::with_workloads;
 
 use splitbrain_record::{
-    Cause, Check, CheckName, EventRecord, FaultRecord, Opinion, Outcome, RunRecord, RunResult,
-    Settling,
+    Cause, Check, CheckName, Event, EventRecord, FaultRecord, Opinion, Outcome, RunRecord,
+    RunResult, Settling,
 };
 
 use self::facts::Facts;
@@ -224,7 +224,13 @@ fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
         _ => None,
     };
 
+    let resources = run.events.iter().find_map(|record| match record.event {
+        Event::Used(resources) => Some(resources),
+        _ => None,
+    });
+
     RunRecord {
+        resources,
         starved: run.starvation().within(load),
         fault_classes: run.fault_classes(),
         load: load.length(),

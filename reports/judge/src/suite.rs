@@ -61,8 +61,8 @@ pub fn conclude_run(whole: SuiteRecord, name: &str) -> SuiteRecord {
     let mut single = SuiteRecord {
         plan: SuitePlan {
             goals: vec![Goal::test(name)],
-            gaps: Vec::new(),
             is_part: whole.plan.is_part || !is_fully_evaluated,
+            ..SuitePlan::default()
         },
         discarded: Vec::new(),
         // The runs that tried other settings are left out, so there is nothing to compare.

@@ -129,6 +129,8 @@ pub enum Event {
         /// The node.
         node: NodeId,
     },
+    /// What the nodes used during the load. Only the standard suite's first tests observe this.
+    Used(super::Resources),
     /// A node stored the load's writes in a file outside its data directory.
     KeysOutsideData {
         /// The file's path, relative to the run directory if it is inside it.

@@ -15,8 +15,8 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
     AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, CoverageRecord,
-    Expect, Expectation, FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, RunSetup,
-    TargetRecord, UserCheckRecord,
+    Expect, Expectation, FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, Resources,
+    RunSetup, TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -123,6 +123,9 @@ pub struct RunRecord {
     /// How the nodes converged, if the run waited for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convergence: Option<Convergence>,
+    /// What the nodes used during the load, if the run observed that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
     /// The brute-force check on the reported anomaly.
     pub recheck: Option<Recheck>,
     /// The nodes' regions, if the suite has any.
@@ -186,6 +189,7 @@ impl RunRecord {
             unavailability: None,
             settled_after: None,
             convergence: None,
+            resources: None,
             recheck: None,
             regions: None,
             live_check: LiveCheckRecord::default(),

@@ -73,6 +73,15 @@ impl SuiteRecord {
         self.part.is_some() && self.plan.goals.is_empty() && self.plan.gaps.is_empty()
     }
 
+    /// Returns whether a run belongs to the standard suite.
+    pub fn is_standard(&self, run: &RunRecord) -> bool {
+        let name = match run.name.rsplit_once('-') {
+            Some((test, _)) if self.repeat.is_some() => test,
+            _ => &run.name,
+        };
+        self.plan.standard.iter().flat_map(|scope| &scope.tests).any(|test| test == name)
+    }
+
     /// Inserts a run at its place in the plan, replacing any earlier run with the same name.
     pub fn insert_run(&mut self, run: RunRecord) {
         self.runs.retain(|other| other.name != run.name);

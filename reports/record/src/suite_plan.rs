@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
-use super::{AssertionCoverage, Cause, RunRecord, RunResult};
+use super::{AssertionCoverage, Cause, Resources, RunRecord, RunResult, Untested};
 
 /// Everything that a suite or a search must show in order to pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +22,30 @@ pub struct SuitePlan {
     /// Whether other machines run the plan's remaining goals.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_part: bool,
+    /// What the standard suite covers for each of the target's guarantees. Empty for other suites.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standard: Vec<StandardScope>,
+}
+
+/// What the standard suite covers for one guarantee, given what its first tests showed.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StandardScope {
+    /// The guarantee's name, if the target has several.
+    pub guarantee: Option<String>,
+    /// The tests that fit the store, by name.
+    pub tests: Vec<String>,
+    /// The workloads, by name.
+    pub workloads: Vec<String>,
+    /// What the nodes use.
+    pub resources: Resources,
+    /// A sentence about the failover, if we measured it.
+    pub failover: Option<String>,
+    /// The baseline's result, if it did not pass. No other test runs in that case.
+    pub stopped_by: Option<RunResult>,
+    /// The tests and workloads that were left out.
+    pub untested: Vec<Untested>,
 }
 
 impl SuitePlan {

@@ -252,6 +252,7 @@ fn run(
         .flatten();
 
     let record = RunRecord {
+        resources: None,
         duration: Micros(10_000_000),
         listed_faults: Vec::new(),
         fault_classes: [].into(),

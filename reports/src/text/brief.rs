@@ -8,12 +8,14 @@
 //! FAIL  1 of 2 tests failed in 22.8 s (seed 0x5eed1234)
 //! ```
 
+use std::collections::BTreeSet;
+
 use splitbrain_history::Micros;
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::{
-    RunDetail, Style, answer, checked, database, findings, story, table, theme, verdict, warnings,
-    words,
+    RunDetail, Style, answer, checked, database, findings, standard, story, table, theme, verdict,
+    warnings, words,
 };
 
 /// Renders the line for a finished run: `PASS  leader-killed  1,345 operations, 2 faults`. Empty
@@ -53,7 +55,10 @@ pub fn name_width<'r>(runs: impl Iterator<Item = (&'r str, &'r Purpose)>) -> usi
 /// Counts the successful operations or, for commands, all executions. We can't just count
 /// successful commands, since an endless driver does its work without ever exiting.
 fn work_done(run: &RunRecord) -> u64 {
-    if run.commands.is_empty() { words::successes(run) } else { words::operations(run) }
+    if !run.commands.is_empty() {
+        return words::operations(run);
+    }
+    run.workloads().filter(|workload| workload.commands.is_empty()).map(words::successes).sum()
 }
 
 fn effort(run: &RunRecord) -> String {
@@ -88,8 +93,10 @@ pub(super) fn lines(
             details(suite)
         }
         Some(record) => [database::section(suite, record), details(suite)].concat(),
-        None if suite.result == RunResult::Pass => [passed(own, detail), details(suite)].concat(),
-        None => stories(suite, own, detail),
+        None if suite.result == RunResult::Pass => {
+            [passed(own, detail), standard::scope(suite), details(suite)].concat()
+        }
+        None => [standard::scope(suite), stories(suite, own, detail)].concat(),
     };
     [body, repetitions(suite), verdict::suite_lines(own)].concat()
 }
@@ -105,6 +112,10 @@ pub(super) fn passed(
 
     let mut lines = Vec::new();
     if !tests.is_empty() {
+        // A later standard test may change settings, but only to make snapshots frequent.
+        let mut named = tests.clone();
+        named.retain(|test| test.resources.is_some() || !suite.is_standard(test));
+
         let operations = units::counted(
             tests.iter().map(|run| work_done(run)).sum(),
             words::unit_of_load(&tests),
@@ -113,7 +124,7 @@ pub(super) fn passed(
             units::counted(tests.iter().map(|run| words::faults_seen(run).0).sum(), "fault");
         lines.extend(table::paragraph(
             "",
-            &format!("Results for {} after {operations} and {faults}:", words::targets(&tests)),
+            &format!("Results for {} after {operations} and {faults}:", words::targets(&named)),
         ));
         lines.extend(
             checked::guarantees(&tests).iter().flat_map(|held| table::wrapped("  ✓ ", held)),
@@ -140,6 +151,14 @@ fn stories(
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
     let mut runs = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
+
+    // One flaw often fails most standard tests, so we only explain each anomaly's first test.
+    let mut explained = BTreeSet::new();
+    runs.retain(|run| match run.main_kind() {
+        Some(kind) if suite.is_standard(run) => explained.insert((run.result, kind)),
+        _ => true,
+    });
+
     runs.sort_by_key(|run| run.result);
     runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())).collect()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use consistency_checker::final_state::agreement;
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{Judgement, Verdict};
-use splitbrain_record::{CheckName, Outcome, RunRecord, SuiteRecord, units};
+use splitbrain_record::{CheckName, FaultClass, Outcome, RunRecord, SuiteRecord, units};
 
 use super::table;
 
@@ -17,7 +17,10 @@ pub(super) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
     let mut all = Vec::from_iter(consistent(runs));
     all.extend(durable(runs));
     all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
-    all.extend(with_share("the cluster served requests again after the faults", runs, is_serving));
+    let with_faults: Vec<&RunRecord> =
+        runs.iter().copied().filter(|run| !run.faults.is_empty()).collect();
+    let served = "the cluster served requests again after the faults";
+    all.extend(with_share(served, &with_faults, is_serving));
 
     let assertions = held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_)));
     all.extend(assertions.map(|count| format!("{count} held")));
@@ -77,9 +80,17 @@ fn durable(runs: &[&RunRecord]) -> Option<String> {
         verified += passed(run).find_map(Judgement::verified_writes)?.verified;
     }
 
+    let verified = units::count(verified);
     let were_restarted = runs.iter().all(|run| run.has_held(&CheckName::Durable));
     let when = if were_restarted { " after restarting all nodes" } else { "" };
-    Some(format!("no lost writes ({} verified{when})", units::count(verified)))
+
+    // A kill leaves the page cache intact, so it says nothing about syncs.
+    let lost_power = runs.iter().any(|run| run.fault_classes.contains(&FaultClass::PowerFailure));
+    Some(if lost_power {
+        format!("no lost writes, even after a power failure ({verified} verified{when})")
+    } else {
+        format!("no lost writes ({verified} verified{when}), but no power failure was tested")
+    })
 }
 
 fn has_equal_replicas(run: &RunRecord) -> bool {
@@ -90,7 +101,7 @@ fn has_equal_replicas(run: &RunRecord) -> bool {
 fn is_serving(run: &RunRecord) -> bool {
     // Skip commands, since a driver that ignores errors succeeds even if the store doesn't serve
     // it.
-    run.commands.is_empty() && !run.faults.is_empty() && run.has_held(&CheckName::Serving)
+    run.commands.is_empty() && run.has_held(&CheckName::Serving)
 }
 
 /// Returns the checks that do not apply, and how the network differed from a real network.

@@ -4,7 +4,9 @@
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page};
 
 use super::symptoms::Example;
-use super::{RunDetail, answer, brief, database, next, run, story, timeline, verdict, words};
+use super::{
+    RunDetail, answer, brief, database, next, run, standard, story, timeline, verdict, words,
+};
 
 pub(super) fn lines(
     suite: &SuiteRecord,
@@ -41,6 +43,7 @@ pub(super) fn lines(
         }
         None => {}
     }
+    lines.extend(standard::scope(suite));
     lines.extend(answer::section(suite));
 
     let path = match &suite.runs[..] {

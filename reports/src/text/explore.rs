@@ -5,11 +5,10 @@
 //! that 12 plans with a kill reached a result, and one of them failed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{Crash, Dimension, RunResult, page, units};
+use splitbrain_record::{Crash, Dimension, Obstacle, RunResult, Waiver, page, units};
 
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict, warnings, words};
@@ -102,6 +101,8 @@ pub struct Offer {
     pub guarantees: Vec<(String, String)>,
     /// A sentence about the failover, once we have measured it.
     pub failover: Option<String>,
+    /// The standard tests that the search must run, as far as they are planned. Empty with `--focus`.
+    pub standard_tests: Vec<String>,
     /// The parts that plans are built from, ordered by dimension.
     pub parts: Vec<OfferedPart>,
     /// The obstacles that the user accepts.
@@ -119,65 +120,6 @@ pub struct OfferedPart {
     pub is_guaranteed: bool,
     /// Why no plan can use this option, if that is the case.
     pub obstacle: Option<Obstacle>,
-}
-
-/// What keeps a search from using a part, with an explanation.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Obstacle {
-    /// This machine lacks something.
-    Machine(String),
-    /// The failover is too slow, or none was seen.
-    Failover(String),
-    /// The target lacks something, or does not guarantee it.
-    Target(String),
-}
-
-impl Obstacle {
-    /// Returns what the user must waive for the search to pass.
-    pub fn waiver(&self) -> Option<Waiver> {
-        match self {
-            Obstacle::Machine(_) => Some(Waiver::Machine),
-            Obstacle::Failover(_) => Some(Waiver::Failover),
-            Obstacle::Target(_) => None,
-        }
-    }
-}
-
-/// A kind of obstacle that prevents a pass, unless the user accepts it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Waiver {
-    /// See [`Obstacle::Machine`].
-    Machine,
-    /// See [`Obstacle::Failover`].
-    Failover,
-}
-
-impl Waiver {
-    /// Returns the exit reason for a search that needs this waiver but doesn't have it.
-    pub fn request(self) -> &'static str {
-        match self {
-            Waiver::Machine => {
-                "this machine cannot test some faults; `--waive machine` accepts that"
-            }
-            Waiver::Failover => {
-                "the failover was missing or too slow, so plans that need one were not tried"
-            }
-        }
-    }
-}
-
-impl FromStr for Waiver {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Waiver, Self::Err> {
-        match text {
-            "machine" => Ok(Waiver::Machine),
-            "failover" => Ok(Waiver::Failover),
-            _ => Err("expected `machine` or `failover`"),
-        }
-    }
 }
 
 /// Counts the plans that included a given part.
@@ -455,7 +397,7 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
 
         let reason = match (&part.obstacle, report.coverage[&part.name]) {
             (Some(Obstacle::Machine(why)), _) => format!("not possible on this machine: {why}"),
-            (Some(Obstacle::Failover(why) | Obstacle::Target(why)), _) => why.clone(),
+            (Some(obstacle), _) => obstacle.why().to_string(),
             (None, PartCoverage { plans: 0, .. }) => "the search ended first".to_string(),
             (None, PartCoverage { passed: 0, failed: 0, .. }) => {
                 "no plan was conclusive".to_string()

@@ -19,7 +19,8 @@ pub(super) fn lines(
     let mut warnings = Vec::new();
 
     if runs.iter().all(|run| words::faults_seen(run).0 == 0) {
-        warnings.push("the store was not tested under faults. Add `faults` to a test.".to_string());
+        let advice = if suite.plan.standard.is_empty() { " Add `faults` to a test." } else { "" };
+        warnings.push(format!("the store was not tested under faults.{advice}"));
     }
     warnings.extend(remarks(suite));
     warnings.extend(absent_bugs(&runs));
@@ -52,6 +53,9 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
 
     let mut tests = Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == Purpose::Test));
     tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
+    // The standard suite's first tests show how the store fails over. Many later faults are meant
+    // to be too short for that.
+    tests.retain(|test| test.resources.is_some() || !suite.is_standard(test));
 
     let mut warnings = Vec::new();
     for test in tests.iter().take(TESTS_MAX) {

@@ -14,14 +14,14 @@ use splitbrain_testbed::status::ClusterStatus;
 use crate::run::Workload;
 
 /// How long a status must hold to count as stable. This covers several polls of every node.
-const STABLE_FOR: Duration = Duration::from_millis(300);
+pub(super) const STABLE_FOR: Duration = Duration::from_millis(300);
 
 /// Waits until all nodes respond and, in a single-leader store, agree on the leader. Fails
 /// immediately if a process exits, because nothing would restart it.
 pub(super) async fn await_ready(workload: &Workload<'_>) -> anyhow::Result<()> {
     let bound = workload.target.description().timeouts().start;
     let stable = tokio::select! {
-        stable = await_stable(&workload.cluster, workload.clock, tokio::time::sleep(bound), ClusterStatus::is_ready) => stable,
+        stable = await_stable(&workload.cluster, workload.clock, STABLE_FOR, tokio::time::sleep(bound), ClusterStatus::is_ready) => stable,
         ended = workload.cluster.exit_before_ready() => anyhow::bail!(ended),
     };
     if stable.is_none() {
@@ -65,11 +65,12 @@ async fn explain_not_ready(target: &Target, cluster: &Cluster, bound: Duration) 
     anyhow::anyhow!("{what} within {} s of the start{diagnosis}\n  {cause}", bound.as_secs())
 }
 
-/// Waits until `wanted` has held for [`STABLE_FOR`]. Returns when it started to hold, or `None` if
+/// Waits until `wanted` has held for `period`. Returns when it started to hold, or `None` if
 /// the deadline passes.
 pub(super) async fn await_stable(
     cluster: &Cluster,
     clock: Clock,
+    period: Duration,
     deadline: impl Future<Output = ()>,
     wanted: impl Fn(&ClusterStatus) -> bool,
 ) -> Option<Micros> {
@@ -82,7 +83,7 @@ pub(super) async fn await_stable(
         let holds = wanted(&status.borrow_and_update());
         if holds {
             let since = *holds_since.get_or_insert(now);
-            if u128::from(now.0 - since.0) >= STABLE_FOR.as_micros() {
+            if u128::from(now.0 - since.0) >= period.as_micros() {
                 return Some(since);
             }
         } else {

@@ -97,15 +97,26 @@ pub struct Suite {
     /// `--hosts` overrides it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<HostName>,
-    /// The default load, and the check scripts for every test.
+    /// The default load for your own tests, and the check scripts for every test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,
     /// The assertions that must hold in at least one run, by message, or `"*"` for all declared
     /// assertions. Other "sometimes" assertions that never held are only listed.
     #[serde(default, rename = "require-assertions", skip_serializing_if = "BTreeSet::is_empty")]
     pub require_assertions: BTreeSet<String>,
-    /// The tests, at most 200, in execution order.
+    /// Whether the standard suite runs as well as `tests`. A suite without tests always runs it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standard: bool,
+    /// Your own tests, at most 200, in the order in which they start.
+    #[serde(default)]
     pub tests: Vec<Run>,
+}
+
+impl Suite {
+    /// Returns whether the suite includes the standard tests.
+    pub fn has_standard_tests(&self) -> bool {
+        self.standard || self.tests.is_empty()
+    }
 }
 
 fn format_version() -> u32 {

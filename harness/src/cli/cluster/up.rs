@@ -114,7 +114,7 @@ fn cluster_keys(
     seed: Seed,
     kinds: &KnownTargets,
 ) -> Result<Json, Failure> {
-    if !subject::is_suite(store, kinds) {
+    if !sources::is_suite(store, kinds) {
         return Ok(json!({ "target": store.display().to_string() }));
     }
 

@@ -24,7 +24,7 @@ use super::trial::Trial;
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The log's format version.
-const VERSION: u32 = 5;
+const VERSION: u32 = 6;
 
 /// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
 /// run has started yet, and the second applies later on.

@@ -11,6 +11,8 @@ use splitbrain_record::{
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
 use splitbrain_runner::run::images::{Cut, FileOperation};
 
+use crate::search::standard::survey::Outcome;
+
 /// One run in a campaign.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trial {
@@ -56,8 +58,11 @@ pub struct Trial {
     pub is_familiar: bool,
     /// The run's median operation latency.
     pub latency: Option<Micros>,
-    /// The time until another node took over, if the plan measures that.
+    /// In a stall point sweep, the time until another node took over, if the plan measures that.
     pub failover: Option<Time>,
+    /// What the run measured, if it was a standard test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standard: Option<Outcome>,
     /// What the run offers for crash images, if it was recorded.
     pub recording: Option<Recording>,
     /// The crash image that the run started from, if any.
@@ -164,6 +169,7 @@ impl Trial {
             is_familiar: false,
             latency: None,
             failover: None,
+            standard: None,
             recording: None,
             cut: None,
             failure: None,

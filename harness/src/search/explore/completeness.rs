@@ -9,21 +9,19 @@ use splitbrain_history::{History, Operation};
 use splitbrain_record::{Effect, FaultKind, FaultRecord};
 use splitbrain_runner::run::evaluate::read_history;
 
-use super::calibration::Cause;
-use super::catalog::{CAUSE, Goal, MAIN_FAULT, Part};
-use super::space::Space;
 use crate::search::campaign::FinishedRun;
+use crate::search::plans::catalog::{CAUSE, Goal, MAIN_FAULT, Part};
+use crate::search::plans::space::Space;
 
 /// Fills in the trial's `is_complete`, `why_incomplete` and `missed_state`.
 pub(super) fn assess(run: &mut FinishedRun, space: &Space) {
     let parts = space.catalog.named(&run.trial.parts);
 
-    // Not every fault has to work here: a measurement may find that no node takes over, and a mix
-    // can draw more faults than fit into the run. But the fixed faults next to a mix only prepare
-    // for it, so at least one fault from the mix must take effect too.
-    let with_mix = parts.iter().find(|part| part.has_mix());
-    if with_mix.is_some() || Cause::measured_by(&run.trial.parts).is_some() {
-        let fixed = with_mix.map_or(0, |part| part.faults.len());
+    // Not every fault has to work here, since a mix can draw more faults than fit into the run.
+    // But the fixed faults next to a mix only prepare for it, so at least one fault from the mix
+    // must take effect too.
+    if let Some(with_mix) = parts.iter().find(|part| part.has_mix()) {
+        let fixed = with_mix.faults.len();
         run.trial.is_complete =
             run.record.faults.iter().filter(|fault| fault.took_effect()).count() > fixed;
         run.trial.why_incomplete =

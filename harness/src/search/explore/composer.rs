@@ -9,8 +9,8 @@
 use rand::seq::IndexedRandom;
 use splitbrain_history::seed::Stream;
 
-use super::catalog::Part;
 use super::coverage::Coverage;
+use crate::search::plans::catalog::Part;
 
 /// How many combinations compete for each plan. With many more, rare parts would crowd out the
 /// others.

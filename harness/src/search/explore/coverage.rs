@@ -9,9 +9,9 @@ use std::collections::HashMap;
 
 use splitbrain_record::RunResult;
 
-use super::catalog::{Dimension, Part};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
+use crate::search::plans::catalog::{Dimension, Part};
 
 /// A part or schedule that has never worked gets `TRIES` plans, plus one more for every
 /// `PLANS_PER_TRY` plans in the search.
@@ -108,11 +108,6 @@ impl Coverage {
     /// dimension order.
     pub(super) fn count(&self, first: &str, second: &str) -> u32 {
         self.pairs.get(&(first.to_string(), second.to_string())).copied().unwrap_or(0)
-    }
-
-    /// Returns how many plans used a part, whatever their result.
-    pub(super) fn attempts(&self, part: &str) -> u32 {
-        self.usage(part).started
     }
 
     /// Returns the time spent on a part, measured in average plans. A running plan counts as one.

@@ -4,18 +4,29 @@
 //! example, once it has tried a pause, some complete plan with a pause must reach a verdict. Twenty
 //! passing plans with other faults tell us nothing about pauses.
 
-use splitbrain_record::{Cause, Goal, RunResult, SuitePlan};
-use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
+use splitbrain_record::{Cause, Goal, Obstacle, RunResult, SuitePlan};
+use splitbrain_reports::text::{Offer, OfferedPart};
 
-use super::catalog::{Dimension, NO_FAULTS};
-use super::{images, is_preparation, is_recording};
+use super::opening::test_of;
+use super::{images, is_recording};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
+use crate::search::plans::catalog::Dimension;
 
 /// Returns the goals for the search in `log`, as a suite plan for the judge.
 pub(super) fn plan(log: &Log) -> SuitePlan {
     let offer = offer_with_observed_obstacles(log);
     let mut plan = log.empty_plan();
+
+    // A search must not pass with less evidence than `splitbrain run`.
+    for test in &offer.standard_tests {
+        let why = "the standard suite did not finish; raise --budget, or continue the search";
+        plan.add_goal(Goal {
+            name: standard_goal(test),
+            runs: Vec::new(),
+            why_untested: Some(why.to_string()),
+        });
+    }
 
     for trial in &log.trials {
         for name in begun_by(trial, &offer) {
@@ -36,7 +47,10 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
         }
     }
 
-    let tests = log.trials.iter().filter(|trial| tests_selected_faults(trial, &offer));
+    let tests = log
+        .trials
+        .iter()
+        .filter(|trial| trial.result == RunResult::Environment || !is_preparation(trial, &offer));
     let mut any_test = goal("the store".to_string(), tests);
     any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log));
     plan.add_goal(any_test);
@@ -94,13 +108,18 @@ fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
     if is_recording(trial) {
         return vec![format!("the recovery from {}", trial.plan)];
     }
+
+    let mut goals = Vec::new();
+    if trial.standard.is_some() && !is_preparation(trial, offer) {
+        goals.push(standard_goal(test_of(&trial.plan)));
+    }
     if trial.result == RunResult::Environment && trial.faults.is_empty() {
-        return Vec::new();
+        return goals;
     }
 
     let live_faults = trial.faults.iter().filter(|_| trial.cut.is_none());
-    let mut goals = Vec::from_iter(live_faults.map(|kind| format!("the fault `{kind}`")));
-    if is_preparation(&trial.parts) {
+    goals.extend(live_faults.map(|kind| format!("the fault `{kind}`")));
+    if is_preparation(trial, offer) {
         return goals;
     }
 
@@ -127,15 +146,14 @@ fn describe(part: &OfferedPart) -> String {
     format!("the {noun} `{}`", part.name)
 }
 
-fn has_only_shape(offer: &Offer, name: &str) -> bool {
-    offer.parts.iter().all(|part| part.dimension != Dimension::Shape || part.name == name)
+/// Returns whether a run only prepares for other runs: it makes a recording, or measures the
+/// failover for a search with `--focus`.
+fn is_preparation(trial: &Trial, offer: &Offer) -> bool {
+    is_recording(trial) || (trial.standard.is_some() && offer.standard_tests.is_empty())
 }
 
-/// Returns whether a run counts as testing the store. A plan that only prepares for other plans
-/// doesn't count. A plan without faults only counts if the user selected no other shape.
-fn tests_selected_faults(trial: &Trial, offer: &Offer) -> bool {
-    let lacks_faults = trial.has_part(NO_FAULTS) && !has_only_shape(offer, NO_FAULTS);
-    trial.result == RunResult::Environment || !(is_preparation(&trial.parts) || lacks_faults)
+fn standard_goal(test: &str) -> String {
+    format!("the standard test `{test}`")
 }
 
 fn why_nothing_was_tested(log: &Log) -> String {

@@ -2,9 +2,9 @@
 //! store.
 //!
 //! ```text
-//! parts.yaml  -> catalog -> composer -> space -> campaign -> log -> findings, coverage
-//! shapes.yaml                  ^          ^                   |
-//!                              +- planner +--- calibration ---+
+//! opening (the standard suite) ------+
+//! planner -> composer -> plans::space -> campaign -> log -> findings, coverage
+//!    ^-----------------------------------------------+
 //! ```
 //!
 //! For example, the composer picks the parts `lagging-follower`, `kill` and `leader`. `space` turns
@@ -16,20 +16,15 @@
 //! restarts the store on crash images from a few recorded runs. `goals` lists what the search must
 //! show in order to pass.
 
-mod calibration;
-mod catalog;
 mod completeness;
 mod composer;
 mod coverage;
 mod goals;
 mod images;
+mod opening;
 pub mod outcome;
 mod planner;
-mod random;
-mod space;
-mod steps;
 mod survey;
-mod template;
 #[cfg(test)]
 mod tests;
 
@@ -38,28 +33,29 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::RunResult;
-use splitbrain_reports::text::{ExploreReport, ExploreStep, Obstacle, Offer, Waiver};
+use splitbrain_record::{Obstacle, RunResult, Waiver};
+use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer};
 
-pub(super) use self::calibration::time_until_met;
-use self::calibration::{Cause, Failover};
-pub use self::catalog::CRASH_POINT;
-use self::catalog::Catalog;
 use self::images::ImageSearch;
-use self::planner::{Planner, Situation};
-pub use self::random::NAME as RANDOM;
+use self::opening::STANDARD;
+use self::planner::Planner;
+use super::standard::check_skips;
+use super::standard::survey::Outcome;
+pub use crate::search::plans::catalog::CRASH_POINT;
+use crate::search::plans::catalog::Catalog;
+pub use crate::search::plans::random::NAME as RANDOM;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_runner::run::batch::selection::Part;
 use splitbrain_runner::run::images::Imaging;
-use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::plan::{Observation, PlannedRun};
 
-use self::space::Space;
 use super::campaign::log::{Header, Kind, Log};
 use super::campaign::trial::Trial;
 use super::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
 use super::subject::Subject;
 use super::{findings, from_yaml, to_yaml};
+use crate::search::plans::space::Space;
 
 /// How many times we repeat a plan that leaves a goal open.
 const REPETITIONS_MAX: usize = 2;
@@ -91,7 +87,7 @@ pub struct Options {
     pub waived: Vec<Waiver>,
     /// This machine's share, if the search is split across machines.
     pub part: Option<Part>,
-    /// The maximum number of plans and crash images, not counting failover measurements and
+    /// The maximum number of plans and crash images, not counting standard tests and
     /// recordings.
     pub plans: Option<u32>,
     /// The time limit for the search.
@@ -134,12 +130,12 @@ impl<'a> Explorer<'a> {
             recordings.flat_map(|recording| recording.operations.clone()).collect();
         let space =
             Space { subject, catalog, workloads: options.workloads.clone(), file_operations };
+        check_skips(&space)?;
         check_variants(&space)?;
 
         let repeatable = unrepeated_plans(&log, &space)?;
         let images = ImageSearch::new(&space, &log, options.posix);
-        let planner =
-            Planner::new(space, &log, &options.shapes, options.election.map(Failover::Given))?;
+        let planner = Planner::new(space, &log, &options.shapes, options.election)?;
         Ok((Explorer { planner, images, options, progress, started: 0, repeatable }, log))
     }
 
@@ -243,7 +239,7 @@ impl<'a> Explorer<'a> {
             self.new_plan(campaign).or_else(|| self.new_image(campaign))
         }?;
 
-        if !is_preparation(&proposal.parts) {
+        if !proposal.plan.is_recorded() {
             self.started += 1;
         }
         Some(proposal)
@@ -257,11 +253,7 @@ impl<'a> Explorer<'a> {
         // If the user limits the number of plans, they expect short ones.
         let time_left =
             if self.options.plans.is_some() { Duration::ZERO } else { self.time_left(campaign) };
-        self.planner.next(&Situation {
-            log: &campaign.log,
-            running: campaign.running_parts(),
-            time_left,
-        })
+        self.planner.next(&campaign.log, time_left)
     }
 
     /// Returns a plan to record, or a run on a crash image.
@@ -316,6 +308,7 @@ impl<'a> Explorer<'a> {
 impl Strategy for Explorer<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
         self.repetition(campaign, false)
+            .or_else(|| self.planner.next_standard_test(&campaign.log, &campaign.running_plans()))
             .or_else(|| self.new_run(campaign))
             .or_else(|| self.repetition(campaign, true))
     }
@@ -324,11 +317,12 @@ impl Strategy for Explorer<'_> {
         match run.plan.imaging {
             Some(Imaging::Recover(..)) => self.images.assess_image(&mut run.trial),
             Some(Imaging::Record) => {}
-            None => {
-                completeness::assess(run, &self.planner.space);
-                let cause = Cause::measured_by(&run.trial.parts);
-                run.trial.failover = cause.and_then(|cause| cause.measure(&run.record));
+            None if run.trial.has_part(STANDARD) => {
+                // The judge already requires a standard test to do what its plan says.
+                run.trial.is_complete = true;
+                run.trial.standard = Some(Outcome::new(&run.record, &self.planner.space.subject));
             }
+            None => completeness::assess(run, &self.planner.space),
         }
 
         findings::diagnose(run, log, &self.planner.space.subject);
@@ -365,7 +359,9 @@ impl Strategy for Explorer<'_> {
         }
         if !trial.is_repetition() && trial.cut.is_none() {
             self.planner.coverage.finish(trial);
-            self.planner.learn_failover(&campaign.log);
+        }
+        if trial.standard.is_some() {
+            self.planner.learn(&campaign.log);
         }
 
         // The files must be usable even if this process is killed.
@@ -373,7 +369,8 @@ impl Strategy for Explorer<'_> {
             save_unfinished(campaign)?;
         }
 
-        let has_enough = self.options.first && trial.result == RunResult::Fail;
+        let has_enough = (self.options.first && trial.result == RunResult::Fail)
+            || self.planner.opening.fails_without_faults;
         Ok(if has_enough || campaign.log.stopped_by().is_some() {
             Next::Stop
         } else {
@@ -398,12 +395,6 @@ fn inconclusive_plans(log: &Log) -> Vec<&str> {
             && goals::has_open_goal(trial, log)
     };
     log.trials.iter().filter(is_due).map(|trial| trial.plan.as_str()).collect()
-}
-
-/// Returns whether a plan with these parts only prepares for other plans, by measuring the failover
-/// or making a recording.
-fn is_preparation(parts: &[String]) -> bool {
-    Cause::measured_by(parts).is_some() || parts.iter().any(|part| part == CRASH_POINT)
 }
 
 /// Returns whether a run was recorded for crash images.
@@ -431,6 +422,7 @@ fn unrepeated_plans(log: &Log, space: &Space) -> anyhow::Result<Vec<Proposal>> {
     for trial in log.plans().filter(|trial| names.contains(&trial.plan.as_str())) {
         if let Some(suite) = &trial.suite {
             let mut plan = from_yaml(&trial.plan, suite, &space.subject.kinds)?;
+            plan.observes = trial.standard.map(|_| Observation::Resources);
             plan.imaging = is_recording(trial).then_some(Imaging::Record);
             proposals.push(Proposal { plan, parts: trial.parts.clone() });
         }

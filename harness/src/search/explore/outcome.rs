@@ -7,11 +7,11 @@ use splitbrain_record::{AssertionCoverage, RunResult, SuiteRecord};
 use splitbrain_reports::text::{ExploreReport, KeptRun, PartCoverage};
 use splitbrain_results::directory::{self, SuiteDirectory};
 
-use super::calibration::Cause;
 use super::{goals, images, is_recording};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::findings;
+use crate::search::standard::list::TESTS;
 
 /// The version of `findings.json`.
 const VERSION: u32 = 4;
@@ -53,7 +53,11 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
     let first_runs = log.trials.iter().filter(|trial| !trial.is_repetition());
     let unfinished =
         first_runs.clone().filter(|trial| trial.result != RunResult::Pass && !trial.is_cut_short);
-    let measurements = log.plans().filter(|trial| Cause::measured_by(&trial.parts).is_some());
+    let measures = |trial: &&Trial| {
+        trial.standard.is_some()
+            && TESTS.iter().any(|test| test.measures.is_some() && trial.has_part(&test.name))
+    };
+    let measurements = log.plans().filter(measures);
     let names = offer.parts.iter().map(|part| &part.name);
     // `--part I/N` splits a search across N machines.
     let (_, machines) = log.header.part;

@@ -1,6 +1,6 @@
 //! Decides which plan a search runs next.
 //!
-//! We first measure the failover time. Then, in the *opening*, we try each kind of fault once.
+//! The search opens with the standard suite, which also measures the failover time.
 //! After that, the shapes share the time according to their weights. For example, if a shape with
 //! weight 4 and a shape with weight 1 have each had 60 s, the first is further behind and gets the
 //! next plan.
@@ -10,25 +10,24 @@ use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
-use rand::seq::SliceRandom as _;
+use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::Diagnostic;
-use splitbrain_reports::text::{Obstacle, Offer, OfferedPart};
+use splitbrain_record::{Diagnostic, Obstacle};
+use splitbrain_reports::text::{Offer, OfferedPart};
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::stop::Stop;
 
-use super::calibration::{Calibration, Cause, Failover};
-use super::catalog::{CRASH_POINT, Dimension, Part, SINGLE_FAULT};
 use super::composer::{self, CANDIDATES};
 use super::coverage::Coverage;
-use super::space::{Refusal, Space};
+use super::opening::Opening;
 use super::survey;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
-
-/// How many plans we spend in the opening on a kind of fault that has no effect.
-const OPENING_TRIES: u32 = 2;
+use crate::search::plans::calibration::{Calibration, Failover};
+use crate::search::plans::catalog::{CRASH_POINT, Dimension, Part};
+use crate::search::plans::space::Space;
+use crate::search::plans::template::Refusal;
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
 /// all after each recovery is quick. Overwritten values and deleted keys also make a store compact
@@ -46,15 +45,6 @@ const ATTEMPTS: usize = 60;
 /// may be valid.
 const LAST_ATTEMPTS: usize = 2_000;
 
-/// The campaign state that the next plan depends on.
-pub(super) struct Situation<'a> {
-    pub log: &'a Log,
-    /// The part names from all plans in progress.
-    pub running: BTreeSet<&'a str>,
-
-    pub time_left: Duration,
-}
-
 /// A combination of parts that competes for the next plan.
 struct Candidate {
     /// How much the candidate adds to the coverage; see [`Coverage::gain`].
@@ -69,6 +59,9 @@ struct Candidate {
 pub(super) struct Planner {
     pub space: Space,
     pub coverage: Coverage,
+    pub opening: Opening,
+    /// The failover time that the user gave.
+    given_failover: Option<Time>,
     seed: Seed,
     /// The next plan's number, and the increment between plan numbers.
     next: u64,
@@ -87,12 +80,12 @@ impl Planner {
     /// `space`, such as a kind of fault or a workload, and `patterns` selects parts by name.
     ///
     /// The times in a plan depend on how long a failover takes. Unless `failover` gives that time,
-    /// the search first measures it with dedicated runs.
+    /// the search measures it in its opening.
     pub(super) fn new(
         space: Space,
         log: &Log,
         patterns: &[String],
-        failover: Option<Failover>,
+        failover: Option<Time>,
     ) -> anyhow::Result<Planner> {
         // Find the parts that fit into no plan, whatever the failover turns out to be. That is only
         // an error if a part's template is malformed.
@@ -113,6 +106,8 @@ impl Planner {
             seed: Seed(log.header.seed),
             next: last_plan_number(log).map_or(first, |last| last + step),
             failover: None,
+            given_failover: failover,
+            opening: Opening::default(),
             space,
             coverage: Coverage::from_log(log),
             step,
@@ -126,10 +121,7 @@ impl Planner {
 
         planner.check_selection()?;
 
-        match failover {
-            Some(given) => planner.set_failover(given),
-            None => planner.learn_failover(log),
-        }
+        planner.learn(log);
         Ok(planner)
     }
 
@@ -155,13 +147,18 @@ impl Planner {
         Err(usage(Diagnostic::new(message, help)))
     }
 
-    /// Reads the failover time from the log, once the runs that measure it have finished.
-    pub(super) fn learn_failover(&mut self, log: &Log) {
-        if self.failover.is_none()
-            && let Some(failover) = Failover::from_log(log, &self.causes())
+    /// Plans the standard tests that the results so far allow, and takes the failover time from them.
+    pub(super) fn learn(&mut self, log: &Log) {
+        self.opening = Opening::new(&self.space, log, self.is_focused(), self.given_failover);
+        if let Some(failover) = self.opening.failover
+            && self.failover.is_none()
         {
             self.set_failover(failover);
         }
+    }
+
+    fn is_focused(&self) -> bool {
+        !self.selected.is_empty()
     }
 
     fn set_failover(&mut self, failover: Failover) {
@@ -172,18 +169,32 @@ impl Planner {
         );
     }
 
-    /// Returns the next plan, or `None` if we must wait for a measurement or have nothing left to
-    /// try.
-    pub(super) fn next(&mut self, situation: &Situation<'_>) -> Option<Proposal> {
-        let calibration = Calibration::new(self.failover, situation.log);
-        let proposal = match self.failover {
-            _ if !self.has_live_plans() => None,
-            None => self.measuring_plan(situation, calibration),
-            Some(_) => {
-                self.opening_plan(calibration).or_else(|| self.regular_plan(situation, calibration))
-            }
-        };
-        Some(self.start(proposal?))
+    /// Returns the next standard test that can start. `running` names the plans in progress.
+    pub(super) fn next_standard_test(
+        &mut self,
+        log: &Log,
+        running: &BTreeSet<&str>,
+    ) -> Option<Proposal> {
+        if !self.has_live_plans() {
+            return None;
+        }
+        let mut test = self.opening.next(log, running)?;
+        test.plan.name = format!("{}-{:04}", test.plan.name, self.next);
+        Some(self.start(test))
+    }
+
+    /// Returns the next plan beyond the standard suite, or `None` if we must wait for a measurement
+    /// or have nothing left to try.
+    pub(super) fn next(&mut self, log: &Log, time_left: Duration) -> Option<Proposal> {
+        if !self.has_live_plans() || self.failover.is_none() {
+            return None;
+        }
+        let proposal = self.regular_plan(time_left, self.calibration(log))?;
+        Some(self.start(proposal))
+    }
+
+    fn calibration(&self, log: &Log) -> Calibration {
+        Calibration::new(self.failover, log.trials.iter().filter_map(|trial| trial.latency))
     }
 
     /// Returns a plan to record for crash images, using the given guarantee's settings. `index` is
@@ -199,7 +210,8 @@ impl Planner {
         shape.choose.insert("large-values".to_string(), vec![(index == 1).into()]);
         let guarantee = self.selected_part(guarantee)?;
 
-        let (parts, calibration) = (self.selectable(), Calibration::new(self.failover, log));
+        let parts = self.selectable();
+        let calibration = self.calibration(log);
         let preferred: &[&str] = match index {
             0 | 1 => &FIRST_LOADS,
             2 => &THIRD_LOADS,
@@ -230,64 +242,8 @@ impl Planner {
         proposal
     }
 
-    /// Returns the ways to cause a failover that the target supports.
-    fn causes(&self) -> Vec<Cause> {
-        Cause::ALL
-            .into_iter()
-            .filter(|cause| !self.never_usable.contains_key(cause.shape()))
-            .collect()
-    }
-
-    /// Returns a plan that measures the failover time, for a cause that we still need to try.
-    fn measuring_plan(
-        &self,
-        situation: &Situation<'_>,
-        calibration: Calibration,
-    ) -> Option<Proposal> {
-        let mut open = self.causes();
-        open.retain(|cause| cause.is_open(situation.log));
-
-        // A store that fails over automatically may reject a promotion, so we try that last.
-        let is_due = |cause: &&Cause| {
-            !situation.running.contains(cause.shape())
-                && (**cause != Cause::Promotion || open[0] == Cause::Promotion)
-        };
-        let shape = self.space.catalog.find(open.iter().find(is_due)?.shape())?;
-
-        // Use the first guarantee that works, since the others may need a later store version.
-        let mut guarantees = self.usable().filter(|part| part.dimension == Dimension::Guarantee);
-        let others: Vec<&Part> = self.usable().collect();
-        guarantees.find_map(|guarantee| self.compose(&[shape, guarantee], &others, calibration))
-    }
-
-    /// Returns a plan that tries a new kind of fault on a healthy cluster, hitting the leader if
-    /// possible.
-    fn opening_plan(&self, calibration: Calibration) -> Option<Proposal> {
-        let parts = self.selectable();
-        let shape = self.selected_part(SINGLE_FAULT)?;
-
-        let mut faults = self.selected_in(Dimension::Fault);
-        faults.retain(|fault| {
-            shape.combines_with(fault)
-                && self.coverage.count(&fault.name, &fault.name) == 0
-                && self.coverage.attempts(&fault.name) < OPENING_TRIES
-        });
-        faults.shuffle(&mut self.stream("opening"));
-        faults.sort_by_key(|fault| self.coverage.attempts(&fault.name));
-
-        let victims = self.selected_in(Dimension::Victim);
-        faults.into_iter().find_map(|fault| {
-            let mut fitting = victims.iter().filter(|victim| victim.combines_with(fault));
-            fitting.find_map(|victim| self.compose(&[shape, fault, victim], &parts, calibration))
-        })
-    }
-
     /// Returns a plan for the shape that is furthest behind its time share.
-    fn regular_plan(
-        &self,
-        situation: &Situation<'_>,
-        calibration: Calibration,
-    ) -> Option<Proposal> {
+    fn regular_plan(&self, time_left: Duration, calibration: Calibration) -> Option<Proposal> {
         let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
         let mut shapes = self.selected_in(Dimension::Shape);
@@ -295,9 +251,7 @@ impl Planner {
         shapes.sort_by(|a, b| self.time_per_weight(a).total_cmp(&self.time_per_weight(b)));
 
         let fits_budget = |Proposal { plan, .. }: &Proposal| {
-            is_by_name
-                || plan.stop != Stop::AtEnd
-                || 2 * plan.duration.duration() < situation.time_left
+            is_by_name || plan.stop != Stop::AtEnd || 2 * plan.duration.duration() < time_left
         };
         let plan_of = |shape: &Part, attempts| {
             self.compose_within(attempts, &[shape], &parts, calibration).filter(fits_budget)
@@ -423,20 +377,19 @@ impl Planner {
                 .map(|variant| (variant.name.clone(), variant.describe()))
                 .collect(),
             failover: self.failover.map(Failover::describe),
+            standard_tests: if self.is_focused() { Vec::new() } else { self.opening.names() },
             parts: self.offered_parts(),
             waived: Vec::new(),
         }
     }
 
-    /// Returns the selected parts that a selected shape can use, excluding shapes that only measure
-    /// the failover.
+    /// Returns the selected parts that a selected shape can use.
     fn offered_parts(&self) -> Vec<OfferedPart> {
         let selected = || self.space.catalog.parts.iter().filter(|part| self.is_selected(part));
         let shapes = || selected().filter(|part| part.dimension == Dimension::Shape);
 
         let mut offered = Vec::new();
         for part in selected() {
-            let is_measurement = Cause::ALL.iter().any(|cause| cause.shape() == part.name);
             let fits = |shape: &Part| {
                 // One workload is enough for crash images.
                 (shape.name != CRASH_POINT || part.dimension != Dimension::Workload)
@@ -444,7 +397,7 @@ impl Planner {
                     && shape.dimensions().any(|dimension| dimension == part.dimension)
             };
             let is_used = part.dimension == Dimension::Shape || shapes().any(fits);
-            if is_used && !is_measurement {
+            if is_used {
                 offered.push(OfferedPart {
                     dimension: part.dimension,
                     name: part.name.clone(),

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::seed::Seed;
 
-use super::calibration::Calibration;
-use super::catalog::{Dimension, Part};
 use super::composer;
 use super::coverage::Coverage;
-use super::space::{Refusal, Space};
+use crate::search::plans::calibration::Calibration;
+use crate::search::plans::catalog::{Dimension, Part};
+use crate::search::plans::space::Space;
+use crate::search::plans::template::Refusal;
 
 /// How many random plans we try with a part before we call it unusable.
 const ATTEMPTS: usize = 40;

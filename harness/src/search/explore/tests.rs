@@ -4,39 +4,15 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
 use splitbrain_record::SuiteRecord;
-use splitbrain_reports::text::Obstacle;
 use splitbrain_results::summary;
-use splitbrain_runner::suite::testing::kinds;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::Description;
 
-use super::calibration::Calibration;
 use super::*;
+use crate::search::plans::calibration::Calibration;
 use crate::search::subject::Given;
+use crate::search::testing::{full, small, subject};
 use crate::search::{from_yaml, to_yaml};
-
-/// A target with nearly everything that a part can need.
-fn full() -> Description {
-    let mut store = kinds().get("store").unwrap().clone();
-    store.general.check = None;
-    let extra = "{ run: kv, tasks: { compact: { steps: [{ POST: / }], observe: { GET: / } } } }";
-    store.admin.tasks = Description::parse(extra).unwrap().admin.tasks;
-    store
-}
-
-/// A target with a leader, reads and writes, plus these extra keys.
-fn small(keys: &str) -> Description {
-    let common = "name: kv, run: 'kv {sync}', set: { sync: never }, status: { GET: / }, leader: /leader, \
-                  http: { read: { GET: / }, write: { PUT: / } }";
-    Description::parse(&format!("{{ {common}, {keys} }}")).unwrap()
-}
-
-fn subject(kind: Description, given: Given) -> Subject {
-    let run = "{ name: a, workload: { register: { compare-and-sets: 0 } } }";
-    let suite = format!("{{ suite: s, target: {}, tests: [{run}] }}", kind.name());
-    let kinds = KnownTargets::from_iter([kind]);
-    Subject::new(from_yaml("s.yaml", &suite, &kinds).unwrap(), given, &kinds).unwrap()
-}
 
 struct Search {
     planner: Planner,
@@ -50,23 +26,40 @@ impl Search {
         Search { planner: explorer.planner, log }
     }
 
-    /// Returns the next plan, and logs it as passed with the given failover time.
-    fn step(&mut self, failover: Option<Time>) -> Proposal {
-        let situation =
-            Situation { log: &self.log, running: BTreeSet::new(), time_left: Duration::MAX };
-        let proposal = self.planner.next(&situation).unwrap();
+    /// Returns a search whose standard tests have all passed.
+    fn opened(kind: Description, seed: u64, options: Options) -> Search {
+        let mut search = Search::new(kind, seed, options);
+        while search.standard_test(None).is_some() {}
+        search
+    }
 
-        let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
-        let trial =
-            Trial { parts: proposal.parts.clone(), failover, took: Micros(5_000_000), ..passed };
-        self.planner.coverage.finish(&trial);
-        self.log.trials.push(trial);
-        self.planner.learn_failover(&self.log);
+    /// Logs the next standard test as passed with the given failover time, and returns its name.
+    fn standard_test(&mut self, failover: Option<Time>) -> Option<String> {
+        let test = self.planner.next_standard_test(&self.log, &BTreeSet::new())?;
+        self.pass(&test, Some(Outcome { failover, ..Outcome::assumed() }));
+        if self.planner.opening.failover.is_none() {
+            self.planner.learn(&self.log);
+        }
+        Some(test.plan.name)
+    }
+
+    /// Returns the next plan beyond the standard suite, and logs it as passed.
+    fn step(&mut self) -> Proposal {
+        let proposal = self.planner.next(&self.log, Duration::MAX).unwrap();
+        self.pass(&proposal, None);
         proposal
     }
 
+    fn pass(&mut self, proposal: &Proposal, standard: Option<Outcome>) {
+        let passed = Trial::new(proposal.plan.name.clone(), RunResult::Pass, String::new());
+        let trial =
+            Trial { parts: proposal.parts.clone(), standard, took: Micros(5_000_000), ..passed };
+        self.planner.coverage.finish(&trial);
+        self.log.trials.push(trial);
+    }
+
     fn plans(&mut self, count: usize) -> Vec<Proposal> {
-        (0..count).map(|_| self.step(None)).collect()
+        (0..count).map(|_| self.step()).collect()
     }
 
     fn result(&mut self, waived: &[Waiver]) -> RunResult {
@@ -81,9 +74,13 @@ fn with_election(millis: u32) -> Options {
     Options { election: Some(Time::from_millis(millis)), ..Options::default() }
 }
 
+fn focused_on(part: &str) -> Options {
+    Options { shapes: vec![part.to_string()], ..with_election(400) }
+}
+
 #[test]
 fn plans_are_valid_suites_and_use_nearly_every_part_early() {
-    let mut search = Search::new(full(), 1, with_election(400));
+    let mut search = Search::opened(full(), 1, with_election(400));
     let targets = search.planner.space.targets();
 
     for Proposal { plan, parts } in search.plans(250) {
@@ -101,16 +98,21 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
 }
 
 #[test]
-fn a_search_opens_with_each_kind_of_fault() {
-    let plans = Search::new(full(), 1, with_election(400)).plans(15);
-    assert!(plans.iter().all(|plan| plan.parts[0] == "single-fault"));
-    assert_eq!(BTreeSet::from_iter(plans.iter().map(|plan| &plan.parts[2])).len(), 15);
+fn a_search_opens_with_the_standard_suite_and_cannot_pass_without_it() {
+    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+
+    let first = [(); 3].map(|()| search.standard_test(None).unwrap());
+    assert_eq!(first, ["nothing-breaks-0001", "kill-0002", "partition-0003"]);
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Undecided);
+
+    while search.standard_test(None).is_some() {}
+    assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
 }
 
 #[test]
 fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
     let recorded = |kind| {
-        let mut search = Search::new(kind, 1, with_election(400));
+        let mut search = Search::opened(kind, 1, with_election(400));
         let guarantee = search.planner.space.subject.variants[0].name.clone();
         search
             .planner
@@ -132,7 +134,7 @@ fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
 
 #[test]
 fn a_load_that_doubles_a_plans_time_is_drawn_half_as_often() {
-    let Planner { space, mut coverage, .. } = Search::new(full(), 1, with_election(400)).planner;
+    let Planner { space, mut coverage, .. } = Search::opened(full(), 1, with_election(400)).planner;
     for (load, took, audit) in [("set", 10, 1), ("watch", 20, 11)] {
         let [took, audit] = [took, audit].map(|seconds| Micros(seconds * 1_000_000));
         let passed = Trial::new(String::new(), RunResult::Pass, String::new());
@@ -148,10 +150,10 @@ fn a_load_that_doubles_a_plans_time_is_drawn_half_as_often() {
 #[test]
 fn a_victim_runs_each_task_restarts_and_leads() {
     let shapes = ["fresh", "pause", "follow-up", "3-nodes"].map(String::from).into();
-    let plan = Search::new(full(), 1, Options { shapes, ..with_election(400) }).step(None).plan;
+    let plan = Search::opened(full(), 1, Options { shapes, ..with_election(400) }).step().plan;
 
     let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind().name()));
-    assert_eq!(kinds, ["task", "kill", "partition", "partition", "pause"]);
+    assert_eq!(kinds, ["pause", "task", "kill", "partition", "partition"]);
 }
 
 /// Regression test: most such plans were refused, so the search could conclude by chance that
@@ -161,7 +163,7 @@ fn a_workload_with_many_keys_goes_without_optional_snapshots() {
     let mut store = full();
     let extra = "{ run: kv, snapshots: { few-keys: true } }";
     store.launch.snapshots = Description::parse(extra).unwrap().launch.snapshots;
-    let space = Search::new(store, 1, with_election(400)).planner.space;
+    let space = Search::opened(store, 1, with_election(400)).planner.space;
 
     let draft = |state: &str, seed: u64| {
         let names = ["composed", state, "kill", "leader", "heal", "guarantee-1", "set", "3-nodes"];
@@ -176,7 +178,7 @@ fn a_workload_with_many_keys_goes_without_optional_snapshots() {
 
 #[test]
 fn a_slow_election_removes_no_part() {
-    let mut search = Search::new(full(), 1, with_election(12_000));
+    let mut search = Search::opened(full(), 1, with_election(12_000));
     let mut removed = search.planner.offer().parts;
     removed.retain(|part| matches!(part.obstacle, Some(Obstacle::Failover(_))));
     assert_eq!(removed, []);
@@ -193,7 +195,9 @@ fn a_slow_election_removes_no_part() {
 fn the_documentation_lists_every_part() {
     let page = include_str!("../../../../docs/reference/search.md");
     let catalog = Catalog::load(&subject(full(), Given::default()), None).unwrap();
-    for part in catalog.parts.iter().filter(|part| part.dimension < catalog::Dimension::Guarantee) {
+    for part in
+        catalog.parts.iter().filter(|part| part.dimension < splitbrain_record::Dimension::Guarantee)
+    {
         assert!(page.contains(&format!("`{}`", part.name)), "{}", part.name);
     }
 }
@@ -201,8 +205,8 @@ fn the_documentation_lists_every_part() {
 #[test]
 fn the_seed_and_the_part_decide_the_plans() {
     let plans = |seed, part: &str| {
-        let options = Options { part: part.parse().ok(), ..with_election(400) };
-        let plans = Search::new(small("nodes: 3"), seed, options).plans(3);
+        let options = Options { part: part.parse().ok(), ..focused_on("composed") };
+        let plans = Search::opened(small("nodes: 3"), seed, options).plans(3);
         plans.into_iter().map(|one| (one.plan.name, one.parts)).unzip::<_, _, Vec<_>, Vec<_>>()
     };
 
@@ -213,10 +217,12 @@ fn the_seed_and_the_part_decide_the_plans() {
 
 #[test]
 fn the_failover_is_measured_by_a_kill_if_a_cut_causes_none() {
-    let mut search = Search::new(small("nodes: 3"), 1, Options::default());
+    let options = Options { shapes: vec!["composed".into()], ..Options::default() };
+    let mut search = Search::new(small("nodes: 3"), 1, options);
 
-    assert_eq!(search.step(None).parts[0], "failover-by-cut");
-    assert_eq!(search.step(Some(Time::from_secs(6))).parts[0], "failover-by-kill");
+    assert_eq!(search.standard_test(Some(Time::from_secs(6))).unwrap(), "kill-0001");
+    assert_eq!(search.standard_test(None).unwrap(), "partition-0002");
+    assert_eq!(search.standard_test(None), None);
     assert!(search.planner.offer().failover.unwrap().contains("6s after a kill"));
     assert!(search.plans(20).iter().all(|plan| !plan.parts.contains(&"new-leader".to_string())));
     assert_eq!(search.result(&[Waiver::Machine]), RunResult::Pass);
@@ -224,8 +230,8 @@ fn the_failover_is_measured_by_a_kill_if_a_cut_causes_none() {
 
 #[test]
 fn a_search_without_a_failover_passes_only_if_that_is_waived() {
-    let mut search = Search::new(small("nodes: 3"), 1, Options::default());
-    search.plans(2);
+    let options = Options { election: None, ..focused_on("composed") };
+    let mut search = Search::opened(small("nodes: 3"), 1, options);
     assert_eq!(
         search.result(&[Waiver::Machine, Waiver::Failover]),
         RunResult::Undecided,
@@ -239,9 +245,9 @@ fn a_search_without_a_failover_passes_only_if_that_is_waived() {
 
 #[test]
 fn a_search_whose_runs_cannot_start_is_an_error_until_one_does() {
-    let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+    let mut search = Search::opened(small("nodes: 3"), 1, focused_on("single-fault"));
     let mut result_after = |result| {
-        search.step(None);
+        search.step();
         search.log.trials.last_mut().unwrap().result = result;
         search.result(&[Waiver::Machine])
     };
@@ -257,8 +263,9 @@ fn a_fault_without_a_conclusive_plan_is_repeated_and_prevents_a_pass() {
         [|trial| trial.result = RunResult::Undecided, |trial| trial.is_complete = false];
 
     for spoil in spoilers {
-        let mut search = Search::new(small("nodes: 3"), 1, with_election(400));
+        let mut search = Search::opened(small("nodes: 3"), 1, focused_on("single-fault"));
         search.plans(6);
+        search.log.trials[5].faults.insert(splitbrain_record::FaultKind::Stall);
         let passed = search.log.trials[5].clone();
         let again = |number| Trial { name: format!("again-{number}"), ..passed.clone() };
 
@@ -287,9 +294,9 @@ fn the_users_workload_is_not_read_as_a_template() {
     let given = Given { is_suite: true, ..Given::default() };
     let subject = Subject::new(own.clone(), given, &kinds).unwrap();
     let (explorer, log) =
-        Explorer::new(subject, with_election(400), Seed(1), None, &|_| {}).unwrap();
+        Explorer::new(subject, focused_on("kill"), Seed(1), None, &|_| {}).unwrap();
 
-    assert_eq!(Search { planner: explorer.planner, log }.step(None).plan.workload, own.workload);
+    assert_eq!(Search { planner: explorer.planner, log }.step().plan.workload, own.workload);
 }
 
 #[test]
@@ -298,7 +305,7 @@ fn plans_have_the_settings_of_the_guarantee_and_none_of_its_exceptions() {
         "explore: { set: { sync: always }, guarantees: [{ nodes: [5], except: { kill: it forgets } }] }",
     );
 
-    for Proposal { plan, .. } in Search::new(kind.clone(), 1, with_election(400)).plans(20) {
+    for Proposal { plan, .. } in Search::opened(kind.clone(), 1, with_election(400)).plans(20) {
         assert_eq!(plan.target.to_string(), "kv, 5 nodes, sync always");
         assert!(
             plan.faults
@@ -317,17 +324,18 @@ fn an_excepted_part_is_in_no_plan_and_must_exist() {
         small(&format!("explore: {{ guarantees: [{{ skip: {{ {part}: no use }} }}] }}"))
     };
 
-    let plans = Search::new(kind("pause"), 1, with_election(400)).plans(40);
+    let plans = Search::opened(kind("pause"), 1, with_election(400)).plans(40);
     assert!(plans.iter().all(|plan| !plan.parts.contains(&"pause".to_string())));
 
-    let misspelled = Catalog::load(&subject(kind("restar"), Given::default()), None);
+    let misspelled = subject(kind("restar"), Given::default());
+    let misspelled = Explorer::new(misspelled, Options::default(), Seed(1), None, &|_| {});
     assert!(misspelled.is_err_and(|error| error.to_string().contains("got `restar`")));
 }
 
 #[test]
 fn a_search_does_not_pass_with_a_guarantee_that_it_has_not_tested() {
     let kind = small("explore: { guarantees: [{ name: one }, { name: two, workloads: [bank] }] }");
-    let mut search = Search::new(kind, 1, with_election(400));
+    let mut search = Search::opened(kind, 1, with_election(400));
 
     search.plans(5);
 
@@ -340,7 +348,7 @@ fn faults_and_partitions_reach_services() {
     let options =
         Options { shapes: vec!["*service*".into(), "partition".into()], ..with_election(400) };
 
-    let plans = Search::new(kind, 1, options).plans(20);
+    let plans = Search::opened(kind, 1, options).plans(20);
 
     let text: String = plans.iter().map(|proposal| to_yaml(&proposal.plan)).collect();
     assert!(text.contains("peers+services") && text.contains("node: n4"), "{text}");

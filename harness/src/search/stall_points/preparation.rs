@@ -9,8 +9,8 @@ use super::StallSweep;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
 use crate::search::campaign::{Campaign, Files, FinishedRun, Next, Proposal, Strategy};
-use crate::search::explore::time_until_met;
 use crate::search::findings;
+use crate::search::plans::calibration::time_until_met;
 
 const RECORDING: &str = "recording";
 

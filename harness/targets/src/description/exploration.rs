@@ -8,7 +8,7 @@ use splitbrain_config::units::Percent;
 use splitbrain_history::level::Level;
 use splitbrain_record::KnownBug;
 
-/// What `splitbrain explore` must know to report only real and new bugs.
+/// What the standard suite and `splitbrain explore` must know to report only real and new bugs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Exploration {
@@ -43,6 +43,6 @@ pub struct Guarantee {
     /// The faults under which this guarantee does not hold, each with the reason: `KIND`, `KIND of
     /// leader` or `KIND of majority`, where `KIND` can be a pattern such as `clock-*`.
     pub except: BTreeMap<String, String>,
-    /// The shapes and parts of plans that do not apply to the store, each with the reason.
+    /// The standard tests, and the shapes and parts of plans, that do not apply to the store, each with the reason.
     pub skip: BTreeMap<String, String>,
 }

@@ -86,7 +86,15 @@ impl Source<'_> {
 
     /// Returns `base`, patched with the keys that are written here.
     fn inherit(&self, base: &Description) -> Result<Json, DocumentError> {
-        let mut whole = to_json(base);
+        // The tests must use the settings that the user wrote, not the safe ones that we ship.
+        let mut base = base.clone();
+        let exploration = &mut base.general.explore;
+        let guaranteed = exploration.guarantees.iter_mut().map(|guarantee| &mut guarantee.set);
+        for settings in guaranteed.chain([&mut exploration.set]) {
+            settings.retain(|name, _| !self.own.general.set.contains_key(name));
+        }
+
+        let mut whole = to_json(&base);
         if base.has_own_processes() && !self.own.has_own_processes() {
             keep_clients_only(&mut whole, self.own);
         }

@@ -18,6 +18,8 @@ pub struct LinkEvidence {
     pub passed: u64,
     /// How many packets (or proxy writes) carried the forwarded bytes. Empty packets don't count.
     pub messages: u64,
+    /// How many of the `messages` were datagrams instead of TCP segments.
+    pub datagrams: u64,
     /// Bytes that were held until a heal.
     pub held: u64,
     /// Packets that were dropped because the link was cut or their connection was half open.

@@ -37,6 +37,11 @@ impl Readings {
         }
     }
 
+    pub(super) fn read_by_any_program(&self) -> Vec<ClockKind> {
+        let is_read = |clock: &ClockKind| self.by_program.iter().any(|(_, read)| read == clock);
+        ClockKind::ALL.into_iter().filter(is_read).collect()
+    }
+
     /// Returns the clocks that were read by any process running the same program as `process`.
     pub(super) fn read_by_program(&self, process: Tid) -> Vec<ClockKind> {
         let Some(program) = program(process) else { return Vec::new() };

@@ -238,7 +238,15 @@ impl Tracees {
         let skew = self.clocks.skew;
         let unshifted = self.readings.unshifted.iter().filter(|(_, clock)| skew.affects(*clock));
         let unshifted = unshifted.map(|(source, _)| source.to_string()).min();
-        ClocksRead { skew, clocks: self.readings.read_by_program(process), unshifted }
+
+        let is_observed = self.threads.contains_key(&process) && vdso::is_mapped_in(process);
+        let by_any_program = is_observed.then(|| self.readings.read_by_any_program());
+        ClocksRead {
+            skew,
+            clocks: self.readings.read_by_program(process),
+            by_any_program,
+            unshifted,
+        }
     }
 
     /// Sets breakpoints in a process. We skip untraced processes, because a breakpoint would crash

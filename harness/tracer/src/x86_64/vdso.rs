@@ -20,6 +20,7 @@ use object::{Endianness, Object as _, ObjectSymbol as _};
 use procfs::process::{MMapPath, Process};
 
 use super::clocks::{self, Clocks};
+use super::kernel::Tid;
 use super::memory::Memory;
 use super::registers::Registers;
 use crate::ClockKind;
@@ -201,6 +202,12 @@ pub(super) fn publish(memory: &Memory, clocks: &Clocks) -> io::Result<()> {
     let words = ClockKind::ALL.map(|clock| clocks.get(clock).to_words());
     memory.write_words(DATA + CLOCKS, words.as_flattened())?;
     memory.write_words(DATA + SEQUENCE, &[clocks.sequence])
+}
+
+/// Returns whether a process has our vDSO. A 32-bit program doesn't.
+pub(super) fn is_mapped_in(process: Tid) -> bool {
+    let maps = Process::new(process as i32).and_then(|process| process.maps());
+    maps.is_ok_and(|maps| maps.iter().any(|map| map.address.0 == BASE))
 }
 
 /// Returns whether this is the call that `vdso.s` makes to tell us about its first clock read after

@@ -83,7 +83,7 @@ pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
         checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
         checks.extend(served(run));
     }
-    checks.extend(setup.require.iter().map(|required| covered(required, hits)));
+    checks.extend(setup.require.iter().map(|required| covered(required, hits, faults)));
 
     if setup.has_backup {
         checks.push(backup(run.backup));
@@ -335,7 +335,7 @@ pub(super) fn window_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<Wind
     Some(Window { from, to })
 }
 
-fn covered(required: &Requirement, hits: &[Hit]) -> Check {
+fn covered(required: &Requirement, hits: &[Hit], faults: &[FaultRecord]) -> Check {
     let matches = |hit: &&Hit| {
         required.fault == hit.fault
             && required.form.as_ref().is_none_or(|form| *form == hit.form)
@@ -343,8 +343,14 @@ fn covered(required: &Requirement, hits: &[Hit]) -> Check {
             && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
     };
     let count = hits.iter().filter(matches).count() as u64;
-    let outcome =
-        Outcome::evidence(count >= required.at_least, Cause::FaultMissed, count.to_string());
+    let is_met = count >= required.at_least;
+
+    let mut of_kind = faults.iter().filter(|fault| fault.kind == required.fault);
+    let observed = match of_kind.find_map(schedule::why_untested) {
+        Some(why) if !is_met => format!("{count}; {why}"),
+        _ => count.to_string(),
+    };
+    let outcome = Outcome::evidence(is_met, Cause::FaultMissed, observed);
     Check::new(CheckName::Coverage, required.to_string(), outcome)
 }
 
@@ -463,7 +469,7 @@ mod tests {
         ];
         let count = |keys: &str| {
             let required = serde_json::from_str(&format!(r#"{{"fault": "kill"{keys}}}"#)).unwrap();
-            let Check { rule, outcome, .. } = covered(&required, &hits);
+            let Check { rule, outcome, .. } = covered(&required, &hits, &[]);
             format!("{rule}: {}", outcome.text())
         };
         assert_eq!(count(""), "kill >= 1: 3");

@@ -29,7 +29,7 @@ pub(crate) fn checks(faults: &[FaultRecord], was_stopped: bool) -> Vec<Check> {
     checks
 }
 
-fn why_untested(fault: &FaultRecord) -> Option<String> {
+pub(super) fn why_untested(fault: &FaultRecord) -> Option<String> {
     match &fault.effect {
         Effect::Seen(_) => None,
         Effect::Skipped(_) if fault.from_mix => None,

@@ -28,6 +28,7 @@ use crate::suite::plan::PlannedRun;
 pub(in crate::run) fn planned_restart(plan: &PlannedRun, description: &Description) -> Restart {
     // The restart is a fault too, and a canary's anomaly must come from the faults that it lists.
     let isolates_faults = matches!(plan.purpose, Purpose::FaultFree { .. })
+        || plan.is_baseline()
         || (plan.purpose == Purpose::Canary && !plan.faults.is_empty());
     // A crash image run just restarted, so there's no point in restarting again unless it runs
     // tasks afterwards.

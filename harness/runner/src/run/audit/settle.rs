@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::{Stage, convergence_timeout};
 use crate::run::Workload;
 use crate::run::audit::{settle_timeout, sleep_unstarved};
-use crate::run::ready::await_stable;
+use crate::run::ready::{STABLE_FOR, await_stable};
 use crate::run::tolerated::{missing_nodes, retired_nodes};
 use crate::suite::plan::PlannedRun;
 
@@ -35,7 +35,7 @@ pub(super) async fn settle(
     let settling = if may_lose_nodes(workload.plan, &workload.target) {
         await_primary(workload).await
     } else if exited.is_empty() {
-        await_settled(workload, before).await
+        await_settled(workload, stage, before).await
     } else {
         with_nodes_down(&workload.target, &workload.cluster, exited).await
     };
@@ -75,7 +75,7 @@ async fn await_primary(workload: &Workload<'_>) -> Settling {
         workload.clock.now(),
         settle_timeout(&workload.target),
     );
-    match await_stable(&workload.cluster, workload.clock, deadline, is_ready).await {
+    match await_stable(&workload.cluster, workload.clock, STABLE_FOR, deadline, is_ready).await {
         Some(_) => Settling::HasPrimary,
         None => {
             unsettled(
@@ -114,7 +114,7 @@ async fn with_nodes_down(target: &Target, cluster: &Cluster, exited: Vec<NodeId>
 /// cluster is ready, and every node has applied what was committed by then. Returns how long that
 /// took, or which nodes stayed behind. We skip the third step if the nodes don't report log
 /// positions.
-async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settling {
+async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterStatus) -> Settling {
     let limit = catch_up_timeout(workload.plan, &workload.target);
     // Note the current time on both the run's event clock and the status polling clock.
     let healed = workload.clock.now();
@@ -123,12 +123,19 @@ async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settl
     let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
     let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
+    // After a heal or a restart, a returning node may still disrupt a cluster that looks ready.
+    // Rewrites disturb nothing, so one fresh status is enough after those.
+    let period = match stage {
+        Stage::Healed | Stage::Restarted => STABLE_FOR,
+        Stage::Rewritten | Stage::RewrittenAfterRestart => Duration::ZERO,
+    };
+
     // Ignore a timeout, since the judge reports any replica that never comes back.
     let mut status = workload.cluster.status();
     timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
     let deadline = sleep_unstarved(&workload.events, workload.clock, workload.clock.now(), limit);
-    let ready_since = await_stable(&workload.cluster, workload.clock, deadline, |status| {
+    let ready_since = await_stable(&workload.cluster, workload.clock, period, deadline, |status| {
         of_members(status).since(began).is_ready()
     })
     .await;
@@ -148,7 +155,7 @@ async fn await_settled(workload: &Workload<'_>, before: &ClusterStatus) -> Settl
     }
 
     let deadline = sleep_unstarved(&workload.events, workload.clock, healed, limit);
-    match await_stable(&workload.cluster, workload.clock, deadline, |status| {
+    match await_stable(&workload.cluster, workload.clock, period, deadline, |status| {
         of_members(status).is_settled(&goals)
     })
     .await

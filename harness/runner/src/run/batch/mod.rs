@@ -39,7 +39,9 @@ use crate::suite::plan::PlannedRun;
 
 /// Observes a batch's runs, for example to draw the progress bar.
 pub trait Progress: Send + Sync {
-    /// Announces all the runs in the batch.
+    /// Names tests that may be planned later, so that the display can leave room for them.
+    fn expect_names(&self, _names: &[String]) {}
+    /// Announces the runs that were just planned.
     fn batch_begins(&self, _runs: &[PlannedRun]) {}
     /// Announces a run. `number` counts from one.
     fn run_begins(&self, _number: usize, _of: usize, _run: &PlannedRun, _target: &TargetRecord) {}
@@ -92,6 +94,8 @@ pub struct Batch<'a> {
     pub origin: Origin,
     /// Whether to keep node data for runs that pass.
     pub keep_data: bool,
+    /// How many runs execute side by side, or `None` for as many as the machine has room for.
+    pub jobs: Option<u32>,
     /// When the batch started.
     pub began: Instant,
 }
@@ -162,11 +166,13 @@ impl Batch<'_> {
         plans.iter().for_each(|plan| summary.plan.add_goal(Goal::test(&plan.name)));
         summary = self.save(summary)?;
 
-        let parallelism = match self.pool.size() {
-            1 => Parallelism::fixed(1),
-            workers => Parallelism::measured(workers),
-        };
-        summary = self.execute(summary, plans, parallelism, &progress)?;
+        let (alone, together): (Vec<PlannedRun>, Vec<PlannedRun>) = plans
+            .iter()
+            .cloned()
+            .partition(|plan| self.jobs == Some(1) || self.targets.must_run_alone(plan));
+        let parallelism = Parallelism::new(self.jobs, self.pool.size());
+        summary = self.execute(summary, &together, parallelism, &progress)?;
+        summary = self.execute(summary, &alone, Parallelism::fixed(1), &progress)?;
 
         let mut again = plans.to_vec();
         again.retain(|plan| self.needs_repetition(plan, &summary));

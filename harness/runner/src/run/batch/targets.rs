@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, Refusal};
-use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_record::{Diagnostic, Gate, Metric, TargetRecord};
 use splitbrain_results::hash::hash;
 use splitbrain_targets::installed::Package;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::programs::not_installed;
 use splitbrain_targets::{COMMANDS, Target};
-use splitbrain_testbed::Replacement;
 use splitbrain_testbed::linux::limits;
+use splitbrain_testbed::{Placement, Replacement};
 
 use super::{hosts, inputs, machine};
+use crate::run::pool::parallelism::FILES_PER_CLUSTER;
 use crate::suite::plan::PlannedRun;
 
 /// An opened target with its record.
@@ -95,6 +96,27 @@ impl Targets {
                 format!("{name} {version} (sha256 {binary:.12}{})", scripts.unwrap_or_default())
             })
             .collect()
+    }
+
+    /// Returns whether other runs at the same time could change this run's result, or its nodes
+    /// could collide with theirs.
+    pub fn must_run_alone(&self, run: &PlannedRun) -> bool {
+        let target = &self.get(run).target;
+        let description = target.description();
+
+        let depends_on_speed = |gate: &Gate| {
+            matches!(gate.metric, Metric::P50 | Metric::P99 | Metric::Availability | Metric::Lag)
+        };
+        let measures_speed =
+            run.rate.per_second().is_none() || run.gates.iter().any(depends_on_speed);
+        let is_local = description.has_own_processes() && run.hosts.is_empty();
+        let has_fixed_ports = Placement::choose(description, &run.hosts).shares_localhost()
+            && !description.fixed_local_ports().is_empty();
+
+        measures_speed
+            || !is_local
+            || has_fixed_ports
+            || open_files_of(run, target) > FILES_PER_CLUSTER
     }
 
     /// Returns a run's target. Panics if no run passed to [`Targets::open`] used that target.

@@ -1,5 +1,5 @@
 //! Endpoints that let other programs, such as curl or a benchmark, reach a cluster through our
-//! proxies. `cluster up` prints them, and `init` uses them to inspect the store.
+//! proxies. `cluster up` prints them.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,9 +12,6 @@ use splitbrain_targets::{Endpoints, GroupId, Target, Topology};
 use splitbrain_testbed::cluster::Cluster;
 
 use crate::run::load::clients::ClientPool;
-use crate::run::ready::await_ready;
-use crate::run::{RunContext, Workload, begin};
-use crate::suite::plan::PlannedRun;
 
 /// An address for clients: either a node's proxy, or a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,40 +24,6 @@ pub struct Endpoint {
     pub is_leader: bool,
     /// Example commands for the user, such as one that writes a key.
     pub examples: Vec<String>,
-}
-
-/// A callback that receives the endpoints once the cluster is ready.
-pub type OnReady<'a> = Box<dyn FnOnce(&[Endpoint]) + 'a>;
-
-/// Runs the cluster until it is interrupted. Fails if it does not become ready.
-pub(crate) async fn serve(
-    plan: &PlannedRun,
-    context: RunContext,
-    on_ready: OnReady<'_>,
-) -> anyhow::Result<()> {
-    let (recording, started) = begin(std::slice::from_ref(plan), None, context).await?;
-    let run = started?;
-
-    let result = until_interrupted(run.main_workload(), on_ready).await;
-
-    let stopped = run.cluster.stop().await;
-    recording.finish().await?;
-    // This only saves space, and fails for a run without nodes.
-    run.directory.shrink_data().ok();
-    result.and(stopped)
-}
-
-async fn until_interrupted(workload: &Workload<'_>, on_ready: OnReady<'_>) -> anyhow::Result<()> {
-    let mut interrupt = workload.interrupt.clone();
-    tokio::select! {
-        ready = await_ready(workload) => ready?,
-        _ = interrupt.wait_for(|stop| *stop) => return Ok(()),
-    }
-
-    on_ready(&open_endpoints(&workload.target, &workload.cluster, &workload.clients)?);
-    // The sender outlives this future.
-    interrupt.wait_for(|stop| *stop).await.ok();
-    Ok(())
 }
 
 /// Opens a proxy to each node, which any program may use.

@@ -12,8 +12,7 @@ use crate::run::audit::{settle_timeout, with_history};
 use crate::run::load::drive::await_writes;
 use crate::run::{Run, Workload};
 
-/// How many acknowledged writes we wait for after the last heal. This is more than a run's evidence
-/// requires.
+/// How many acknowledged writes we wait for after the last heal, over all workloads.
 const WRITES: u64 = 40;
 
 /// Waits until the outcome is known. Either the faults have `ended` and the store recovered or ran
@@ -25,7 +24,8 @@ pub(super) async fn outcome_is_certain(
 ) {
     let recovery = async {
         ended.await;
-        join_all(run.workloads().map(|workload| await_recovery(workload))).await;
+        let writes = WRITES.div_ceil(run.workloads.len() as u64);
+        join_all(run.workloads().map(|workload| await_recovery(workload, writes))).await;
     };
 
     tokio::select! {
@@ -36,11 +36,11 @@ pub(super) async fn outcome_is_certain(
 }
 
 /// Waits until the healed store has served enough of this workload, or runs out of time.
-async fn await_recovery(workload: &Workload<'_>) {
+async fn await_recovery(workload: &Workload<'_>, writes: u64) {
     let served = async {
         match &workload.commands {
-            Some(commands) => commands.await_requests(WRITES).await,
-            None => await_writes(&workload.clients, WRITES).await,
+            Some(commands) => commands.await_requests(writes).await,
+            None => await_writes(&workload.clients, writes).await,
         }
     };
     tokio::time::timeout(settle_timeout(&workload.target), served).await.ok();

@@ -28,9 +28,11 @@ use crate::run::load::after_faults::{await_failover, outcome_is_certain};
 use crate::run::load::clients::ClientPool;
 use crate::run::load::extension::await_evidence;
 use crate::run::load::live_check::LiveCheck;
+use crate::run::load::readers::Readers;
 use crate::run::load::retirement::adjust_load_to_faults;
 use crate::run::load::routing::Router;
 use crate::run::observers::functions::record_functions;
+use crate::run::observers::resources::ResourceObserver;
 use crate::run::tolerated::restart_tolerated_nodes;
 use crate::run::{CleanupState, Run, Workload};
 use crate::suite::stop::Stop;
@@ -48,6 +50,7 @@ pub(in crate::run) async fn run_load(
         run.cluster.links().watch_bypasses()?;
     }
 
+    let resources = ResourceObserver::start(run.plan, &run.cluster).await;
     run.events.emit(Event::Phase(Phase::Load));
     let cpu_before = CpuTime::now();
     let injection = unfinished.injection.insert(inject(run));
@@ -60,6 +63,10 @@ pub(in crate::run) async fn run_load(
         workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
     }
     unfinished.is_under_load = false;
+
+    if let Some(observer) = resources {
+        run.events.emit(Event::Used(observer.finish(&run.target, &run.cluster).await));
+    }
     Ok(())
 }
 
@@ -166,6 +173,7 @@ async fn new_load(workload: &Workload<'_>) -> anyhow::Result<Load> {
     router.balancer = balancer;
     Ok(Load {
         workers,
+        readers: Arc::new(Readers::new(workload.clients.clone(), nodes)),
         router: Arc::new(router),
         generator: workload.generator.clone(),
         queue_timeout: plan.timeout.duration(),

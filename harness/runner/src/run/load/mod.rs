@@ -5,6 +5,7 @@
 //! | [`clients`] | sends operations through the proxies, for the load and the audit |
 //! | [`direct_client`] | sends the harness's own probes straight to a node |
 //! | [`routing`] | decides which node a client talks to |
+//! | [`readers`] | keeps reading from a node whose other clients are stuck |
 //! | [`roaming`] | moves sessions to other nodes |
 //! | [`retirement`] | keeps the load from overwriting damage |
 //! | [`recorder`] | writes the history |
@@ -28,6 +29,7 @@ pub(crate) mod direct_client;
 pub(super) mod drive;
 mod extension;
 pub(crate) mod live_check;
+mod readers;
 pub(crate) mod recorder;
 mod retirement;
 mod roaming;
@@ -50,6 +52,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::clients::Worker;
+use self::readers::Readers;
 use self::roaming::Roaming;
 use self::routing::Router;
 
@@ -60,6 +63,8 @@ pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator + Send>>>;
 pub(super) struct Load {
     /// The clients. We call a client's index its slot.
     pub workers: Vec<Worker>,
+    /// The clients that only read.
+    pub readers: Arc<Readers>,
     /// Moves clients to the leader.
     pub router: Arc<Router>,
     /// The source of operations.
@@ -108,7 +113,15 @@ impl Load {
             turns.push(turn);
             let router = self.router.clone();
             let generator = self.generator.clone();
-            tasks.spawn(work(slot, worker, router, generator, receiver, reports.clone()));
+            let readers = self.readers.clone();
+            tasks.spawn(work(slot, worker, router, generator, readers, receiver, reports.clone()));
+        }
+
+        let mut reader_tasks = JoinSet::new();
+        for &node in &self.readers.nodes {
+            let readers = self.readers.clone();
+            let stop = stop.clone();
+            reader_tasks.spawn(async move { readers.read_at(node, stop).await });
         }
 
         // Keep the count outside `dispatch`, which is dropped when the load stops.
@@ -118,7 +131,7 @@ impl Load {
                 Some(rate) => {
                     let queue_timeout = self.queue_timeout;
                     let arrivals = Arrivals { rate, random: self.arrivals, queue_timeout, end };
-                    open_loop(&turns, &mut states, arrivals, &mut shed).await;
+                    open_loop(&turns, &mut states, arrivals, &self.router, &mut shed).await;
                 }
                 None => closed_loop(&turns, &mut states).await,
             }
@@ -134,6 +147,9 @@ impl Load {
         while let Some(ended) = tasks.join_next().await {
             ended.context("a load client crashed")?;
         }
+        while let Some(ended) = reader_tasks.join_next().await {
+            ended.context("a reader crashed")??;
+        }
         Ok(shed)
     }
 }
@@ -146,6 +162,7 @@ async fn work(
     mut worker: Worker,
     router: Arc<Router>,
     generator: SharedGenerator,
+    readers: Arc<Readers>,
     mut turns: mpsc::Receiver<Micros>,
     reports: mpsc::UnboundedSender<WorkerState>,
 ) {
@@ -183,7 +200,9 @@ async fn work(
             report(WorkerState::Resumed);
         }
 
+        readers.activity.lock().sent(slot, worker.node(), &op, Instant::now());
         let outcome = roaming.call(&mut worker, &op, Origin::Load(waited)).await;
+        readers.activity.lock().completed(slot);
         generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
 
@@ -230,6 +249,7 @@ async fn open_loop(
     turns: &[mpsc::Sender<Micros>],
     states: &mut mpsc::UnboundedReceiver<WorkerState>,
     mut arrivals: Arrivals,
+    router: &Router,
     shed: &mut u64,
 ) {
     let Arrivals { queue_timeout, end, .. } = arrivals;
@@ -245,6 +265,10 @@ async fn open_loop(
         let mut report = tokio::select! {
             report = states.recv() => report,
             () = tokio::time::sleep_until(wake_up) => None,
+            () = router.fault_began.notified() => {
+                queue.dispatch_to_each_node(router.nodes);
+                None
+            }
         };
         while let Some(state) = report {
             queue.update_client(state);
@@ -325,6 +349,17 @@ impl<'a> ArrivalQueue<'a> {
         }
     }
 
+    /// Gives an extra turn to a free client at each node. At a low rate, a short fault could
+    /// otherwise end before any request runs into it.
+    fn dispatch_to_each_node(&mut self, nodes: usize) {
+        for node in 0..nodes {
+            let started_there = self.free.iter().copied().filter(|slot| slot % nodes == node);
+            let Some(slot) = started_there.min() else { continue };
+            self.free.retain(|other| *other != slot);
+            dispatch_to(self.turns, slot, Micros(0));
+        }
+    }
+
     /// Removes arrivals that have waited for `timeout`, and returns how many of them arrived before
     /// `end`.
     fn shed_expired(&mut self, now: Instant, timeout: Duration, end: Instant) -> u64 {
@@ -368,7 +403,8 @@ mod tests {
             end: Instant::now() + Duration::from_millis(100),
         };
         let mut shed = 0;
-        let load = open_loop(&turns, &mut states, arrivals, &mut shed);
+        let router = Router::new(Default::default(), 1, watch::channel(Default::default()).1);
+        let load = open_loop(&turns, &mut states, arrivals, &router, &mut shed);
         tokio::time::timeout(Duration::from_millis(500), load).await.unwrap_err();
         shed
     }

@@ -73,6 +73,9 @@ pub(super) async fn adjust_load_to_faults(run: &Run<'_>, routers: &[Arc<Router>]
                 moment.protect_writes(&mut **workload.generator.lock(), has_one_leader);
             }
             router.wake_clients();
+            if matches!(record.event, Event::Fault { step: FaultStep::InForce, .. }) {
+                router.fault_began.notify_one();
+            }
         }
     }
     std::future::pending().await

@@ -51,12 +51,14 @@ enum Followers {
 pub(crate) struct Router {
     routing: Routing,
     /// The number of nodes that clients use.
-    nodes: usize,
+    pub(super) nodes: usize,
     /// The number of operations that have succeeded.
     successes: watch::Sender<usize>,
     status: watch::Receiver<ClusterStatus>,
     followers: Mutex<Followers>,
     wake_up: Notify,
+    /// Signals that a fault has just become active.
+    pub(super) fault_began: Notify,
     /// A load balancer that overrides `routing`. Like a real connection, a client stays on its node
     /// until a request fails.
     pub(crate) balancer: Option<Balancer>,
@@ -78,6 +80,7 @@ impl Router {
             status,
             followers,
             wake_up: Notify::new(),
+            fault_began: Notify::new(),
             balancer: None,
         }
     }

@@ -3,6 +3,7 @@
 //!
 //! - [`data_location`] finds out whether the store keeps its data where disk faults can reach it.
 //! - [`functions`] records which functions the nodes enter under load.
+//! - [`resources`] records which links, disks and clocks the nodes use.
 //! - [`starvation`] notices when the harness gets no CPU time.
 //!
 //! For example, if our timer fires 300 ms late, we record that the machine was starved, so that the
@@ -12,4 +13,5 @@ pub(super) mod at_end;
 pub(crate) mod data_location;
 pub(crate) mod functions;
 pub(super) mod outside_files;
+pub(super) mod resources;
 pub(crate) mod starvation;

@@ -15,11 +15,11 @@ use splitbrain_testbed::linux::{CpuTime, limits};
 const PER_PROCESSOR: u32 = 8;
 const CLUSTERS_MAX: u32 = 64;
 
-/// An upper bound on the open files that any search plan needs.
-const FILES_PER_CLUSTER: u64 = 2_048;
+/// How many open files we allow for each cluster that runs beside others.
+pub(crate) const FILES_PER_CLUSTER: u64 = 2_048;
 
 /// The time between two measurements.
-const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The limit grows below the low CPU utilization, and shrinks above the high one.
 const BUSY_LOW: f64 = 0.8;
@@ -58,13 +58,18 @@ impl Parallelism {
         (processors() * PER_PROCESSOR).min(by_files).clamp(1, CLUSTERS_MAX)
     }
 
+    /// Runs `jobs` clusters if the user chose a number, and otherwise up to `workers`.
+    pub fn new(jobs: Option<u32>, workers: u32) -> Parallelism {
+        jobs.map_or_else(|| Parallelism::measured(workers), Parallelism::fixed)
+    }
+
     /// Always runs this many clusters.
     pub fn fixed(clusters: u32) -> Parallelism {
         Parallelism { limit: clusters as usize, meter: None }
     }
 
     /// Runs up to `workers` clusters, or one if the machine cannot be measured.
-    pub fn measured(workers: u32) -> Parallelism {
+    fn measured(workers: u32) -> Parallelism {
         let meter = CpuTime::now().zip(available_memory()).map(|(cpu, memory)| Meter {
             limit_max: workers as usize,
             measured: Instant::now(),

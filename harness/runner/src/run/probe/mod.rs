@@ -6,4 +6,7 @@
 
 pub mod cluster;
 pub mod driver;
+mod fields;
+mod followers;
+mod status;
 pub mod store;

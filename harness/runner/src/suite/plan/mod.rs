@@ -92,6 +92,8 @@ pub struct PlannedRun {
     /// Whether to record the functions that the nodes enter under load as events, and then end the
     /// load. Suites can't set this.
     pub records_functions: bool,
+    /// What to find out about the store, for planning later runs. Suites can't set this.
+    pub observes: Option<Observation>,
     /// The thresholds on measured values.
     pub gates: Gates,
     /// The user's checks.
@@ -117,7 +119,21 @@ pub struct PlannedRun {
     pub control: Option<TargetSpec>,
 }
 
+/// What a run observes besides its history; see [`splitbrain_record::Resources`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// The links and disks in use.
+    Resources,
+    /// The clocks as well, which needs the tracer.
+    ResourcesAndClocks,
+}
+
 impl PlannedRun {
+    /// Returns whether the run shows how the store behaves when nothing goes wrong.
+    pub fn is_baseline(&self) -> bool {
+        self.observes.is_some() && self.faults.is_empty()
+    }
+
     fn polling(&self) -> Polling {
         if self.faults.iter().any(PlannedFault::awaits_role) {
             return Polling::Fast;
@@ -159,7 +175,8 @@ impl PlannedRun {
 
     /// Returns the plan details that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
-        let tracer = self.records_functions.then_some(Instrument::Tracer);
+        let observes_clocks = self.observes == Some(Observation::ResourcesAndClocks);
+        let tracer = (self.records_functions || observes_clocks).then_some(Instrument::Tracer);
         let recording = self.is_recorded().then_some(Instrument::Recording);
         let mut instruments = BTreeSet::from_iter(tracer.into_iter().chain(recording));
 
@@ -352,6 +369,7 @@ fn plan(
         sync_before_load: run.sync_before_load.unwrap_or(true),
         imaging: None,
         records_functions: false,
+        observes: None,
         target,
         consistency: run.level(suite),
         workload,
@@ -389,12 +407,30 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
         faults.extend(mix::draw(mix, nodes, duration, rng));
     }
 
+    // A fault that waits for a labeled fault can't start before it.
+    let mut labeled: BTreeMap<String, Time> = BTreeMap::new();
+    let earliest = |fault: &PlannedFault, labeled: &BTreeMap<String, Time>| {
+        let awaited = awaited_label(&fault.start).and_then(|label| labeled.get(label));
+        fault.start.earliest().max(awaited.copied().unwrap_or(Time::ZERO))
+    };
+    for fault in &faults {
+        let time = earliest(fault, &labeled);
+        if let Some(label) = &fault.label {
+            labeled.entry(label.clone()).or_insert(time);
+        }
+    }
+
     // The sort is stable, so faults with the same start keep their order from the suite.
-    faults.sort_by_key(|fault| fault.start.earliest());
+    faults.sort_by_key(|fault| earliest(fault, &labeled));
     for (number, fault) in (1..).zip(&mut faults) {
         fault.id = FaultId(number);
     }
     faults
+}
+
+fn awaited_label(start: &Start) -> Option<&String> {
+    let Start::When { condition, .. } = start else { return None };
+    condition.trigger.as_ref()?.label.as_ref()
 }
 
 /// Returns the start for each fault that a schedule produces.
@@ -407,6 +443,9 @@ fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
     }
     if let Some(trigger) = schedule.trigger.clone() {
         let from = if trigger.during == During::FirstStart { Time::ZERO } else { first };
+        // A wait for a labeled fault ends if that fault is skipped, so `at-most` is left to `until`.
+        let at_most =
+            if trigger.label.is_some() && schedule.until.is_some() { duration } else { at_most };
         let condition = Condition { trigger: Some(trigger), ..Condition::default() };
         return vec![Start::When { condition, from, at_most }];
     }
@@ -472,6 +511,7 @@ impl PlannedRun {
             hosts: self.hosts.clone(),
             defaults: Defaults::default(),
             require_assertions: BTreeSet::new(),
+            standard: false,
             tests: vec![Run {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),

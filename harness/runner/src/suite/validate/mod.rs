@@ -31,6 +31,7 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{NameChecker, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
+pub use self::workload::interference;
 use super::stop::{Stop, is_provable_early};
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits, plan};
 
@@ -48,10 +49,12 @@ pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
     let Defaults { clients, rate, duration, timeout, .. } = suite.defaults;
     let path = root.key("defaults");
     check_load(&mut problems, &path, Some(clients), Some(rate), Some(duration), Some(timeout));
-    check_run_count(&mut problems, suite.tests.len());
+    check_run_count(&mut problems, suite);
 
     let is_convergent = |run: &Run| run.level(suite).is_some_and(|level| level.is_convergent());
-    if suite.conflicts.is_some() && !suite.tests.iter().any(is_convergent) {
+    let has_convergent_level = suite.consistency.is_some_and(|level| level.is_convergent());
+    let is_used_by_standard = suite.has_standard_tests() && has_convergent_level;
+    if suite.conflicts.is_some() && !is_used_by_standard && !suite.tests.iter().any(is_convergent) {
         report_unused_conflicts(&mut problems, &root);
     }
 
@@ -77,11 +80,12 @@ fn check_version(problems: &mut Problems, version: u32) {
     }
 }
 
-fn check_run_count(problems: &mut Problems, count: usize) {
+fn check_run_count(problems: &mut Problems, suite: &Suite) {
     let path = Path::root().key("tests");
-    if count == 0 {
+    let count = suite.tests.len();
+    if count == 0 && suite.target.is_none() {
         problems
-            .add(path, "a suite needs at least one test")
+            .add(path, "a suite needs a target, or at least one test")
             .help("a test is `- name: first`, `workload: register`, and its `faults`");
     } else if count > limits::RUNS_MAX {
         let message = format!("a suite can have at most {} tests, got {count}", limits::RUNS_MAX);

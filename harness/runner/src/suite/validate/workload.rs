@@ -124,7 +124,7 @@ pub(super) fn check_alongside(
 }
 
 /// If one workload could see the other's data, returns the reason.
-fn interference(
+pub fn interference(
     first: &WorkloadSpec,
     second: &WorkloadSpec,
     description: &Description,

@@ -28,10 +28,10 @@ use splitbrain_targets::loading::VALUE_SIZE;
 
 use self::queue::Queue;
 use super::planner::Planner;
-use super::space::Space;
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::{Recording, Trial};
 use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
+use crate::search::plans::space::Space;
 
 /// How many recordings we start right away for each guarantee, and the most that we make per
 /// guarantee in one session.

@@ -130,6 +130,8 @@ impl Forwarder {
         match outcome {
             Outcome::Forward => {
                 counters.count_passed(packet.payload());
+                let is_datagram = packet.payload() > 0 && !matches!(packet.kind, Kind::Tcp(_));
+                counters.datagrams += u64::from(is_datagram);
                 self.ports.send(route, packet.frame);
             }
             Outcome::Held(bytes) => counters.held += bytes as u64,

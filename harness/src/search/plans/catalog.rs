@@ -12,27 +12,24 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
-use splitbrain_record::Diagnostic;
-pub(super) use splitbrain_record::Dimension;
+pub(in crate::search) use splitbrain_record::Dimension;
+use splitbrain_record::{Diagnostic, Leaders};
 
-use super::template::{Choices, literal};
-use crate::search::subject::Subject;
-
-/// The shapes and parts that the code refers to.
-pub(super) const NO_FAULTS: &str = "no-faults";
-pub(super) const SINGLE_FAULT: &str = "single-fault";
+use super::calibration::{Calibration, Cause};
+use super::template::Choices;
+use crate::search::subject::{Subject, Variant};
 
 /// The shape for plans that we record for crash images.
 pub const CRASH_POINT: &str = "crash-point";
 
 /// The labels for the fault that brings about a plan's state, and for the plan's main fault.
-pub(super) const CAUSE: &str = "cause";
-pub(super) const MAIN_FAULT: &str = "fault";
+pub(in crate::search) const CAUSE: &str = "cause";
+pub(in crate::search) const MAIN_FAULT: &str = "fault";
 
 /// A property that the store must have for a part to make sense.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Need {
+pub(in crate::search) enum Need {
     /// The status names one leader.
     KnownLeader,
     /// The status doesn't name a single leader.
@@ -45,12 +42,14 @@ pub(super) enum Need {
     FailoverByCut,
     /// Another node takes over only when it is promoted.
     ManualFailover,
+    /// The cluster has several nodes.
+    Peers,
 }
 
 /// Something that must happen in a run for it to count as coverage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Goal {
+pub(in crate::search) enum Goal {
     /// The lagging node installs a snapshot. We can only check this if the target has
     /// `snapshots.log`.
     SnapshotInstallation,
@@ -61,7 +60,7 @@ pub(super) enum Goal {
 /// One option in a dimension, such as `kill` in the fault dimension.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(super) struct Part {
+pub(in crate::search) struct Part {
     pub name: String,
     #[serde(skip)]
     pub dimension: Dimension,
@@ -83,28 +82,35 @@ pub(super) struct Part {
     parts: Vec<Dimension>,
     pub choose: Choices,
     pub faults: Vec<Json>,
+    /// Lists of faults that follow one another.
+    pub steps: Vec<Vec<Json>>,
 }
 
 impl Part {
-    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+    /// Returns a shape that has no faults yet.
+    pub(in crate::search) fn shape(name: &str, choose: Choices) -> Part {
+        Part { name: name.to_string(), choose, ..Part::default() }
+    }
+
+    pub(in crate::search) fn names(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.name).chain(&self.is)
     }
 
-    pub(super) fn weight(&self) -> u32 {
+    pub(in crate::search) fn weight(&self) -> u32 {
         self.weight.unwrap_or(1)
     }
 
     /// Returns whether this part's faults are drawn from a mix, and so don't depend on each other.
-    pub(super) fn has_mix(&self) -> bool {
+    pub(in crate::search) fn has_mix(&self) -> bool {
         self.choose.contains_key("mix")
     }
 
     /// Returns the other dimensions in a plan with this shape.
-    pub(super) fn dimensions(&self) -> impl Iterator<Item = Dimension> {
+    pub(in crate::search) fn dimensions(&self) -> impl Iterator<Item = Dimension> {
         self.parts.iter().copied().chain(Dimension::IN_EVERY_PLAN)
     }
 
-    pub(super) fn combines_with(&self, other: &Part) -> bool {
+    pub(in crate::search) fn combines_with(&self, other: &Part) -> bool {
         self.allows(other) && other.allows(self)
     }
 
@@ -133,7 +139,7 @@ struct File {
 
 /// All parts, ordered by dimension.
 #[derive(Default)]
-pub(super) struct Catalog {
+pub(in crate::search) struct Catalog {
     /// Default options for the variables that none of a plan's parts define.
     pub defaults: Choices,
     pub parts: Vec<Part>,
@@ -144,7 +150,10 @@ impl Catalog {
     /// We read the built-in parts and then the user's `file`, whose parts replace any with the same
     /// name. We then adapt them to the store, and add a part for each of its guarantees and cluster
     /// sizes.
-    pub(super) fn load(subject: &Subject, file: Option<&Path>) -> anyhow::Result<Catalog> {
+    pub(in crate::search) fn load(
+        subject: &Subject,
+        file: Option<&Path>,
+    ) -> anyhow::Result<Catalog> {
         let mut catalog = Catalog::default();
         catalog.read("parts.yaml", include_str!("parts.yaml"))?;
         catalog.read("shapes.yaml", include_str!("shapes.yaml"))?;
@@ -156,10 +165,8 @@ impl Catalog {
         }
 
         if subject.given.is_suite {
-            catalog.use_own_load(subject)?;
+            catalog.use_own_load(subject);
         }
-
-        catalog.check_excepted_parts(subject)?;
 
         catalog.add_guarantees(subject)?;
         catalog.add_sizes(subject);
@@ -168,11 +175,11 @@ impl Catalog {
     }
 
     /// Looks up a plan's parts by name.
-    pub(super) fn named(&self, names: &[String]) -> Vec<&Part> {
+    pub(in crate::search) fn named(&self, names: &[String]) -> Vec<&Part> {
         names.iter().filter_map(|name| self.find(name)).collect()
     }
 
-    pub(super) fn find(&self, name: &str) -> Option<&Part> {
+    pub(in crate::search) fn find(&self, name: &str) -> Option<&Part> {
         self.parts.iter().find(|part| part.name == name)
     }
 
@@ -190,35 +197,17 @@ impl Catalog {
         Ok(())
     }
 
-    fn check_excepted_parts(&self, subject: &Subject) -> anyhow::Result<()> {
-        let mut names = subject.variants.iter().flat_map(|variant| variant.guarantee.skip.keys());
-        let Some(unknown) = names.find(|name| self.find(name).is_none()) else { return Ok(()) };
-
-        Err(usage(Diagnostic::new(
-            format!("`skip` in the target: expected a shape or a part, got `{unknown}`"),
-            "docs/reference/search.md lists them",
-        )))
-    }
-
     /// Replaces all workloads with the workload from the user's suite, which stands in for each of
     /// them.
-    fn use_own_load(&mut self, subject: &Subject) -> anyhow::Result<()> {
-        let base = &subject.variants[0].base;
-        let mut own = Part::with_value(
-            Dimension::Workload,
-            base.workload.name().into(),
-            "workload",
-            literal(serde_json::to_value(&base.workload)?),
-        );
-        own.choose
-            .insert("alongside".to_string(), vec![literal(serde_json::to_value(&base.alongside)?)]);
+    fn use_own_load(&mut self, subject: &Subject) {
+        let name = subject.variants[0].base.workload.name().to_string();
+        let own = Part { name, dimension: Dimension::Workload, ..Part::default() };
 
         self.parts.retain(|part| part.dimension != Dimension::Workload);
         for part in &mut self.parts {
             part.only.remove(&Dimension::Workload);
         }
         self.parts.push(own);
-        Ok(())
     }
 
     /// Adds a part for each guarantee. The part only combines with that guarantee's cluster sizes.
@@ -257,7 +246,7 @@ impl Catalog {
     }
 }
 
-fn size_name(nodes: u16) -> String {
+pub(in crate::search) fn size_name(nodes: u16) -> String {
     if nodes == 1 { "1-node".to_string() } else { format!("{nodes}-nodes") }
 }
 
@@ -287,4 +276,32 @@ fn size(nodes: u16, is_usual: bool, all: &[u16]) -> Part {
         weight: Some(weight),
         ..Part::with_value(Dimension::Size, size_name(nodes), "nodes", nodes.into())
     }
+}
+
+/// Checks that the store has what a part needs.
+pub(in crate::search) fn check_need(
+    need: Need,
+    variant: &Variant,
+    calibration: Calibration,
+) -> Result<(), String> {
+    let has_leader = variant.description.reports_leader();
+    let (is_met, otherwise) = match need {
+        Need::NoSingleLeader => {
+            (variant.description.general.leaders != Leaders::One, "the target has one leader")
+        }
+        Need::NoKnownLeader => (!has_leader, "the target has one leader"),
+        Need::Peers => (variant.base.target.nodes > 1, "there is only one node"),
+        _ if !has_leader => (false, "the target reports no leader"),
+        Need::KnownLeader => return Ok(()),
+        Need::Failover => {
+            (calibration.fails_over_by(Cause::Kill), "no node took over automatically")
+        }
+        Need::FailoverByCut => {
+            (calibration.fails_over_by(Cause::Cut), "no node took over after a partition")
+        }
+        Need::ManualFailover => {
+            (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")
+        }
+    };
+    if is_met { Ok(()) } else { Err(otherwise.to_string()) }
 }

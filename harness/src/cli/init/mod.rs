@@ -1,8 +1,10 @@
 //! `splitbrain init`: asks how to start and call a store, probes it, and writes a first suite.
 //!
 //! For example, given `--run`, `--read` and `--write`, we start the nodes, write a value and read
-//! it back. We only write the suite file after this probe, so the user starts from a target that is
-//! known to work.
+//! it back. We write the file with what we learned, and check it with the ordinary preflight. If
+//! something doesn't work, the user still gets the file, and the line to correct.
+
+mod file;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, IsTerminal, Write};
@@ -12,15 +14,21 @@ use anyhow::Context as _;
 use clap::builder::PossibleValuesParser;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::Diagnostic;
+use splitbrain_record::{Diagnostic, units};
+use splitbrain_reports::text::wrapped;
 use splitbrain_results::directory;
-use splitbrain_runner::run::probe::store::{Findings, first_suite, probe};
+use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::run::probe::cluster::try_preflight;
+use splitbrain_runner::run::probe::store::{Unfinished, probe};
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::embedded;
 use splitbrain_testbed::host::compose::guess;
 use splitbrain_testbed::host::compose::project::Project;
 
-use super::{CommandResult, Failure, eprint, number, print, with_pool};
+use super::{CommandResult, Failure, eprint, number, print, sources, with_pool};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -95,12 +103,53 @@ pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(1, &|pool| {
         // The probe adds what it learns about the store to the target.
         let mut target = given_target.clone();
-        let findings = probe(pool, &mut target)?;
+        let plan = plan(&target, args)?;
+        let probed =
+            if target["like"].is_null() { probe(pool, &plan, &mut target) } else { Ok(()) };
 
-        directory::write(&args.file, first_suite(&target))?;
-        print(&describe_probe(&target, &findings, args));
+        let text = file::render(&target);
+        directory::write(&args.file, &text)?;
+        print(&format!("{}wrote {}\n", describe_findings(&target), args.file.display()));
+
+        let checked = probed.and_then(|()| check(pool, &target, args));
+        if let Err(Unfinished { key, error }) = checked {
+            let error = format!("error: {error:#}\n{}", advice(key, &text, args));
+            return Err(Failure::new(ExitCode::Environment, error));
+        }
+
+        let nodes = units::counted(plan.target.nodes.into(), "node");
+        print(&format!("ok: {nodes} started, and a written value was read back\n"));
+        print(&format!("next: splitbrain run {}\n", args.file.display()));
         Ok(ExitCode::Pass)
     })
+}
+
+/// Plans a test without faults, from the text that the file has for this target.
+fn plan(target: &Json, args: &Args) -> Result<PlannedRun, Failure> {
+    let kinds = splitbrain_targets::kinds()?;
+    let suite = suite::parse(&args.file.to_string_lossy(), &file::render(target), &kinds);
+    sources::plan_one(&suite.map_err(|error| Failure::invalid_document(&error))?, Seed(1), None)
+}
+
+/// Checks the finished file with the preflight that begins every test.
+fn check(pool: &Pool, target: &Json, args: &Args) -> Result<(), Unfinished> {
+    let plan = plan(target, args).map_err(|failure| anyhow::anyhow!(failure.text));
+    let checked = plan.and_then(|plan| try_preflight(pool, &plan));
+
+    let key = ["driver", "http"].into_iter().find(|key| !target[key].is_null());
+    checked.map_err(|error| Unfinished { key: key.unwrap_or("like"), error })
+}
+
+/// Says what to correct, given the target key that the probe suspects and the file's `text`.
+fn advice(key: &str, text: &str, args: &Args) -> String {
+    let file = args.file.display();
+    let step = match &args.driver {
+        Some(driver) if key == "driver" => {
+            format!("edit {} so that it talks to your store", driver.display())
+        }
+        _ => format!("correct `{key}` at {file}:{}", file::line_of(text, key)),
+    };
+    format!("next: {step}, then splitbrain run {file}")
 }
 
 /// Returns the names of all embedded examples that are directories.
@@ -175,39 +224,50 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
     Ok(target)
 }
 
-/// Describes what the probe tested and found, and what to do next.
-fn describe_probe(target: &Json, findings: &Findings, args: &Args) -> String {
-    let started = match target["nodes"].as_u64() {
-        Some(1) => "ok: the node started".to_string(),
-        _ => format!("ok: {} nodes started", target["nodes"]),
-    };
-    let mut text = match (target["like"].as_str(), &findings.driver_error) {
-        (Some(like), _) => format!("{started}, and became ready as `{like}`\n"),
-        (None, None) => format!("{started}, and a written value was read back\n"),
-        (None, Some(why)) => {
-            format!("{started}\nthe driver does not work with your store yet: {why}\n")
-        }
+/// Describes what the probe has added to the target.
+fn describe_findings(target: &Json) -> String {
+    let mut text = String::new();
+    let mut add = |key: &str, finding: &str| {
+        text += &(wrapped(&format!("  {key:9}  "), finding).join("\n") + "\n");
     };
 
-    for (key, pointer) in &findings.pointers {
-        text += &match pointer {
-            Some(pointer) => format!("  {key:9}  at {pointer:?} in the response\n"),
-            None => format!("  {key:9}  not found; see docs/reference/targets.md\n"),
-        };
+    let read = &target["http"]["read"];
+    let Some(value) = read.get("value").or(target.get("driver")) else { return String::new() };
+    if read.is_object() {
+        add("value", &format!("at {value} in the response to a read"));
     }
+    if let Some(matcher) = read.get("absent") {
+        add("absent", &format!("a read of a missing key gets {matcher}"));
+    }
+    for key in ["leader", "id", "role", "epoch", "applied", "committed"] {
+        if let Some(pointer) = target.get(key) {
+            add(key, &format!("at {pointer} in the status"));
+        }
+    }
+
     if target["leaders"] == "many" {
-        text += "  leaders    many, because every node claims to be the leader; the suite expects \
-                 `consistency: eventual`\n";
+        add(
+            "leaders",
+            "many, because every node claims to be the leader; the suite expects `consistency: eventual`",
+        );
+    } else if target["leader"].is_null() && target["role"].is_null() && target["nodes"] != 1 {
+        add(
+            "leader",
+            "not found, so most faults cannot aim at it. Add `status` with `leader` or `role`, or say `leaders: none` or `many`",
+        );
     }
-
-    let file = args.file.display();
-    let edit = match (&args.driver, &findings.driver_error) {
-        (Some(driver), Some(_)) => {
-            format!("edit {} so that it talks to your store, then ", driver.display())
-        }
-        _ => String::new(),
-    };
-    text + &format!("wrote {file}\nnext: {edit}splitbrain run {file}\n")
+    if target.get("redirect").is_some() {
+        add("redirect", "followers redirect writes, and clients will follow them");
+    }
+    if let Some(matcher) = target["fails"].get(0) {
+        add(
+            "fails",
+            &format!(
+                "followers refused a write with {matcher}. Please check that this response always means \"not applied\""
+            ),
+        );
+    }
+    text
 }
 
 /// Builds the target for a store that a Compose file starts: its nodes, their client ports, and the

@@ -8,6 +8,7 @@
 #   only        the parts in other dimensions that it combines with
 #   needs       properties that the store must have; see `Need` in catalog.rs
 #   reaches     what must happen in a run for the plan to count; see `Goal` in catalog.rs
+#   steps       lists of faults that follow one another; see ../standard/tests.yaml
 #   choose      variables, each with a list of options. A plan picks one option. If two parts define the same
 #               variable, the part from the earlier dimension wins.
 #
@@ -45,7 +46,27 @@ choose:
   stop: [after-faults]
   mix: [null]
   alongside: [[]]
-  alongside-if-possible: [null]
+  # Lists of further workloads. A plan gets each one that the store supports, unless it would see an earlier one's keys.
+  if-possible: [[]]
+  registers:
+    - - &with-swaps { register: { keys: 3, reads: 50, compare-and-sets: 20 } }
+      - &without-swaps { register: { keys: 3, reads: 50, compare-and-sets: 0 } }
+  without-leases:
+    - - *with-swaps
+      - *without-swaps
+      - set: {}
+      - append: { steps: 4, elements: 10 }
+      - append: { elements: 30 }
+      - counter: {}
+      - counter: { sums: false, keys: 8 }
+      - log: {}
+      - siblings: {}
+      - watch: { watchers: 3, wait-ms: 150, deletes: 30 }
+      - queue: {}
+      - bank: {}
+      - idempotent-retry: {}
+      - sessions: { consistency: session }
+  with-leases: [[lock: {}]]
   # Whether the victim is put to work after the fault; see steps.rs.
   follow-up: [false]
   # Whether to use the target's `snapshots` settings.
@@ -53,6 +74,10 @@ choose:
   spare: [false]
   # Whether values are padded, if the target has the setting `value-size`.
   large-values: [false]
+
+  # When the first of a shape's `steps` begins, and the pause after each step.
+  warm-up: [1s]
+  rest: [1E + 500ms]
 
   # The cluster reaches its state at the time $at, or at the event $ready. We wait at most $wait for that event.
   at: [200ms]
@@ -156,7 +181,7 @@ parts:
         rate: [0.7R]
         snapshots: [false]
         # Maintenance discards the records of deletions, so a mistake brings old data back.
-        alongside-if-possible: [{ set: { lists: 0, removes: 90 } }]
+        if-possible: [[set: { lists: 0, removes: 90 }]]
       faults:
         - task: { name: $task, node: random, label: cause, at: 1500ms..2s, for: 6E + 8s }
 
@@ -428,33 +453,11 @@ parts:
       weight: 4
       is: [lasting]
       choose: { workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }] }
-    # Running two workloads at once tests more of the store under the same faults.
-    - name: watch-and-append
-      weight: 4
-      is: [lasting]
-      choose:
-        workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }]
-        alongside: [[{ append: { elements: 10..100 } }]]
-        clients: [24]
-    - name: append-and-registers
-      weight: 3
+    # Running several workloads at once tests more of the store under the same faults.
+    - name: all-workloads
+      weight: 8
       is: [lasting, contended]
-      choose:
-        workload: [{ append: { elements: 10..100 } }]
-        alongside: [[{ register: { keys: 1..4, reads: 55, compare-and-sets: 30 } }]]
-        clients: [24]
-    - name: set-and-registers
-      weight: 2
-      is: [lasting, contended]
-      choose:
-        workload: [{ set: { lists: 0 } }]
-        alongside: [[{ register: { keys: 1..8, reads: 60, compare-and-sets: 0 } }]]
-        clients: [24]
-    - name: watch-and-lock
-      choose:
-        workload: [{ watch: { watchers: 4, wait-ms: 150, deletes: 20..50 } }]
-        alongside: [[{ lock: {} }]]
-        clients: [24]
+      choose: { workload: [null], if-possible: [[$without-leases], [$registers, $with-leases, $without-leases]], clients: [24] }
     # Half of the clients wait in watches that outlast the faults.
     - name: long-watch
       weight: 4

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
+use splitbrain_config::from_json;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 
@@ -19,16 +21,16 @@ const LITERAL: &str = "=";
 
 /// Returns a template for exactly this value. Anything that comes from the user or the target must
 /// pass through here, or we would read `go test ./...` as a range.
-pub(super) fn literal(value: impl Into<Json>) -> Json {
+pub(in crate::search) fn literal(value: impl Into<Json>) -> Json {
     serde_json::json!({ LITERAL: value.into() })
 }
 
 /// Each variable's options, by variable name.
-pub(super) type Choices = BTreeMap<String, Vec<Json>>;
+pub(in crate::search) type Choices = BTreeMap<String, Vec<Json>>;
 
 /// The units that templates use for times and rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Units {
+pub(in crate::search) struct Units {
     /// `E`: how long it takes another node to take over.
     pub election: Time,
     /// `R`: the operations per second that keep the store moderately busy.
@@ -36,7 +38,7 @@ pub(super) struct Units {
 }
 
 /// The choices for one plan. A variable keeps the same value, however often it is used.
-pub(super) struct Draw<'a> {
+pub(in crate::search) struct Draw<'a> {
     /// The first scope that defines a variable decides its options.
     scopes: Vec<&'a Choices>,
     units: Units,
@@ -45,12 +47,16 @@ pub(super) struct Draw<'a> {
 }
 
 impl<'a> Draw<'a> {
-    pub(super) fn new(scopes: Vec<&'a Choices>, units: Units, rng: &'a mut Stream) -> Self {
+    pub(in crate::search) fn new(
+        scopes: Vec<&'a Choices>,
+        units: Units,
+        rng: &'a mut Stream,
+    ) -> Self {
         Draw { scopes, units, rng, values: BTreeMap::new() }
     }
 
     /// Returns a variable's value. Fails if it has no options.
-    pub(super) fn value(&mut self, name: &str) -> Result<Json, String> {
+    pub(in crate::search) fn value(&mut self, name: &str) -> Result<Json, String> {
         if let Some(value) = self.values.get(name) {
             return Ok(value.clone());
         }
@@ -67,7 +73,7 @@ impl<'a> Draw<'a> {
     }
 
     /// Replaces a template's variables, ranges and sums with values, and leaves out nulls.
-    pub(super) fn fill(&mut self, template: &Json) -> Result<Json, String> {
+    pub(in crate::search) fn fill(&mut self, template: &Json) -> Result<Json, String> {
         match template {
             Json::String(text) => self.evaluate(text),
             Json::Array(items) => {
@@ -141,6 +147,48 @@ impl<'a> Draw<'a> {
     fn time(&mut self, text: &str) -> Result<Time, String> {
         self.evaluate(text)?.as_str().ok_or_else(|| format!("`{text}` is not a time"))?.parse()
     }
+}
+
+/// The reason why a choice of parts gives no plan.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::search) enum Refusal {
+    /// The target lacks something, or does not guarantee it.
+    Unsupported(String),
+    /// The target supports the plan, but this machine does not.
+    Machine(String),
+    /// A part is not valid for any target.
+    Malformed(String),
+}
+
+impl From<String> for Refusal {
+    fn from(why: String) -> Refusal {
+        Refusal::Unsupported(why)
+    }
+}
+
+/// Draws a variable, and parses its value.
+pub(super) fn value<T: DeserializeOwned>(draw: &mut Draw<'_>, name: &str) -> Result<T, Refusal> {
+    read(&draw.value(name)?)
+}
+
+/// Parses a filled-in template.
+pub(super) fn read<T: DeserializeOwned>(json: &Json) -> Result<T, Refusal> {
+    from_json(json).map_err(Refusal::Malformed)
+}
+
+/// Fills in a list, and parses its items. An item that is itself a list becomes several items.
+pub(super) fn draw_list<T: DeserializeOwned>(
+    draw: &mut Draw<'_>,
+    template: &Json,
+) -> Result<Vec<T>, Refusal> {
+    let mut items = Vec::new();
+    for item in draw.fill(template)?.as_array().into_iter().flatten() {
+        match item {
+            Json::Array(_) => items.extend(read::<Vec<T>>(item)?),
+            single => items.push(read(single)?),
+        }
+    }
+    Ok(items)
 }
 
 #[cfg(test)]

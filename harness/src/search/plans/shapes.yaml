@@ -6,15 +6,11 @@
 
 parts:
   shape:
-    - name: no-faults
-      weight: 1
-      choose: { rate: [2R], timeout: [2s], duration: [3s], stop: [at-end] }
-
     - name: composed
       weight: 45
       parts: &all [state, fault, victim, aftermath]
 
-    # A search starts with one such plan for each fault, and keeps returning to them: simple plans find most bugs.
+    # Simple plans find most bugs.
     - name: single-fault
       weight: 50
       parts: [state, fault, victim]
@@ -88,17 +84,6 @@ parts:
         mix: [{ pause: 150ms, at-most: 100, faults: [{ disk-torn: { node: random, for: 200ms, down: 50ms } }] }]
       faults: [{ disk-slow: { node: all, by: 80ms, at: 300ms, for: 8s } }]
 
-    # An isolated node may take seconds to give up on the others, and only then respond from its own copy. In most
-    # plans, its clients have left by then, or the partition is over. This partition outlasts two waits of 5 s,
-    # because a read that was sent when it began may legitimately return the old value.
-    # The rate is low, so that the requests lost in the failover don't block all the clients on the majority side.
-    - name: long-cut
-      weight: 5
-      reaches: stale-window
-      only: { workload: [contended], size: [3-nodes] }
-      choose: { victim: [leader, $replica], clients: [60], rate: [20/E], timeout: [2E + 8s] }
-      faults: [{ partition: { isolate: $victim, action: stall, for: 2E + 12s } }]
-
     # One to five faults of any kind, at random times.
     - name: random
       weight: 14
@@ -113,39 +98,6 @@ parts:
       faults:
         - partition: { isolate: leader, action: $action, until: { other-leader: true }, at-most: 6E + 4s }
         - partition: { isolate: source, action: $action, trigger: { event: became-leader, delay: 500ms..2s }, until: { other-leader: true } }
-
-    # The next four shapes measure the failover time.
-    - name: failover-by-cut
-      weight: 0
-      needs: [known-leader]
-      only: &usual { size: [usual-size] }
-      choose: &measuring { rate: [0.5R], timeout: [1s], duration: [60s], snapshots: [false] }
-      faults:
-        - partition: { isolate: leader, until: { other-leader: true }, at-most: 20s }
-        - partition: { isolate: source, trigger: { event: became-leader, delay: 1500ms }, until: { other-leader: true }, at-most: 20s }
-
-    - name: failover-by-kill
-      weight: 0
-      needs: [known-leader]
-      only: *usual
-      choose: *measuring
-      faults: [{ kill: { node: leader, until: { other-leader: true }, at-most: 20s } }]
-
-    - name: failover-by-promotion
-      weight: 0
-      needs: [known-leader]
-      only: *usual
-      choose: *measuring
-      faults:
-        - kill: { node: leader, until: { other-leader: true }, at-most: 20s }
-        - promote: { node: follower, trigger: { event: fault-active }, for: 2s }
-
-    - name: outage-by-cut
-      weight: 0
-      needs: [no-known-leader]
-      only: *usual
-      choose: *measuring
-      faults: [{ partition: { isolate: n1, scope: $widest-scope, at: 1s, for: 10s } }]
 
     # The leader's messages are delayed and then lost, so its successor knows less than it does.
     - name: successor-knows-less

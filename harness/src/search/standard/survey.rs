@@ -1,0 +1,242 @@
+//! Decides which standard tests are due, given the results so far. This is a pure function, so
+//! `run`, a search and a resumed search all get the same tests.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
+use splitbrain_history::Micros;
+use splitbrain_record::{Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use};
+use splitbrain_runner::suite::Run;
+use splitbrain_runner::suite::plan::Observation;
+use splitbrain_workloads::WorkloadSpec;
+
+use super::fit::{Fitted, Store};
+use super::list::{Measurement, Resource, TESTS, Test};
+use crate::search::plans::calibration::{Calibration, Cause, Failover, failover_time};
+use crate::search::plans::space::Space;
+use crate::search::subject::{Subject, Variant};
+
+/// What the later tests need to know about a finished test.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Outcome {
+    pub(in crate::search) result: RunResult,
+    pub(in crate::search) latency: Option<Micros>,
+    pub(in crate::search) failover: Option<Time>,
+    pub(in crate::search) resources: Resources,
+}
+
+impl Outcome {
+    pub(in crate::search) fn new(record: &RunRecord, subject: &Subject) -> Outcome {
+        Outcome {
+            result: record.result,
+            latency: record.latency.p50,
+            failover: failover_time(record, subject.variants[0].description.reports_leader()),
+            resources: record.resources.unwrap_or_default(),
+        }
+    }
+
+    /// Returns a pass in which nothing was measured.
+    pub(in crate::search) fn assumed() -> Outcome {
+        Outcome {
+            result: RunResult::Pass,
+            latency: None,
+            failover: None,
+            resources: Resources::default(),
+        }
+    }
+}
+
+/// The finished tests, by name.
+pub(in crate::search) type Outcomes = BTreeMap<String, Outcome>;
+
+/// A standard test that is ready to run.
+pub(in crate::search) struct ReadyTest {
+    pub template: &'static Test,
+    pub run: Run,
+    pub observes: Option<Observation>,
+}
+
+/// The standard suite for one guarantee, as far as we can plan it yet.
+pub(in crate::search) struct Survey {
+    /// The tests whose earlier stages have ended, including the tests that have already run.
+    pub tests: Vec<ReadyTest>,
+    /// `None` while some tests still wait for a measurement.
+    pub failover: Option<Failover>,
+    pub scope: StandardScope,
+}
+
+impl Survey {
+    /// Plans stage after stage, until one has not ended. A failover time that is `given` replaces
+    /// the measured one.
+    pub(in crate::search) fn new(
+        space: &Space,
+        variant: &Variant,
+        outcomes: &Outcomes,
+        given: Option<Time>,
+    ) -> Survey {
+        let scope = StandardScope {
+            guarantee: (space.subject.variants.len() > 1).then(|| variant.name.clone()),
+            tests: Vec::new(),
+            workloads: Vec::new(),
+            resources: Resources::default(),
+            failover: None,
+            stopped_by: None,
+            untested: Vec::new(),
+        };
+        let mut survey = Survey { tests: Vec::new(), failover: None, scope };
+
+        for stage in TESTS.chunk_by(|test, next| test.stage() == next.stage()) {
+            let Some(measured) = survey.measurements(outcomes) else { break };
+            survey.scope.resources = resources(&measured);
+            let baseline = measured.first().map(|(_, baseline)| baseline);
+            survey.scope.stopped_by = baseline
+                .map(|baseline| baseline.result)
+                .filter(|result| *result != RunResult::Pass);
+            if survey.scope.stopped_by.is_some() {
+                break;
+            }
+
+            let failover = given
+                .map_or_else(|| failover(&measured, survey.awaits_new_leader()), Failover::Given);
+            match stage[0].measures {
+                Some(Measurement::Failover(Cause::Promotion)) if failover != Failover::Missing => {
+                    continue;
+                }
+                Some(_) => {}
+                None => survey.set_failover(failover, variant),
+            }
+
+            let latency = baseline.and_then(|baseline| baseline.latency);
+            let calibration = Calibration::new(survey.failover, latency);
+            let store = Store { space, variant, calibration, resources: survey.scope.resources };
+            for test in stage {
+                survey.add(test, &store);
+            }
+        }
+
+        survey.list_workloads(space, variant);
+        survey
+    }
+
+    /// Returns what the planned tests measured, or `None` if one of them has not ended.
+    fn measurements(&self, outcomes: &Outcomes) -> Option<Vec<(Measurement, Outcome)>> {
+        let measured =
+            |test: &ReadyTest| Some((test.template.measures?, *outcomes.get(&test.run.name)?));
+        self.tests.iter().map(measured).collect()
+    }
+
+    /// Returns whether some planned fault lasts until another node takes over.
+    fn awaits_new_leader(&self) -> bool {
+        let faults = self.tests.iter().flat_map(|test| &test.run.faults);
+        faults.filter_map(|spec| spec.schedule.until.as_ref()).any(|until| until.other_leader)
+    }
+
+    fn set_failover(&mut self, failover: Failover, variant: &Variant) {
+        self.failover = Some(failover);
+        self.scope.failover = (failover != Failover::NotMeasurable).then(|| failover.describe());
+
+        // A store with a fixed leader has no use for epochs.
+        if failover == Failover::Missing && variant.description.status.epoch.is_some() {
+            let why = "no node took over, although the status has an epoch; check that the other nodes can vote";
+            let obstacle = Obstacle::Failover(why.to_string());
+            self.scope.untested.push(Untested {
+                name: "failover".to_string(),
+                is_partial: false,
+                obstacle,
+            });
+        }
+    }
+
+    fn add(&mut self, template: &'static Test, store: &Store<'_>) {
+        let Fitted { run, obstacle } = store.fit(template);
+        if let Some(obstacle) = obstacle {
+            self.scope.untested.push(Untested {
+                name: template.name.clone(),
+                is_partial: run.is_some(),
+                obstacle,
+            });
+        }
+
+        let Some(mut run) = run else { return };
+        run.name = test_name(&store.space.subject, store.variant, template);
+        let observes = template.measures.map(|measurement| observation(measurement, store));
+        self.scope.tests.push(run.name.clone());
+        self.tests.push(ReadyTest { template, run, observes });
+    }
+
+    /// Names the workloads that the tests run, and those that the target could run but they don't.
+    fn list_workloads(&mut self, space: &Space, variant: &Variant) {
+        let StandardScope { workloads, untested, .. } = &mut self.scope;
+        for ReadyTest { run, .. } in &self.tests {
+            for workload in std::iter::once(&run.workload).chain(&run.alongside) {
+                if !workloads.iter().any(|name| name == workload.name()) {
+                    workloads.push(workload.name().to_string());
+                }
+            }
+        }
+
+        // A workload's last form needs the fewest operations.
+        let candidates = space.combinable_workloads();
+        for forms in candidates.chunk_by(|form, next| form.name() == next.name()) {
+            let simplest: &WorkloadSpec = &forms[forms.len() - 1];
+            let name = simplest.name().to_string();
+            if !workloads.contains(&name) {
+                let why = variant.check_workload(simplest).err();
+                let why =
+                    why.unwrap_or_else(|| "cannot run beside the other workloads".to_string());
+                untested.push(Untested {
+                    name,
+                    is_partial: false,
+                    obstacle: Obstacle::Target(why),
+                });
+            }
+        }
+    }
+}
+
+/// Returns a test's name, which starts with its guarantee if the target has several.
+pub(in crate::search) fn test_name(subject: &Subject, variant: &Variant, test: &Test) -> String {
+    if subject.variants.len() == 1 {
+        return test.name.clone();
+    }
+    format!("{}.{}", variant.name, test.name)
+}
+
+/// Combines the resources that the measuring tests saw in use. The baseline comes first.
+fn resources(measured: &[(Measurement, Outcome)]) -> Resources {
+    let combine = |all: Resources, seen: Resources| Resources {
+        peer_links: all.peer_links.max(seen.peer_links),
+        connections: all.connections.max(seen.connections),
+        wall_clock: all.wall_clock.max(seen.wall_clock),
+        // A restart writes files even if the store keeps its data in memory.
+        disks: all.disks,
+    };
+    measured.iter().map(|(_, outcome)| outcome.resources).reduce(combine).unwrap_or_default()
+}
+
+/// Returns the failover time for the first cause that worked.
+fn failover(measured: &[(Measurement, Outcome)], awaited_new_leader: bool) -> Failover {
+    let mut times = BTreeMap::new();
+    for (measurement, outcome) in measured {
+        if let Measurement::Failover(cause) = measurement {
+            times.insert(*cause, outcome.failover);
+        }
+    }
+
+    if let Some((cause, time)) = times.iter().find_map(|(cause, time)| Some((*cause, (*time)?))) {
+        return Failover::Measured(cause, time);
+    }
+    if awaited_new_leader { Failover::Missing } else { Failover::NotMeasurable }
+}
+
+/// Returns what a measuring test observes. Tracing slows the nodes down, so we only watch their
+/// clocks while that could still rule out a test.
+fn observation(measurement: Measurement, store: &Store<'_>) -> Observation {
+    let mut clock_tests = TESTS.iter().filter(|test| test.uses == Some(Resource::WallClock));
+    let is_open = match measurement {
+        Measurement::Baseline => clock_tests.any(|test| store.fit(test).run.is_some()),
+        Measurement::Failover(_) => store.resources.wall_clock == Use::Unused,
+    };
+    if is_open { Observation::ResourcesAndClocks } else { Observation::Resources }
+}

@@ -1,0 +1,25 @@
+//! Tests the standard suite on real processes.
+
+use crate::broken_stores::{FAIL, PASS, Toy};
+use crate::crash_images::ends;
+
+#[test]
+fn a_store_that_fails_without_faults_gets_no_further_tests() {
+    let directory = tempfile::tempdir().unwrap();
+    let suite = Toy::new().flaw("stale-reads").write_to(&directory);
+    std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
+
+    let expected = ["This failure needs no fault", "1 of 1 test failed"];
+    ends(directory.path(), "run --standard suite.yaml", FAIL, &expected);
+}
+
+#[test]
+#[ignore = "long"]
+fn only_the_power_failure_shows_that_a_store_never_syncs() {
+    needs!(Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let run = |test: &str| format!("run store --set fsync=never --only {test}");
+
+    ends(directory.path(), &run("kill"), PASS, &["no power failure was tested"]);
+    ends(directory.path(), &run("power-failure"), FAIL, &["FAIL power-failure"]);
+}

@@ -1,0 +1,87 @@
+//! The reasons why the standard suite or a search leaves something untested.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// A test or a workload that did not run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Untested {
+    /// Its name, such as `power-failure`.
+    pub name: String,
+    /// Whether some of its faults did run.
+    pub is_partial: bool,
+    /// Why it did not run.
+    pub obstacle: Obstacle,
+}
+
+/// What keeps us from testing something, with an explanation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Obstacle {
+    /// This machine lacks something.
+    Machine(String),
+    /// The failover is too slow, or none was seen.
+    Failover(String),
+    /// The target lacks something, or does not guarantee it.
+    Target(String),
+    /// The fault can't affect this store.
+    NotApplicable(String),
+}
+
+impl Obstacle {
+    /// Returns the explanation.
+    pub fn why(&self) -> &str {
+        let (Obstacle::Machine(why)
+        | Obstacle::Failover(why)
+        | Obstacle::Target(why)
+        | Obstacle::NotApplicable(why)) = self;
+        why
+    }
+
+    /// Returns what the user must waive in order to get a pass.
+    pub fn waiver(&self) -> Option<Waiver> {
+        match self {
+            Obstacle::Machine(_) => Some(Waiver::Machine),
+            Obstacle::Failover(_) => Some(Waiver::Failover),
+            Obstacle::Target(_) | Obstacle::NotApplicable(_) => None,
+        }
+    }
+}
+
+/// A kind of obstacle that prevents a pass, unless the user accepts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Waiver {
+    /// See [`Obstacle::Machine`].
+    Machine,
+    /// See [`Obstacle::Failover`].
+    Failover,
+}
+
+impl Waiver {
+    /// Returns the exit reason for a command that needs this waiver but doesn't have it.
+    pub fn request(self) -> &'static str {
+        match self {
+            Waiver::Machine => {
+                "this machine cannot test some faults; `--waive machine` accepts that"
+            }
+            Waiver::Failover => {
+                "the failover was missing or too slow; `--waive failover` accepts that"
+            }
+        }
+    }
+}
+
+impl FromStr for Waiver {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Waiver, Self::Err> {
+        match text {
+            "machine" => Ok(Waiver::Machine),
+            "failover" => Ok(Waiver::Failover),
+            _ => Err("expected `machine` or `failover`"),
+        }
+    }
+}
