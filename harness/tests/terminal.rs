@@ -105,7 +105,7 @@ fn a_pass_ends_with_its_verdict() {
     let summary = "\
 Results for built-in raft store after ... operations and 0 faults:
   ✓ no anomalies (consistency: linearizable)
-  ✓ no lost writes (... verified after restarting all nodes), but no power ...
+  ✓ no lost writes (... verified after restarting all nodes), but no power
 Warning: the store was not tested under faults. Add `faults` to a test.
 PASS  1 test passed in ... (seed 0x7)";
 

@@ -10,13 +10,12 @@ use splitbrain_record::Metric;
 
 /// Help text for missing keys, by key.
 #[rustfmt::skip]
-const MISSING: [(&str, &str); 5] = [
+const MISSING: [(&str, &str); 4] = [
     ("node", "for example, add `node: leader`; the choices are `leader`, `follower`, `random`, \
               `minority`, `majority`, `all`, and nodes such as `n1`"),
     ("workload", "for example, add `workload: register`; `splitbrain list workloads` lists them"),
     ("name", "for example, add `name: leader-killed`"),
     ("suite", "start the file with the suite's name, such as `suite: failover`"),
-    ("tests", "add `tests:` and below it `- name: first`, `workload: register`, and its `faults`"),
 ];
 
 /// Help text for values of the wrong type, by key.

@@ -134,7 +134,8 @@ fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
 
 #[test]
 fn a_load_that_doubles_a_plans_time_is_drawn_half_as_often() {
-    let Planner { space, mut coverage, .. } = Search::opened(full(), 1, with_election(400)).planner;
+    let space = Search::opened(full(), 1, with_election(400)).planner.space;
+    let mut coverage = super::coverage::Coverage::default();
     for (load, took, audit) in [("set", 10, 1), ("watch", 20, 11)] {
         let [took, audit] = [took, audit].map(|seconds| Micros(seconds * 1_000_000));
         let passed = Trial::new(String::new(), RunResult::Pass, String::new());
