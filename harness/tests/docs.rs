@@ -442,7 +442,7 @@ fn every_word_of_the_reports_is_explained() {
         let reasons = without_tests.split("Reason::new(\"").skip(1);
         words.extend(reasons.filter_map(|rest| Some(rest.split_once('"')?.0.to_string())));
     }
-    words.insert(splitbrain_history::operation::Reason::NOT_OFFERED.to_string());
+    words.insert(splitbrain_history::operation::Reason::UNSUPPORTED.to_string());
     assert!(words.contains("write-guarded") && words.contains("driver-broken"), "{words:?}");
     let is_unknown = |word: &&String| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));

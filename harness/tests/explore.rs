@@ -43,12 +43,8 @@ fn explore(toy: Toy, arguments: &str, code: i32, expected: &[&str]) -> tempfile:
 fn three_unrelated_bugs_are_three_findings_with_a_page_each() {
     let toy = Toy::new().flaw("drops-after-restart").flaw("on-stop=101").flaw("panic-after-pause");
 
-    let directory = explore(
-        toy,
-        "--focus own-* -n 3",
-        FAIL,
-        &["lost writes under restart faults", "panic: the lease"],
-    );
+    let directory =
+        explore(toy, "--focus own-* -n 3", FAIL, &["FOUND lost writes", "panic: the lease"]);
 
     let json = fs::read(directory.path().join("runs/latest/findings.json")).unwrap();
     let json: serde_json::Value = serde_json::from_slice(&json).unwrap();

@@ -20,7 +20,7 @@ const OWN_STORE: &[Claim] = &[
 const OWN_WORKLOAD: &[Claim] = &[
     ("init --example order-numbers", PASS, "order-numbers"),
     ("run order-numbers/suite.yaml", FAIL, "given out twice"),
-    ("explore store --set profile=async --commands", FAIL, "command:finally_unique.sh"),
+    ("explore store --set profile=async --commands", FAIL, "a failure of finally_unique.sh"),
 ];
 
 const REDIS: &[Claim] = &[

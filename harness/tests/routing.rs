@@ -11,7 +11,7 @@ fn load(toy: Toy) -> Vec<Operation> {
     let directory = tempfile::tempdir().unwrap();
     toy.nodes(3).with_positions().run("clients: 7").ends_in(&directory, PASS, &[]);
     let history = read_history(&directory.path().join("runs/latest/only/history.jsonl")).unwrap();
-    history.operations.into_vec().into_iter().filter(|operation| !operation.is_final).collect()
+    history.operations.into_vec().into_iter().filter(|operation| !operation.is_final()).collect()
 }
 
 fn successes(operations: &[Operation]) -> usize {

@@ -149,7 +149,7 @@ def logged_runs(directory):
     for run in runs:
         failure = run["failure"] if run["result"] == "fail" else {"symptoms": []}
         run["symptoms"] = [observation["symptom"] for observation in failure["symptoms"]]
-        run["gates"] = " ".join(f"{observation['what']} {observation['fatal_line']}" for observation in failure["symptoms"])
+        run["gates"] = " ".join(f"{observation['what']} {observation['message']}" for observation in failure["symptoms"])
         run["is_rerun"] = run["name"] != run["plan"]
         run["plan"] = suites[run["plan"]]
         run["shape"] = {"composed": " ".join(run["parts"][1:5])}.get(run["parts"][0], "crash image" if run.get("cut") else run["parts"][0])

@@ -281,7 +281,7 @@ impl LastWrite {
 }
 
 fn last_final_reply<'h>(history: &'h History, key: &Key) -> Option<&'h Reply> {
-    let reads = history.operations.iter().rev().take_while(|read| read.is_final);
+    let reads = history.operations.iter().rev().take_while(|read| read.is_final());
     reads.filter(|read| read.op.key() == key).find_map(Operation::reply)
 }
 

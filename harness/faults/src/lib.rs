@@ -23,6 +23,7 @@ mod admin;
 mod catch_up;
 mod clock;
 mod disk;
+mod final_restart;
 mod injector;
 mod needs;
 mod network;
@@ -44,6 +45,7 @@ use std::time::Duration;
 
 pub use acknowledgements::Acknowledgements;
 pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
+pub use final_restart::final_restart;
 pub use injector::{Injection, Injector};
 pub use needs::{
     Feature, InRandomPlans, Needs, Prerequisite, Refusal, VictimKinds, unsupported_kinds,

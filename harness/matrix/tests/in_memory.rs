@@ -8,7 +8,7 @@ use splitbrain_history::operation::{ClientId, Consistency, NodeId, Op, Outcome, 
 use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{
-    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Origin, Timestamp,
 };
 use splitbrain_matrix::cells::flaws;
 use splitbrain_matrix::store::replica::{Replica, Settings};
@@ -120,8 +120,7 @@ impl Cluster {
             node: Some(NodeId(node as u16 + 1)),
             via: None,
             op: op.clone(),
-            is_final,
-            waited: Micros(0),
+            origin: Origin::final_if(is_final),
             invoked: Timestamp { seq, at: Micros(now) },
             completed: Some(Timestamp { seq: seq + 1, at: Micros(now + STEP / 2) }),
             outcome: outcome.clone(),

@@ -46,6 +46,7 @@ pub const ASSERTIONS: &str = "assertions";
 const DATA: &str = "data";
 const SCRATCH: &str = "scratch";
 const IMAGE: &str = "image";
+const RECORDING: &str = "recording";
 /// A data snapshot, taken when a run is stopped early.
 const FROZEN: &str = "frozen";
 /// The control and counter files for a node's file layer.
@@ -299,21 +300,16 @@ impl RunDirectory {
         if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
     }
 
-    /// Overwrites secrets in all files that the store, its commands or its driver wrote.
+    /// Overwrites secrets in the logs, the configuration files and the commands' files. The nodes'
+    /// data stays as it is.
     pub fn erase_secrets(&self) -> io::Result<()> {
-        secret::erase(
-            self.path(),
-            &[
-                NODES,
-                Execution::PARENT,
-                SCRATCH,
-                IMAGE,
-                "services",
-                "after.log",
-                "tasks.log",
-                "driver.log",
-            ],
-        )
+        secret::erase(self.path(), |file| is_output(file) && !is_data(file))
+    }
+
+    /// Returns a data file that contains a secret, and that secret's variable name.
+    pub fn secret_in_data(&self) -> Option<(PathBuf, String)> {
+        let (file, variable) = secret::first_in_files(self.path(), is_data)?;
+        Some((self.path.join(file), variable))
     }
 
     /// The resolved plan, written as a suite with a single test.
@@ -384,7 +380,7 @@ impl RunDirectory {
 
     /// The directory with the recordings of all file operations.
     pub fn recordings(&self) -> RunDirectory {
-        self.inner("recording")
+        self.inner(RECORDING)
     }
 
     /// The recorded changes to a node's data directory.
@@ -461,6 +457,26 @@ impl RunDirectory {
     }
 }
 
+/// Returns whether the store, the user's commands or the driver wrote this file. Its path is
+/// relative to the run directory.
+fn is_output(file: &Path) -> bool {
+    let directories = [NODES, Execution::PARENT, SCRATCH, IMAGE, "services"];
+    let logs = ["after.log", "tasks.log", "driver.log"];
+    directories.iter().chain(&logs).any(|name| file.starts_with(name))
+}
+
+/// Returns whether a file may hold a node's data. That includes the nodes in a crash image or a
+/// service, and the copies that a target keeps in its own directories.
+fn is_data(file: &Path) -> bool {
+    let in_node = file.iter().skip_while(|name| *name != NODES).skip(2);
+    match in_node.collect::<Vec<_>>()[..] {
+        _ if file.starts_with(Execution::PARENT) || file.starts_with(SCRATCH) => false,
+        [] => file.starts_with(RECORDING),
+        [name] => name == DATA,
+        [directory, ..] => directory != ASSERTIONS && directory != DISK,
+    }
+}
+
 /// Whether this is a run directory with nodes in it.
 pub(crate) fn has_nodes(run: &Dir) -> bool {
     run.dir(NODES).is_ok()
@@ -487,6 +503,29 @@ fn all_data(run: &Dir) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_is_erased_from_logs_but_only_reported_in_data() {
+        const SECRET: &str = "snapdragon-41";
+        secret::remember("SHARD_KEY", SECRET);
+        let masked = ["nodes/n1/stderr.log", "nodes/n1/assertions/1/a.jsonl", "scratch/orders"];
+        let data =
+            ["nodes/n1/data/wal", "image/nodes/n2/data/a/b", "services/db/nodes/n1/copy/wal"];
+
+        let folder = tempfile::tempdir().unwrap();
+        let run = RunDirectory::at(folder.path());
+        for file in masked.iter().chain(&data).map(|file| folder.path().join(file)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, SECRET).unwrap();
+        }
+        run.erase_secrets().unwrap();
+
+        let has_secret =
+            |file: &str| fs::read(folder.path().join(file)).unwrap() == SECRET.as_bytes();
+        assert_eq!(masked.map(has_secret), [false; 3]);
+        assert_eq!(data.map(has_secret), [true; 3]);
+        assert_eq!(run.secret_in_data().unwrap().1, "SHARD_KEY");
+    }
 
     #[test]
     fn remove_data_covers_spare_nodes_and_keeps_logs() {

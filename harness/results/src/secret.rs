@@ -2,8 +2,8 @@
 //!
 //! A secret is any value that a suite reads with `{env.NAME}`, or an inherited environment variable
 //! with a name like `API_TOKEN`. Plans contain the name, never the value. But a store or command
-//! can print what it was given, so we pass their output through [`masked`], and a run's files
-//! through `erase`.
+//! can print what it was given, so we pass their output through [`masked`], and a run's logs
+//! through `erase`. We never rewrite a store's data, because that would damage the evidence.
 //!
 //! For example, if a suite uses `{env.DB_PASSWORD}` and a node logs its connection URL, our
 //! messages show `{env.DB_PASSWORD}` in place of the password, and the saved log shows asterisks.
@@ -15,7 +15,7 @@ use std::fs::{File, Permissions};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use base64::Engine;
@@ -207,44 +207,78 @@ pub fn masked(text: &str) -> String {
     text
 }
 
-/// Overwrites secrets with asterisks in the named entries of `directory`, recursing into
-/// subdirectories. Doesn't follow links, and ignores names that don't exist.
+/// Overwrites secrets with asterisks in the selected files below `directory`. `is_selected` gets
+/// each file's path relative to `directory`.
 ///
 /// # Errors
 ///
 /// Returns the first error from reading or writing a file, but still processes the remaining files.
-pub(crate) fn erase(directory: &Path, names: &[&str]) -> io::Result<()> {
-    let spellings: Vec<String> = spellings().into_iter().map(|(spelling, _)| spelling).collect();
+pub(crate) fn erase(directory: &Path, is_selected: fn(&Path) -> bool) -> io::Result<()> {
+    search(directory, is_selected, &mut |found| {
+        let Found { parent, path, file, range, .. } = found;
+        let name = Path::new(path.file_name().expect("a file has a name"));
+        let writable = reopen_for_update(parent, name, file)?;
+        writable.write_all_at(&vec![b'*'; range.len()], range.start as u64)
+    })
+}
+
+/// Returns the first selected file that contains a secret, and that secret's variable name.
+pub(crate) fn first_in_files(
+    directory: &Path,
+    is_selected: fn(&Path) -> bool,
+) -> Option<(PathBuf, String)> {
+    let mut first = None;
+    // An unreadable file must not hide a secret in the next one.
+    _ = search(directory, is_selected, &mut |found| {
+        first.get_or_insert_with(|| (found.path.to_path_buf(), found.variable.to_string()));
+        Ok(())
+    });
+    first
+}
+
+/// One occurrence of a secret in a file.
+struct Found<'a> {
+    parent: &'a Dir,
+    path: &'a Path,
+    file: &'a File,
+    range: Range<usize>,
+    variable: &'a str,
+}
+
+/// Calls `visit` for each secret in the selected files below `directory`.
+fn search(
+    directory: &Path,
+    is_selected: fn(&Path) -> bool,
+    visit: &mut dyn FnMut(Found<'_>) -> io::Result<()>,
+) -> io::Result<()> {
+    let spellings = spellings();
     if spellings.is_empty() {
         return Ok(());
     }
-    erase_in_directory(&Dir::open(directory)?, Some(names), &spellings)
+
+    walk(&Dir::open(directory)?, Path::new(""), &mut |parent, path| {
+        if is_selected(path) { search_file(parent, path, &spellings, visit) } else { Ok(()) }
+    })
 }
 
-/// Overwrites secrets in all files below a directory. `spellings` are the secrets in each encoding,
-/// such as Base64. `only` limits this to the top-level entries with the given names. Doesn't follow
-/// links. Keeps going after an error, and returns the first one.
-fn erase_in_directory(
+/// Calls `visit` for each file below `directory`, whose own path is `path`. Doesn't follow links.
+/// Keeps going after an error, and returns the first one.
+fn walk(
     directory: &Dir,
-    only: Option<&[&str]>,
-    spellings: &[String],
+    path: &Path,
+    visit: &mut dyn FnMut(&Dir, &Path) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut result = Ok(());
     for (name, kind) in directory.list()? {
-        let is_selected = only.is_none_or(|names| names.iter().any(|wanted| name == *wanted));
-        if !is_selected {
-            continue;
-        }
-
-        let erased = if kind.is_dir() {
-            directory.dir(&name).and_then(|below| erase_in_directory(&below, None, spellings))
+        let visited = if kind.is_dir() {
+            directory.dir(&name).and_then(|below| walk(&below, &path.join(&name), visit))
         } else if kind.is_file() {
-            erase_in_file(directory, Path::new(&name), spellings)
+            visit(directory, &path.join(&name))
         } else {
             continue;
         };
         if result.is_ok()
-            && let Err(error) = erased
+            && let Err(error) = visited
         {
             result = Err(io::Error::other(format!("{}: {error}", name.display())));
         }
@@ -252,18 +286,26 @@ fn erase_in_directory(
     result
 }
 
-fn erase_in_file(directory: &Dir, name: &Path, spellings: &[String]) -> io::Result<()> {
-    let file = directory.file(name, Access::Read)?;
+fn search_file(
+    parent: &Dir,
+    path: &Path,
+    spellings: &[(String, String)],
+    visit: &mut dyn FnMut(Found<'_>) -> io::Result<()>,
+) -> io::Result<()> {
+    let name = Path::new(path.file_name().expect("a file has a name"));
+    let file = &parent.file(name, Access::Read)?;
 
     // Chunks overlap, so that we find a secret that spans a chunk boundary even if every byte is
     // escaped.
-    let size = file.metadata()?.len();
-    let mut chunk = vec![0; (CHUNK + 6 * spellings[0].len()).min(size as usize)];
+    let size = file.metadata()?.len() as usize;
+    let mut chunk = vec![0; (CHUNK + 6 * spellings[0].0.len()).min(size)];
     for offset in (0..size).step_by(CHUNK) {
-        let length = file.read_at(&mut chunk, offset)?;
-        for range in spellings.iter().flat_map(|spelling| find(&chunk[..length], spelling)) {
-            let writable = reopen_for_update(directory, name, &file)?;
-            writable.write_all_at(&vec![b'*'; range.len()], offset + range.start as u64)?;
+        let length = file.read_at(&mut chunk, offset as u64)?;
+        for (spelling, variable) in spellings {
+            for range in find(&chunk[..length], spelling) {
+                let range = offset + range.start..offset + range.end;
+                visit(Found { parent, path, file, range, variable })?;
+            }
         }
     }
     Ok(())
@@ -333,7 +375,7 @@ mod tests {
         fs::write(run.join("data/log"), format!("{padding}tiger-lily-77 end")).unwrap();
         fs::write(&outside, "tiger-lily-77").unwrap();
         std::os::unix::fs::symlink(&outside, run.join("link")).unwrap();
-        erase(&run, &["data", "link"]).unwrap();
+        erase(&run, |_| true).unwrap();
         let erased = fs::read_to_string(run.join("data/log")).unwrap();
         assert_eq!(erased.strip_prefix(&padding), Some("************* end"));
         assert_eq!(fs::read_to_string(outside).unwrap(), "tiger-lily-77");

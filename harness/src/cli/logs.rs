@@ -166,7 +166,7 @@ impl Listing {
         out: &mut impl Write,
     ) -> io::Result<()> {
         let color = match subject {
-            Subject::Fault(_) | Subject::Heal(_) => AnsiColor::Yellow,
+            Subject::Fault(_) | Subject::Heal(_) | Subject::FinalRestart => AnsiColor::Yellow,
             Subject::Cluster => AnsiColor::Cyan,
             Subject::Symptom => AnsiColor::Red,
         };

@@ -44,6 +44,8 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let directory = output.create_directory(&parts[0].summary.suite)?;
     let summary = merge::merge(&parts, &directory)?;
     directory.link_as_latest().context("cannot link `latest` to the merged results")?;
+
+    print(&(text::wrapped("", &merge::describe_comparison(&parts)).join("\n") + "\n\n"));
     let width = text::name_width(summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
     for run in &summary.runs {
         print(&text::test_line(run, width, &style::stdout(args.style)));

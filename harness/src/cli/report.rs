@@ -5,16 +5,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json, page};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary::{self, not_a_suite};
-use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_runner::run::evaluate::read_events;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};
+use crate::search::findings::read_detail;
 
 /// The results that a command reads by default.
 pub(super) const LATEST: &str = "runs/latest";
@@ -66,7 +67,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         Format::Github => github::write_suite(&summary, &mut bytes),
         Format::Svg => {
             let run = one_run(&summary)?;
-            print(&svg::run(run, &required_detail(&directory, run)?));
+            print(&page::without_controls(&svg::run(run, &required_detail(&directory, run)?)));
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
@@ -76,7 +77,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     };
     written.context("cannot write the report")?;
 
-    print(&String::from_utf8_lossy(&bytes));
+    print(&page::without_controls(&String::from_utf8_lossy(&bytes)));
     Ok(ExitCode::Pass)
 }
 
@@ -88,7 +89,7 @@ fn text_report(
     verbose: bool,
     style_args: StyleArgs,
 ) -> String {
-    let read_detail = |run: &_| detail(directory, run);
+    let load = |run: &_| detail(directory, run);
     let style = style::stdout(style_args);
 
     match abandoned::writer(directory.path()) {
@@ -96,10 +97,10 @@ fn text_report(
         Some(Writer { process, alive }) if is_suite => {
             let begun = unfinished_runs(directory, &summary);
             let unfinished = UnfinishedSuite { process, alive, begun };
-            text::unfinished(&summary, &unfinished, &read_detail, &style)
+            text::unfinished(&summary, &unfinished, &load, &style)
         }
-        _ if verbose => text::suite(&summary, &read_detail, &style),
-        _ => text::digest(&summary, &read_detail, &style),
+        _ if verbose => text::suite(&summary, &load, &style),
+        _ => text::digest(&summary, &load, &style),
     }
 }
 
@@ -205,7 +206,5 @@ fn current_path(directory: &SuiteDirectory, summary: &SuiteRecord) -> String {
 
 /// Reads a run's history and events. If they are missing, the report says so.
 pub(super) fn detail(suite: &SuiteDirectory, run: &RunRecord) -> Option<RunDetail> {
-    let directory = suite.run(&run.directory).for_workload(run);
-    let history = read_history(&directory.history()).ok()?;
-    Some(RunDetail { history, events: read_events(&directory.events()).ok()? })
+    read_detail(&suite.run(&run.directory), run)
 }

@@ -11,7 +11,7 @@
 pub mod campaign;
 mod exception;
 pub mod explore;
-mod findings;
+pub(crate) mod findings;
 mod plans;
 pub mod replay;
 pub mod shrink;

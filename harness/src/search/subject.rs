@@ -151,7 +151,7 @@ impl Subject {
             let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            let test = (load, inputs::hash_for_test(base), &base.known);
+            let test = (load, inputs::hash_test(base), &base.known);
             variants.push((description, settings, base.consistency, sizes, test));
         }
         super::fingerprint(&(variants, options))

@@ -8,7 +8,9 @@ use splitbrain_history::operation::{
     Transaction, Value,
 };
 use splitbrain_history::seed::Seed;
-use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::{
+    Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp,
+};
 use splitbrain_workloads::{Generator, written_keys};
 
 use super::workload::Setup;
@@ -83,9 +85,8 @@ impl Clients {
             client: ClientId(client as u32),
             node: Some(NodeId(node.0)),
             op,
-            is_final,
+            origin: Origin::final_if(is_final),
             via: None,
-            waited: Micros(0),
             invoked,
             completed: None,
             // The outcome stays unknown until a response arrives.
@@ -155,7 +156,7 @@ impl Clients {
         let completed = Some(self.stamp(now));
 
         let operation = &mut self.operations[id as usize];
-        if !operation.is_final {
+        if !operation.is_final() {
             self.generator.completed(operation.client, &operation.op, &outcome);
         }
         operation.completed = completed;

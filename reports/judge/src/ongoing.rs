@@ -72,6 +72,14 @@ pub fn has_failed_to_recover(events: &[EventRecord]) -> bool {
     })
 }
 
+/// Returns the nodes that have crashed, in the order of their first crashes.
+pub fn crashed_nodes(events: &[EventRecord]) -> Vec<NodeId> {
+    with_facts(events, |run| {
+        let mut seen = BTreeSet::new();
+        run.crashes.iter().map(|crash| crash.node).filter(|node| seen.insert(*node)).collect()
+    })
+}
+
 /// Returns the nodes that are down after a tolerated crash.
 pub fn tolerably_down(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.tolerably_down())

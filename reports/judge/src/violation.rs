@@ -1,9 +1,9 @@
 //! Summarizes a violation: how many anomalies there are, when their operations were sent, and
 //! during which fault.
 //!
-//! The checkers tell us which operations are wrong, but not why. So we look up when those
-//! operations were sent, and which faults were active or close by. For example, if 255 lost writes
-//! all went to the leader while it was partitioned, the summary names that partition.
+//! The checkers tell us which operations are wrong, but not why, and one run can't tell us either.
+//! For example, if 255 lost writes were all sent during a partition, the summary says just that. It
+//! never calls the partition their cause.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use consistency_checker::types::counter::sums;
 use splitbrain_history::operation::{Op, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-use splitbrain_history::{History, Micros, Operation, OperationId};
+use splitbrain_history::{History, Micros, Operation, OperationId, Origin};
 use splitbrain_record::{
     Convergence, Event, EventRecord, FaultRecord, Leaders, Phase, RunRecord, units,
 };
@@ -38,6 +38,7 @@ pub fn describe(
 ) -> String {
     let counts = found(judgements);
     let Some(times) = AnomalyTimes::collect(history, judgements, expected) else { return counts };
+    let counts = times.with_place(counts);
     let cluster = ClusterHistory::reconstruct(history.header.nodes, events, faults);
 
     let text = match &shards::by_group(&times.sorted, &cluster)[..] {
@@ -51,12 +52,12 @@ pub fn describe(
     let lost: Vec<OperationId> = lost_by_checker.flatten().copied().collect();
     let held = wording::still_held(&loss::still_held(history, &lost));
 
-    let cause = if times.follow_final_restart(events) {
-        "after the durability check restarted all nodes".to_string()
+    let context = if final_restart(events).is_some_and(|restart| restart < times.first()) {
+        "after the final restart of all nodes".to_string()
     } else {
         times.attribution(faults, &cluster)
     };
-    format!("{text}, sent at {}, {cause}{held}", times.when())
+    format!("{text}, sent at {}, {context}{held}", times.when())
 }
 
 /// A run's anomalies, as a report presents them.
@@ -69,7 +70,7 @@ pub struct Violation<'h> {
     pub operations: Vec<&'h Operation>,
     /// What the report calls each of these operations: `lost write`.
     pub label: String,
-    /// Notes on the faults, shards, convergence and consistency level, where they apply.
+    /// Notes on the timing, shards, convergence and consistency level, where they apply.
     pub notes: Vec<String>,
 }
 
@@ -93,29 +94,24 @@ impl<'h> Violation<'h> {
         };
 
         let cluster = ClusterHistory::reconstruct(history.header.nodes, events, &run.faults);
-        let mut notes = vec![if times.follow_final_restart(events) {
-            "This showed only after the durability check restarted all nodes.".to_string()
-        } else {
-            fault_note(&times, &run.faults, &cluster)
-        }];
+        let mut notes = Vec::new();
+        let first_fault = run.faults.iter().filter_map(|fault| fault.requested).min();
+        let proven = first_proven(kind, &run.judgements, history);
+        if proven.zip(first_fault).is_some_and(|(proven, fault)| proven < fault) {
+            notes.push("This first happened before any fault.".to_string());
+        }
         notes.extend(affected_groups(&times, &cluster));
         notes.extend(
             run.convergence
                 .as_ref()
                 .and_then(|convergence| convergence_note(&times, convergence, events)),
         );
-        if let Some(end) = end_of_watches(history, &run.judgements) {
-            notes.push(format!(
-                "The watches were open until {}, so a later fault may be the cause.",
-                units::moment(end)
-            ));
-        }
         if run.leaders == Leaders::Many && history.header.consistency.is_none() {
             notes.push("The test expects linearizability. If the store guarantees less, add `consistency: eventual`.".into());
         }
 
         Some(Violation {
-            summary: counts,
+            summary: times.with_place(counts),
             label: if times.are_unreplicated {
                 "write that a replica missed".into()
             } else if times.are_lost {
@@ -130,23 +126,25 @@ impl<'h> Violation<'h> {
     }
 }
 
-/// Names the faults that were active, or close by, when most anomalous operations were sent.
-fn fault_note(
-    times: &AnomalyTimes<'_>,
-    faults: &[FaultRecord],
-    cluster: &ClusterHistory,
-) -> String {
-    if times.unexplained(faults, cluster) > 0 {
-        return "This first happened before any fault, so it needs no fault.".to_string();
-    }
+/// Returns the earliest time by which the history had proven an anomaly of this kind. No later fault
+/// is needed for that anomaly.
+pub fn first_proven(
+    kind: AnomalyKind,
+    judgements: &[Judgement],
+    history: &History,
+) -> Option<Micros> {
+    let proven = |anomaly: &Anomaly| {
+        let ids = anomaly.operations.iter().chain(&anomaly.swaps).chain([&anomaly.culprit]);
+        let proof = in_order(history, ids.copied().collect());
+        proof.iter().map(|operation| operation.completed.unwrap_or(operation.invoked).at).max()
+    };
+    let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    anomalies.filter(|anomaly| anomaly.kind == kind).filter_map(proven).min()
+}
 
-    let mut blamed = times.blamed(faults, cluster);
-    blamed.sort_by_key(|blame| Reverse(blame.count));
-    blamed.truncate(FAULTS_MAX);
-    let named = faults.iter().filter(|fault| blamed.iter().any(|blame| blame.fault == fault.id));
-    let mut names = Vec::from_iter(named.map(wording::fault_with_victims));
-    names.dedup();
-    format!("Fault: {}.", names.join(", then "))
+/// Returns when the audit began to restart all nodes, if it got that far.
+pub fn final_restart(events: &[EventRecord]) -> Option<Micros> {
+    Some(events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?.us)
 }
 
 /// Names the anomalous operations' groups, and any moves their keys made.
@@ -182,16 +180,8 @@ fn convergence_note(
     }
 }
 
-/// Returns the time at which the last anomalous watch ended.
-fn end_of_watches(history: &History, judgements: &[Judgement]) -> Option<Micros> {
-    let ids = judgements.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-    let culprits = ids.filter_map(|id| history.operations.get(id.0 as usize));
-    let watches = culprits.filter(|culprit| !culprit.op.wait().is_zero());
-    watches.filter_map(|watch| Some(watch.completed?.at)).max()
-}
-
-/// Returns the fault that we blame for the most anomalous operations.
-pub fn fault<'r>(
+/// Returns the fault that is nearest in time to the most anomalous operations.
+pub fn nearest_fault<'r>(
     run: &'r RunRecord,
     history: &History,
     events: &[EventRecord],
@@ -217,7 +207,7 @@ fn found(judgements: &[Judgement]) -> String {
 fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
     // In a counter workload, `number` is how many counters are missing increments, which needs
     // different wording.
-    if let Some(text) = describe_lost_adds(number, judgements) {
+    if let Some(text) = describe_lost_adds(judgements) {
         return text;
     }
 
@@ -246,13 +236,14 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
 }
 
 /// Formats lost increments: `at least 7 of 300 acknowledged increments lost in 2 counters`. The
-/// sums checker reports one anomaly per affected counter, however many increments it is missing,
-/// and `counters` is that count. Returns `None` unless the sums checker failed and counted the
+/// sums checker reports one anomaly per affected counter, however many increments it is missing.
+/// Returns `None` unless the sums checker failed and counted the
 /// increments.
-fn describe_lost_adds(counters: u64, judgements: &[Judgement]) -> Option<String> {
+fn describe_lost_adds(judgements: &[Judgement]) -> Option<String> {
     let judgement = judgements
         .iter()
         .find(|judgement| judgement.checker == sums::NAME && judgement.verdict == Verdict::Fail)?;
+    let counters = *judgement.found.get(&AnomalyKind::LostWrite)?;
     let lost = *judgement.counts.get("lost")?;
     let acknowledged = *judgement.counts.get("acknowledged")?;
 
@@ -312,11 +303,10 @@ impl<'h> AnomalyTimes<'h> {
         self.are_lost || self.are_unreplicated
     }
 
-    /// Returns whether every operation was sent after the audit restarted all nodes. We read all
-    /// data before that restart too, so the restart is a likelier cause than any planned fault.
-    fn follow_final_restart(&self, events: &[EventRecord]) -> bool {
-        let restart = events.iter().find(|record| record.event == Event::Phase(Phase::Restart));
-        restart.is_some_and(|restart| restart.us < self.first())
+    /// Adds "in the restored backup" to the anomaly `counts`, if that is where they all are.
+    fn with_place(&self, counts: String) -> String {
+        let is_in_backup = self.sorted.iter().all(|read| read.origin == Origin::Backup);
+        if is_in_backup { format!("{counts} in the restored backup") } else { counts }
     }
 
     fn first(&self) -> Micros {
@@ -380,7 +370,12 @@ fn lost_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Vec<&'h Op
     let acknowledged = loss::lost_writes(judgements).filter(|lost| !lost.is_empty());
     let all =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
-    in_order(history, acknowledged.unwrap_or_else(|| all.flatten().copied().collect()))
+    let mut lost =
+        in_order(history, acknowledged.unwrap_or_else(|| all.flatten().copied().collect()));
+
+    // For a counter without sums, the culprit is the read that shows the loss.
+    lost.retain(|write| !write.op.is_read());
+    lost
 }
 
 /// Returns the operations where anomalies of this kind became visible. A checker may blame a much
@@ -414,7 +409,7 @@ fn missed_by_final_reads<'h>(
     let mut ids = Vec::new();
     for anomaly in judgement.anomalies.iter().filter(|anomaly| anomaly.kind == kind) {
         let proof = in_order(history, anomaly.operations.clone());
-        proof.last().filter(|read| read.is_final)?;
+        proof.last().filter(|read| read.is_final())?;
         ids.push(proof.iter().rfind(|write| !write.op.is_read())?.id);
     }
     Some(in_order(history, ids))
@@ -447,7 +442,7 @@ impl<'h> Resurrection<'h> {
         };
 
         let reads = in_order(history, anomaly.operations.clone());
-        reads.into_iter().filter(|read| read.is_final).find_map(|read| {
+        reads.into_iter().filter(|read| read.is_final()).find_map(|read| {
             let Reply::Read(Some(value)) = *read.reply()? else { return None };
             let of_key =
                 || history.operations.iter().filter(|other| other.op.key() == read.op.key());

@@ -78,8 +78,7 @@ pub struct Execution {
     /// The tests that failed, if the command left a JUnit file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_tests: Vec<String>,
-    /// The tests that the JUnit file reports as errors. In pytest, this means that a fixture
-    /// failed.
+    /// The pytest tests whose fixtures failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken_tests: Vec<String>,
     /// The command's last lines of output. Empty if it succeeded and failed no assertion.

@@ -235,12 +235,16 @@ pub enum Event {
         /// The text that the known bug names.
         text: String,
     },
-    /// The log line that most likely explains a node's crash. No result depends on it.
+    /// The log line that most likely explains a node's crash. These events are in the order of the
+    /// crashes, and no result depends on them.
     CrashCause {
         /// The node.
         node: NodeId,
         /// The line.
         line: String,
+        /// The innermost frames in the store's own code, if the node printed a stack trace.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        frames: Vec<String>,
     },
     /// The harness got no CPU for this long, ending now. Its clients, timers and proxies were
     /// stalled.

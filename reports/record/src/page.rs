@@ -158,6 +158,12 @@ fn pieces(argument: &str, room: usize) -> Vec<String> {
     pieces.iter().map(|piece| quoted(piece)).collect()
 }
 
+/// Replaces control characters other than line feeds and tabs with spaces. Results may come from
+/// someone else, and must not be able to send commands to the reader's terminal.
+pub fn without_controls(text: &str) -> String {
+    text.replace(|glyph: char| glyph.is_control() && !matches!(glyph, '\n' | '\t'), " ")
+}
+
 /// Quotes a path for a shell command.
 pub fn quoted(path: &str) -> String {
     shlex::try_quote(path).map_or_else(|_| path.to_string(), Into::into)

@@ -242,9 +242,10 @@ pub struct TargetRecord {
     pub version: String,
     /// The store binary's SHA-256, in hexadecimal.
     pub binary: String,
-    /// The SHA-256 over the other files that the target's commands name, such as an interpreted
-    /// store's script.
-    pub inputs: Option<String>,
+    /// The other files that the target's commands name, such as an interpreted store's script and
+    /// its modules.
+    #[serde(default, skip_serializing_if = "FileHashes::is_empty")]
+    pub inputs: FileHashes,
     /// The machines that the nodes were spread over, round-robin. Empty if they ran on the
     /// harness's machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -275,3 +276,7 @@ pub fn process_name(sidecars: &BTreeMap<NodeId, String>, node: NodeId) -> String
         None => node.to_string(),
     }
 }
+
+/// Files by name, each with its SHA-256 in hexadecimal. Files in different directories may have the
+/// same name.
+pub type FileHashes = BTreeSet<(String, String)>;

@@ -109,8 +109,10 @@ pub struct PartRecord {
     pub of: u32,
     /// The run names across all parts, in order.
     pub suite_runs: Vec<String>,
-    /// The SHA-256 over all runs' plans and input files, in hexadecimal.
+    /// The SHA-256 over all runs' plans, in hexadecimal.
     pub plans: String,
+    /// The user's commands and check scripts in all runs.
+    pub inputs: super::FileHashes,
     /// The Splitbrain binary's SHA-256, in hexadecimal.
     pub build: String,
 }

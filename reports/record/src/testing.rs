@@ -6,7 +6,9 @@ use splitbrain_history::operation::{
     ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value,
 };
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
-use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::{
+    Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp,
+};
 
 use crate::{Effect, Event, EventRecord, FaultId, FaultRecord, ProcessChange, Role};
 
@@ -118,9 +120,9 @@ impl HistoryBuilder {
             client: ClientId(client),
             node: Some(NodeId(node)),
             op,
-            is_final,
+            origin: Origin::final_if(is_final),
             via: None,
-            waited: Micros(0),
+
             invoked: stamp(from),
             completed: Some(stamp(to)),
             outcome,

@@ -97,7 +97,7 @@ fn points(detail: &RunDetail, violation: Option<&Violation<'_>>) -> Vec<Point> {
     for operation in detail.history.operations.iter() {
         let class = match operation.outcome {
             _ if anomalous.contains(&operation.id) => Class::Anomalous,
-            _ if operation.is_final => continue,
+            _ if !operation.is_load() => continue,
             Outcome::Ok(_) => Class::Ok,
             Outcome::Fail(_) => Class::Failed,
             Outcome::Info(_) => Class::Unknown,

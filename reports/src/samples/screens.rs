@@ -68,6 +68,7 @@ fn a_search() {
             (splitbrain_record::FaultKind::PowerFailure, 9),
         ]
         .into(),
+        workloads: [("register".into(), 30), ("set".into(), 12)].into(),
         findings: Vec::new(),
         known: Default::default(),
         remarks: Vec::new(),
@@ -94,7 +95,11 @@ fn the_users_check_leads_and_a_crash_follows_with_its_error() {
         end: CheckEnd::Exited(1),
         output: vec!["37 sold twice".into()],
     });
-    let event = Event::CrashCause { node: NodeId(1), line: "KeyError: 'term'".into() };
+    let event = Event::CrashCause {
+        node: NodeId(1),
+        line: "KeyError: 'term'".into(),
+        frames: vec!["load (raft.py:41)".into()],
+    };
     details.get_mut(&run.name).unwrap().events.push(EventRecord { us: Micros(20_000_000), event });
 
     let screen = on_screen(&(suite, details), 80, &Style::default());

@@ -247,9 +247,8 @@ fn run(
         }
         _ => spec.why.to_string(),
     };
-    let levels = (spec.result == RunResult::Fail)
-        .then(|| summary::summarize_judgements(&history, &judgements))
-        .flatten();
+    let failed = spec.result == RunResult::Fail;
+    let levels = failed.then(|| summary::summarize_judgements(&history, &judgements)).flatten();
 
     let record = RunRecord {
         resources: None,
@@ -313,7 +312,7 @@ fn target(profile: &str) -> TargetRecord {
         sidecars: BTreeMap::new(),
         version: "0.1.0".into(),
         binary: "9f2c".repeat(16),
-        inputs: None,
+        inputs: Default::default(),
         hosts: Vec::new(),
         network: Some(splitbrain_record::NetworkPath::Switch),
     }
@@ -368,7 +367,7 @@ fn evidence(faults: &[FaultRecord], history: &History) -> Vec<Check> {
     let counts = counts.collect::<Vec<_>>().join(", ");
     let answered = Coverage::from_history(history).ok_by_node.into_iter();
     let answered = answered.map(|(node, count)| format!("{node} {count}")).collect::<Vec<_>>();
-    let finals = history.operations.iter().filter(|operation| operation.is_final).count();
+    let finals = history.operations.iter().filter(|operation| operation.is_final()).count();
     let mut questions = vec![
         question("operations", &rules, counts, true),
         question("nodes", "each served or refused >= 1", answered.join(", "), true),

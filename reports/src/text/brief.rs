@@ -11,7 +11,8 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
-use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_judge::measure::main_anomaly::main_anomaly;
+use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, Symptom, page, units};
 
 use super::{
     RunDetail, Style, answer, checked, database, findings, standard, story, table, theme, verdict,
@@ -132,7 +133,7 @@ pub(super) fn passed(
     }
 
     if findings::come_first(suite) {
-        lines.extend(findings::section(suite, detail));
+        lines.extend(findings::section(suite));
     } else if !with_purpose(Purpose::Canary).is_empty() {
         lines.extend(table::wrapped(
             "  ✓ ",
@@ -152,15 +153,25 @@ fn stories(
 ) -> Vec<String> {
     let mut runs = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
 
-    // One flaw often fails most standard tests, so we only explain each anomaly's first test.
+    // One flaw often fails most standard tests, so we skip a test that shows nothing new.
     let mut explained = BTreeSet::new();
-    runs.retain(|run| match run.main_kind() {
-        Some(kind) if suite.is_standard(run) => explained.insert((run.result, kind)),
-        _ => true,
+    runs.retain(|run| {
+        let symptoms = unexpected_symptoms(run);
+        let is_familiar = !symptoms.is_empty() && symptoms.is_subset(&explained);
+        explained.extend(symptoms);
+        !(is_familiar && suite.is_standard(run))
     });
 
     runs.sort_by_key(|run| run.result);
     runs.iter().flat_map(|run| story::lines(suite, run, detail(run).as_ref())).collect()
+}
+
+/// Returns the main anomaly and the broken gates that failed a run. Its other anomalies are usually
+/// side effects.
+fn unexpected_symptoms(run: &RunRecord) -> BTreeSet<Symptom> {
+    let main = main_anomaly(&run.judgements, run.main_kind()).map(|main| main.anomaly.kind);
+    let all = run.checks.iter().flat_map(|check| run.expectation.unexpected(check));
+    all.filter(|symptom| symptom.anomaly().is_none_or(|kind| Some(kind) == main)).collect()
 }
 
 fn repetitions(suite: &SuiteRecord) -> Vec<String> {

@@ -9,24 +9,26 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    CheckName, Crash, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, units,
+    CheckName, Crash, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, page, units,
 };
 
-use super::{Finding, FoundImage, milestones, words};
+use super::symptoms::Medium;
+use super::{Finding, FoundImage, RunDetail, milestones, story, words};
 
 /// Limits that keep a page within two screens.
 const FAULTS_MAX: usize = 10;
 const CONFIGURATION_LINES_MAX: usize = 24;
 const SUITE_LINES_MAX: usize = 25;
 
-/// The maximum number of characters that a title quotes from a fatal line.
-const HEADLINE_MAX: usize = 100;
-
 /// How the store was started in a failed run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreSetup {
     /// The command line for each node that the harness started.
     pub commands: Vec<String>,
+    /// The commands that ran for each node before its first start, as the target spells them.
+    pub before: Vec<String>,
+    /// The steps that formed the cluster once its nodes had started.
+    pub after: Vec<String>,
     /// The contents of the first node's configuration files, by name.
     pub files: BTreeMap<String, String>,
     /// Each maintenance task's requests and commands, by task name.
@@ -39,13 +41,14 @@ pub struct StoreSetup {
     pub suite: Option<String>,
 }
 
-/// Renders a finding as Markdown. `run` is the run that represents the finding.
-pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
+/// Renders a finding as Markdown. `run` is the run that represents the finding, and `detail` has its
+/// history and events.
+pub fn finding_page(finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> String {
     let target = &run.target;
     let version = if target.version.is_empty() { "unknown" } else { &target.version };
 
     let mut sections = vec![
-        format!("# {}: {}", target.name, headline(finding)),
+        format!("# {}: {}", target.name, finding.title()),
         format!("- Version: {version}\n- Reproduced: {}", rate(finding)),
     ];
     match &finding.image {
@@ -56,36 +59,9 @@ pub fn finding_page(finding: &Finding, run: &RunRecord) -> String {
         }
     }
     sections.push(format!("## Expected\n\n{}", expected(finding, run)));
-    sections.push(format!("## Observed\n\n{}", observed(finding, run).join("\n\n")));
+    sections.push(format!("## Observed\n\n{}", observed(finding, run, detail).join("\n\n")));
     sections.push(reproduction(finding));
-    sections.join("\n\n") + "\n"
-}
-
-/// Returns the page title. It includes the fatal line, since that is what a maintainer would search
-/// for.
-fn headline(finding: &Finding) -> String {
-    let Some(line) = &finding.fatal_line else { return finding.title() };
-
-    let message = fatal_message(line);
-    let end = if message.chars().count() > HEADLINE_MAX { "..." } else { "" };
-    format!("{}: `{}{end}`", finding.title(), String::from_iter(message.chars().take(HEADLINE_MAX)))
-}
-
-/// Returns a structured log line's message. For a plain line, strips the leading timestamp.
-fn fatal_message(line: &str) -> &str {
-    if let Some((_, rest)) = line.split_once("\"msg\":\"") {
-        return rest.split('"').next().unwrap_or(rest);
-    }
-
-    let is_timestamp =
-        |word: &str| word.chars().all(|c| c.is_ascii_digit() || "-/:.,[]|TZ+".contains(c));
-    let mut rest = line;
-    while let Some((word, after)) = rest.split_once(' ')
-        && is_timestamp(word)
-    {
-        rest = after;
-    }
-    rest
+    page::without_controls(&(sections.join("\n\n") + "\n"))
 }
 
 /// Returns the sections that describe a crash image, and how to start the store on it.
@@ -155,8 +131,14 @@ fn rate(finding: &Finding) -> String {
 
 fn setup(setup: &StoreSetup) -> Vec<String> {
     let mut blocks = Vec::new();
-    if !setup.commands.is_empty() {
-        blocks.push(block("The nodes' command lines, starting with n1", "sh", &setup.commands));
+    for (introduction, commands) in [
+        ("For each node, before its first start", &setup.before),
+        ("The nodes' command lines, starting with n1", &setup.commands),
+        ("Once the nodes have started", &setup.after),
+    ] {
+        if !commands.is_empty() {
+            blocks.push(block(introduction, "sh", commands));
+        }
     }
 
     let mut lines = Vec::new();
@@ -324,25 +306,10 @@ fn expected(finding: &Finding, run: &RunRecord) -> String {
     }
 }
 
-fn observed(finding: &Finding, run: &RunRecord) -> Vec<String> {
-    let why = finding.why.strip_prefix(&format!("gate {}: ", finding.kind)).unwrap_or(&finding.why);
-    let mut blocks = vec![match &finding.fatal_line {
-        Some(line) => block("A node crashes with", "text", std::slice::from_ref(line)),
-        None => without_fault_numbers(why, run),
-    }];
-    if finding.fatal_line.is_some()
-        && finding.symptoms.contains(&Symptom::Check(CheckName::CameBack))
-    {
-        blocks.push("It does not come back.".to_string());
-    }
-
-    let judgements = run.workloads().flat_map(|workload| &workload.judgements);
-    let mut anomalies = judgements.flat_map(|judgement| &judgement.anomalies);
-    if let Some(example) = anomalies.find(|anomaly| Some(anomaly.kind) == finding.kind.anomaly())
-        && !why.contains(&example.explanation.join(" "))
-    {
-        blocks.push(block("For example", "text", &example.explanation));
-    }
+/// Tells the same story as `splitbrain run`, and quotes the logs.
+fn observed(finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
+    let story = story::failure(run, detail, Medium::Page);
+    let mut blocks = vec![format!("```text\n{}\n```", story.join("\n"))];
 
     if !finding.log_excerpt.is_empty() {
         blocks.push(block(
@@ -351,18 +318,10 @@ fn observed(finding: &Finding, run: &RunRecord) -> Vec<String> {
             &finding.log_excerpt,
         ));
     }
-    if finding.fatal_line.is_none() && !finding.log_lines.is_empty() {
+    if finding.message.is_none() && !finding.log_lines.is_empty() {
         blocks.push(block("No passing run logged lines like these", "text", &finding.log_lines));
     }
     blocks
-}
-
-/// The steps identify faults by their times, so "fault 2 (kill of n1)" becomes "the fault at 3.1 s (kill of n1)".
-fn without_fault_numbers(text: &str, run: &RunRecord) -> String {
-    run.faults.iter().fold(text.to_string(), |text, fault| {
-        let at = words::seconds(fault.requested.unwrap_or_default());
-        text.replace(&format!("fault {} ", fault.id.0), &format!("the fault at {at} "))
-    })
 }
 
 fn reproduction(finding: &Finding) -> String {

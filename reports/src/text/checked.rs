@@ -1,12 +1,14 @@
 //! Describes what a pass demonstrated, such as `no lost writes (8 verified)`, and what we couldn't
 //! check.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consistency_checker::final_state::agreement;
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::{Judgement, Verdict};
-use splitbrain_record::{CheckName, FaultClass, Outcome, RunRecord, SuiteRecord, units};
+use splitbrain_record::{
+    Check, CheckName, FaultClass, Metric, Outcome, RunRecord, SuiteRecord, units,
+};
 
 use super::table;
 
@@ -22,12 +24,37 @@ pub(super) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
     let served = "the cluster served requests again after the faults";
     all.extend(with_share(served, &with_faults, is_serving));
 
+    all.extend(gates(runs));
+
     let assertions = held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_)));
     all.extend(assertions.map(|count| format!("{count} held")));
     let scripts =
         held(runs, "script", |name| matches!(name, CheckName::Command(_) | CheckName::User(_)));
     all.extend(scripts.map(|count| format!("{count} of yours passed")));
     all
+}
+
+/// Lists the user's gates that held, each with its worst value in any run.
+fn gates(runs: &[&RunRecord]) -> Option<String> {
+    let mut worst = BTreeMap::new();
+    for gate in runs.iter().flat_map(|run| run.gates()).filter(|gate| gate.outcome.is_held()) {
+        let (CheckName::Gate(metric), Some(value)) = (&gate.name, gate.measurement) else {
+            continue;
+        };
+        let badness = match metric {
+            Metric::Availability => -value.at_least,
+            _ => value.at_most.unwrap_or(value.at_least),
+        };
+
+        let entry = worst.entry((&gate.name, &gate.rule)).or_insert((badness, gate));
+        if badness > entry.0 {
+            *entry = (badness, gate);
+        }
+    }
+
+    let describe = |gate: &Check| format!("{} {} ({})", gate.name, gate.outcome.text(), gate.rule);
+    let gates: Vec<String> = worst.values().map(|(_, gate)| describe(gate)).collect();
+    (!gates.is_empty()).then(|| format!("gates held: {}", gates.join("; ")))
 }
 
 /// Renders the checks that did not apply, for the full report.

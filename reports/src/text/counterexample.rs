@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::{ClientId, Consistency, Op, Outcome, Reply, StepReply, Value};
 use splitbrain_history::verdict::{Anomaly, Judgement};
-use splitbrain_history::{History, Micros, Operation, OperationId};
+use splitbrain_history::{History, Micros, Operation, OperationId, Origin};
 use splitbrain_judge::checks::shards;
 use splitbrain_judge::measure::cluster::ClusterHistory;
 use splitbrain_record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck, page, units};
@@ -32,7 +32,7 @@ const ROWS_MAX: usize = 8;
 /// Minimum columns for the client and node.
 const CALLER_MIN: usize = 6;
 /// Maximum columns for the client and node.
-const CALLER_MAX: usize = 12;
+const CALLER_MAX: usize = 14;
 /// Maximum columns for the request.
 const REQUEST_MAX: usize = 26;
 /// How many elements to show from a list that a transaction read.
@@ -110,7 +110,7 @@ fn in_all(history: &History, needed: usize) -> String {
     if needed == history.client_operations() {
         return units::counted(needed as u64, "operation");
     }
-    let finals = history.operations.iter().filter(|operation| operation.is_final).count();
+    let finals = history.operations.iter().filter(|operation| operation.is_final()).count();
     let others = units::counted((history.client_operations() - finals) as u64, "operation");
     match finals {
         0 => others,
@@ -260,10 +260,18 @@ fn group_of(
 }
 
 fn caller(operation: &Operation) -> String {
-    match operation.node {
-        Some(node) => format!("{} -> {node}", operation.client),
+    match responder(operation) {
+        Some(responder) => format!("{} -> {responder}", operation.client),
         None => operation.client.to_string(),
     }
+}
+
+/// Names the node that responded, or the backup that a read went to.
+pub(super) fn responder(operation: &Operation) -> Option<String> {
+    if operation.origin == Origin::Backup {
+        return Some("backup".to_string());
+    }
+    operation.node.map(|node| node.to_string())
 }
 
 /// Formats an operation's request.
@@ -274,7 +282,7 @@ pub(super) fn asked(operation: &Operation) -> String {
         op if op.is_local() => "local ".to_string(),
         _ => String::new(),
     };
-    let is_final = if operation.is_final { "final " } else { "" };
+    let is_final = if operation.is_final() { "final " } else { "" };
     format!("{is_final}{weak}{}", operation.op)
 }
 

@@ -3,7 +3,7 @@
 
 use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, page};
 
-use super::symptoms::Example;
+use super::symptoms::Medium;
 use super::{
     RunDetail, answer, brief, database, next, run, standard, story, timeline, verdict, words,
 };
@@ -20,7 +20,7 @@ pub(super) fn lines(
     let mut lines = Vec::new();
     for run in &problems {
         let detail = detail(run);
-        lines.extend(story::told(suite, run, detail.as_ref(), Example::Omitted));
+        lines.extend(story::told(suite, run, detail.as_ref(), Medium::Report));
         lines.extend(proof_and_timeline(run, detail.as_ref()));
         lines.extend(next::run(suite, run));
     }

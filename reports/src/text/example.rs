@@ -13,7 +13,7 @@ use splitbrain_history::{History, Operation};
 use splitbrain_judge::violation::Resurrection;
 use splitbrain_record::units;
 
-use super::counterexample::{answered, asked, culprit_value, proof, select_rows};
+use super::counterexample::{answered, asked, culprit_value, proof, responder, select_rows};
 use super::{table, words};
 
 const INDENT: &str = "    ";
@@ -29,7 +29,8 @@ pub(super) fn lines(anomaly: &Anomaly, history: &History) -> Vec<String> {
     let operations = select_rows(anomaly, &proof(anomaly, history));
     let mut lines = listing(anomaly.kind, &operations, anomaly, history);
     if !is_self_explanatory(&operations) {
-        lines.extend(table::wrapped(INDENT, &anomaly.explanation.join(" ")));
+        // A dependency cycle has one sentence for each transaction and for each step.
+        lines.extend(anomaly.explanation.iter().flat_map(|step| table::wrapped(INDENT, step)));
     }
     lines
 }
@@ -50,7 +51,7 @@ fn listing(
             units::moment(operation.invoked.at),
             operation.completed.map_or("never".to_string(), |end| units::moment(end.at)),
             operation.client.to_string(),
-            operation.node.map_or("-".to_string(), |node| node.to_string()),
+            responder(operation).unwrap_or_else(|| "-".to_string()),
             asked(operation),
             response,
         ]

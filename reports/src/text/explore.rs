@@ -73,6 +73,8 @@ pub struct ExploreReport {
     pub coverage: BTreeMap<String, PartCoverage>,
     /// The search's crash images, if it recorded any.
     pub crash_images: Option<ImageCoverage>,
+    /// The number of plans that ran each workload.
+    pub workloads: BTreeMap<String, usize>,
     /// The number of plans in which each kind of fault took effect.
     pub faults: BTreeMap<splitbrain_record::FaultKind, usize>,
     /// One finding for each cause, most severe first.
@@ -168,7 +170,8 @@ pub struct KeptRun {
 
 /// Renders the full report, with the coverage.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+    let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
+    lines.extend(report.findings.iter().flat_map(finding::lines));
     theme::finish(&lines, style) + &explore_brief(report, style)
 }
 
@@ -182,7 +185,10 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
     }
 
     // The most severe finding comes last, so that it stays on the screen.
-    lines.extend(report.findings.iter().rev().flat_map(finding::lines));
+    if !report.findings.is_empty() {
+        lines.push(String::new());
+        lines.extend(report.findings.iter().rev().flat_map(finding::headline));
+    }
 
     lines.extend([String::new(), format!("Details:  {}/report.txt", report.directory)]);
     if let Some(command) = &report.command {
@@ -209,17 +215,18 @@ fn effort(report: &ExploreReport) -> Vec<String> {
     }
 
     let mut lines = table::paragraph("", &text);
-    lines.extend(progress_in(report, Dimension::Fault, "Faults:    "));
+    lines.extend(tested_faults(report));
     lines.extend(other_faults(report));
-    lines.extend(progress_in(report, Dimension::Workload, "Workloads: "));
+    let workloads: Vec<&str> = report.workloads.keys().map(String::as_str).collect();
+    lines.extend(table::wrapped("Workloads: ", &workloads.join(", ")));
     lines.extend(images);
     lines
 }
 
-/// Lists the faults or workloads that have been tested: `3 of 16 tested: kill, pause, partition`.
-fn progress_in(report: &ExploreReport, dimension: Dimension, label: &str) -> Vec<String> {
+/// Lists the faults that have been tested: `3 of 16 tested (kill, pause, partition)`.
+fn tested_faults(report: &ExploreReport) -> Vec<String> {
     let mut possible = Vec::from_iter(&report.offer.parts);
-    possible.retain(|part| part.dimension == dimension && part.obstacle.is_none());
+    possible.retain(|part| part.dimension == Dimension::Fault && part.obstacle.is_none());
     if possible.is_empty() {
         return Vec::new();
     }
@@ -230,7 +237,7 @@ fn progress_in(report: &ExploreReport, dimension: Dimension, label: &str) -> Vec
     if !tested.is_empty() {
         text += &format!(" ({})", tested.join(", "));
     }
-    table::wrapped(label, &text)
+    table::wrapped("Faults:    ", &text)
 }
 
 /// Lists the faults that took effect, if no plan has tested a fault by itself. That happens if the
@@ -282,7 +289,7 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
         parts().any(|part| part.obstacle.is_none() && report.coverage[&part.name].plans == 0);
     if has_untried && report.findings.is_empty() {
         all.push(
-            "some faults or workloads were not tried yet. Continue the search, or raise --budget."
+            "some kinds of plan were not tried yet. Continue the search, or raise --budget."
                 .to_string(),
         );
     }

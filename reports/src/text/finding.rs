@@ -14,6 +14,9 @@ use super::{KeptRun, StoreSetup, table, words};
 /// The maximum number of additional runs to name for a finding on the screen.
 const OTHER_RUNS_SHOWN: usize = 4;
 
+/// The maximum number of characters that a title quotes from a message.
+const QUOTED_MAX: usize = 100;
+
 /// A set of runs that failed for the same cause. One run represents them all.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
@@ -23,8 +26,8 @@ pub struct Finding {
     pub is_unreadable: bool,
     /// All anomalies and broken gates in the representative run.
     pub symptoms: Vec<Symptom>,
-    /// The representative run's fault classes, such as `power-failure`.
-    pub fault_classes: Vec<String>,
+    /// Whether some run showed the symptom before any fault had begun.
+    pub needs_no_fault: bool,
     /// The time from the search's start until the first run with this cause ended.
     pub seconds: f64,
     /// How many plans failed for this cause.
@@ -39,9 +42,11 @@ pub struct Finding {
     pub why: String,
     /// The judge's remarks on the representative run.
     pub remarks: Vec<String>,
-    /// The line that a node logged when it crashed.
-    pub fatal_line: Option<String>,
-    /// When the node logged the fatal line.
+    /// The last words of the node that crashed, or of the command that failed.
+    pub message: Option<String>,
+    /// For a crash, the innermost frames in the store's own code.
+    pub frames: Vec<String>,
+    /// When a crashed node logged `message`.
     pub crashed_at: Option<Micros>,
     /// Log lines that appear in the representative run, but in no passing run.
     pub log_lines: Vec<String>,
@@ -90,22 +95,37 @@ impl FoundImage {
 }
 
 impl Finding {
-    /// Returns a few words that distinguish this finding from the others.
+    /// Returns a few words that distinguish this finding from the others. We quote a crash's
+    /// message, since that is what a maintainer would search for. We name no fault: that one came
+    /// first doesn't make it the cause.
     pub fn title(&self) -> String {
-        let is_crash = self.fatal_line.is_some() || self.kind == Symptom::Check(CheckName::NoCrash);
-        let symptom = match &self.image {
-            _ if self.is_unreadable => "unreadable data".to_string(),
-            Some(found) if is_crash => {
-                return format!("a crash on recovery from a {}", found.image.crash);
-            }
-            None if is_crash => "a crash".to_string(),
-            _ => phrase(&self.kind),
+        let is_crash = self.kind == Symptom::Check(CheckName::NoCrash);
+        let mut title = match &self.image {
+            Some(found) if is_crash => format!("a crash on recovery from a {}", found.image.crash),
+            Some(found) => format!("{} after a {}", self.symptom(), found.image.crash),
+            None => self.symptom(),
         };
 
-        match &self.image {
-            Some(found) => format!("{symptom} after a {}", found.image.crash),
-            None => finding_title(&symptom, &self.fault_classes),
+        title.extend(self.frames.first().map(|frame| format!(" at {frame}")));
+        if self.needs_no_fault {
+            title.push_str(", even without faults");
         }
+        if let Some(message) = &self.message {
+            title += &format!(": `{}`", table::shortened(without_prefix(message), QUOTED_MAX));
+        }
+        title
+    }
+
+    fn symptom(&self) -> String {
+        if self.is_unreadable && self.message.is_none() {
+            return "unreadable data".to_string();
+        }
+        phrase(&self.kind)
+    }
+
+    /// Says how many plans or images found this.
+    fn count(&self) -> String {
+        units::counted(self.plans as u64, if self.image.is_some() { "run" } else { "plan" })
     }
 
     fn frequency(&self) -> String {
@@ -117,7 +137,6 @@ impl Finding {
                 "seen once; the image was not tried again".to_string()
             }
             (_, 1) => "seen once; the plan was not run again".to_string(),
-            (1, _) => format!("{runs}; it is rare, but this run proves it"),
             _ => runs,
         }
     }
@@ -132,6 +151,8 @@ fn phrase(symptom: &Symptom) -> String {
         Symptom::Anomaly(AnomalyKind::Divergence) => "replicas that differ",
         Symptom::Anomaly(AnomalyKind::StaleRead) => "stale reads",
         Symptom::Anomaly(AnomalyKind::AbortedRead) => "a read of a write that had failed",
+        Symptom::Check(CheckName::NoCrash) => "a crash",
+        Symptom::Check(CheckName::Serving) => "a node that does not serve requests again",
         Symptom::Check(CheckName::CameBack) => "a node that does not recover",
         Symptom::Check(CheckName::Settled) => "a node that does not catch up",
         Symptom::Check(CheckName::Command(name)) => return format!("a failure of {name}"),
@@ -141,20 +162,34 @@ fn phrase(symptom: &Symptom) -> String {
     phrase.to_string()
 }
 
-/// Formats a symptom with the fault classes that it appeared under.
-pub fn finding_title(symptom: &str, fault_classes: &[String]) -> String {
-    match fault_classes {
-        [] => format!("{symptom} without faults"),
-        _ => format!("{symptom} under {} faults", words::row(fault_classes)),
+/// Returns a structured log line's message. For a plain line, strips the leading timestamp.
+fn without_prefix(line: &str) -> &str {
+    if let Some((_, rest)) = line.split_once("\"msg\":\"") {
+        return rest.split('"').next().unwrap_or(rest);
     }
+
+    let is_timestamp =
+        |word: &str| word.chars().all(|c| c.is_ascii_digit() || "-/:.,[]|TZ+".contains(c));
+    let mut rest = line;
+    while let Some((word, after)) = rest.split_once(' ')
+        && is_timestamp(word)
+    {
+        rest = after;
+    }
+    rest
+}
+
+/// Renders a finding for the screen: its title, and the page that has the rest.
+pub(super) fn headline(finding: &Finding) -> Vec<String> {
+    let title = format!("{} ({})", finding.title(), finding.count());
+    let page = format!("{}/{}", finding.directory, finding.bug_report);
+    [table::wrapped("FOUND  ", &title), page::command("       ", &page)].concat()
 }
 
 /// Renders a finding's lines for a report.
 pub(super) fn lines(finding: &Finding) -> Vec<String> {
-    let plans =
-        units::counted(finding.plans as u64, if finding.image.is_some() { "run" } else { "plan" });
     let first = units::duration(Micros((finding.seconds * 1e6) as u64));
-    let title = format!("{} in {plans}, first after {first}", finding.title());
+    let title = format!("{} ({}, first after {first})", finding.title(), finding.count());
 
     let mut lines = table::paragraph("FOUND  ", &title);
     lines.extend(details(finding));
@@ -175,9 +210,6 @@ fn details(finding: &Finding) -> Vec<String> {
         |label: &str, text: &str| lines.extend(table::wrapped(&format!("  {label:14}"), text));
 
     add("what", &finding.why);
-    if let Some(line) = finding.fatal_line.as_ref().filter(|line| !finding.why.contains(*line)) {
-        add("fatal line", line);
-    }
     if let Some(kind) = finding.kind.anomaly() {
         add("meaning", kind.meaning());
     }
@@ -194,12 +226,11 @@ fn details(finding: &Finding) -> Vec<String> {
     }
     let other_runs = finding.other_runs.iter().take(OTHER_RUNS_SHOWN);
     for (index, KeptRun { name, why }) in other_runs.enumerate() {
-        add(if index == 0 { "also seen" } else { "" }, &format!("{why} in {name}"));
+        add(if index == 0 { "also seen" } else { "" }, &format!("{name}: {why}"));
     }
 
-    // If a store fails without any disruptive fault or crash, it may never have guaranteed this
-    // level.
-    if finding.fault_classes.is_empty() && finding.fatal_line.is_none() {
+    // If a store fails without any fault, it may never have guaranteed this level.
+    if finding.needs_no_fault && finding.kind.anomaly().is_some() {
         let note =
             "if the store guarantees less than was checked, name its level with --consistency";
         add("note", note);

@@ -12,11 +12,10 @@
 use std::collections::BTreeMap;
 
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_judge::violation;
-use splitbrain_record::{FaultRecord, Purpose, RunRecord, SuiteRecord, TargetRecord, page, units};
+use splitbrain_record::{Purpose, RunRecord, SuiteRecord, TargetRecord, page, units};
 
+use super::table;
 use super::words::{self, CountRange};
-use super::{RunDetail, table};
 
 /// Whether the findings are a passing suite's main result. This is the case if the suite has only
 /// canaries, or if a canary shows what the store does with its default settings. Other canaries
@@ -35,16 +34,13 @@ fn differs_only_by_defaults(suite: &SuiteRecord, canary: &RunRecord) -> bool {
 
 /// Renders a table with one row for each canary, starting with an empty line. Repetitions share a
 /// row.
-pub(super) fn section(
-    suite: &SuiteRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+pub(super) fn section(suite: &SuiteRecord) -> Vec<String> {
     let Some(first) = canaries(suite).next() else { return Vec::new() };
     let common = common_target(suite, first);
 
     let mut rows: Vec<Row> = Vec::new();
     for canary in canaries(suite) {
-        let row = Row::new(suite, canary, common.as_ref(), detail(canary).as_ref());
+        let row = Row::new(suite, canary, common.as_ref());
         match rows.iter_mut().find(|earlier| earlier.is_like(&row)) {
             Some(earlier) => earlier.add(row),
             None => rows.push(row),
@@ -89,12 +85,7 @@ struct Row {
 }
 
 impl Row {
-    fn new(
-        suite: &SuiteRecord,
-        canary: &RunRecord,
-        common: Option<&TargetRecord>,
-        detail: Option<&RunDetail>,
-    ) -> Row {
+    fn new(suite: &SuiteRecord, canary: &RunRecord, common: Option<&TargetRecord>) -> Row {
         let control = words::control(suite, canary);
 
         // Only show lost writes and the expected anomaly. Other kinds are mostly their
@@ -104,11 +95,9 @@ impl Row {
             *kind == AnomalyKind::LostWrite || Some(*kind) == canary.expect.anomaly()
         });
 
-        let blamed =
-            detail.and_then(|detail| violation::fault(canary, &detail.history, &detail.events));
         Row {
             settings: settings(&canary.target, control.map(|run| &run.target), common),
-            fault: fault(canary, blamed),
+            fault: faults(canary),
             found: found.into_iter().map(|(kind, count)| (kind, CountRange::new(count))).collect(),
             check: words::failed_check(canary),
             control: control.map_or("-".to_string(), |control| control_cell(canary, control)),
@@ -182,14 +171,14 @@ fn settings(
     named.join(", ")
 }
 
-/// Names the fault under which most anomalies started. If no fault is to blame, names the fault
-/// kinds that were injected.
-fn fault(canary: &RunRecord, blamed: Option<&FaultRecord>) -> String {
-    if let Some(fault) = blamed {
-        return words::fault_in_short(fault);
+/// Names the canary's only fault, or the kinds of fault if it had several.
+fn faults(canary: &RunRecord) -> String {
+    let injected: Vec<_> = canary.faults.iter().filter(|fault| fault.in_force.is_some()).collect();
+    if let [only] = injected[..] {
+        return words::fault_in_short(only);
     }
-    let injected = canary.faults.iter().filter(|fault| fault.in_force.is_some());
-    let mut kinds: Vec<&str> = injected.map(|fault| fault.kind.name()).collect();
+
+    let mut kinds: Vec<&str> = injected.iter().map(|fault| fault.kind.name()).collect();
     kinds.sort_unstable();
     kinds.dedup();
     if kinds.is_empty() { "none".to_string() } else { kinds.join(", ") }

@@ -13,14 +13,14 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_history::{Micros, Operation};
+use splitbrain_history::{Micros, Operation, Origin};
 use splitbrain_judge::measure::cluster::{ClusterHistory, NodeState};
 use splitbrain_judge::measure::{END, Window};
-use splitbrain_judge::violation::Violation;
+use splitbrain_judge::violation::{self, Violation};
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, Phase, ProcessChange, Restart,
-    RunRecord, process_name, units,
+    Event, ExitCause, FaultId, FaultRecord, GroupId, OnData, ProcessChange, Restart, RunRecord,
+    process_name, units,
 };
 use splitbrain_record::{FaultEnding, FaultKind};
 
@@ -47,6 +47,8 @@ pub enum Subject {
     Fault(FaultId),
     /// This fault ended.
     Heal(FaultId),
+    /// The audit killed all nodes, or cut their power.
+    FinalRestart,
     /// A restart or a leader change.
     Cluster,
     /// An anomaly, a crash or a failed assertion.
@@ -187,7 +189,6 @@ fn process_milestones(
     detail: &RunDetail,
     cluster: &ClusterHistory,
 ) -> Vec<Milestone> {
-    let audit = final_restart(detail).map_or(END, |restart| restart.at);
     let mut started = BTreeSet::new();
     let mut restarted = BTreeSet::new();
     let mut lines: Vec<(Milestone, Vec<String>)> = Vec::new();
@@ -211,7 +212,6 @@ fn process_milestones(
 
         let name = process_name(&run.target.sidecars, *node);
         match lines.iter_mut().rfind(|(line, _)| line.text == milestone.text) {
-            _ if record.us > audit && milestone.subject == Subject::Cluster => {}
             Some((line, names)) if record.us - line.at < NOTICEABLE && !names.contains(&name) => {
                 names.push(name)
             }
@@ -228,13 +228,12 @@ fn process_milestones(
 
 fn final_restart(detail: &RunDetail) -> Option<Milestone> {
     let Event::Setup(setup) = &detail.events.first()?.event else { return None };
-    let restart =
-        detail.events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?;
-    let how = if setup.restart == Restart::PowerFailure { "a power failure" } else { "a kill" };
-    Some(
-        Subject::Cluster
-            .at(restart.us, format!("durability check: restarted all nodes after {how}")),
-    )
+    let action = match setup.restart {
+        Restart::PowerFailure => "power failure on all nodes",
+        Restart::Kill | Restart::Nothing => "killed all nodes",
+    };
+    let at = violation::final_restart(&detail.events)?;
+    Some(Subject::FinalRestart.at(at, format!("{action} (the final restart)")))
 }
 
 fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Vec<Milestone> {
@@ -292,10 +291,14 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
 
 fn anomaly_milestones(violation: &Violation<'_>) -> Vec<Milestone> {
     let line = |which: &str, operation: &Operation| {
-        let node = operation.node.map(|node| format!(" on {node}")).unwrap_or_default();
+        let place = match operation.node {
+            _ if operation.origin == Origin::Backup => " in the backup".to_string(),
+            Some(node) => format!(" on {node}"),
+            None => String::new(),
+        };
         let request = &operation.op;
         Subject::Symptom
-            .at(operation.invoked.at, format!("{which}{}: {request}{node}", violation.label))
+            .at(operation.invoked.at, format!("{which}{}: {request}{place}", violation.label))
     };
 
     match violation.operations[..] {
@@ -334,5 +337,6 @@ pub fn plan_sentence(run: &RunRecord) -> String {
     }
 
     let workload = run.workload.split([',', ' ', ':']).next().unwrap_or_default();
-    format!("{} ({workload} workload)", steps.join(", then "))
+    let size = run.target.unusual_nodes().map(|nodes| units::counted(nodes.into(), "node") + ", ");
+    format!("{} ({}{workload} workload)", steps.join(", then "), size.unwrap_or_default())
 }

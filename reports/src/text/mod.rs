@@ -69,7 +69,7 @@ pub use explore::{
     explore_brief, explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
-pub use finding::{Finding, FoundImage, finding_title};
+pub use finding::{Finding, FoundImage};
 pub use history_report::{HistoryReport, history_report};
 pub use key::key_report;
 pub use milestones::{Milestone, Subject, milestones, plan_sentence};
@@ -166,7 +166,7 @@ fn full_report(
 
     // If the findings are the suite's main result, its screen already shows them.
     if unfinished.is_none() && words::passed(suite) && !findings::come_first(suite) {
-        lines.extend(findings::section(suite, detail));
+        lines.extend(findings::section(suite));
     }
     lines.extend(summary::runs(suite));
     lines.extend(checked::limits(suite));

@@ -2,8 +2,10 @@
 //! do next.
 //!
 //! The story must fit on one screen, so we only keep the events that matter most. For example, if a
-//! run with 20 faults loses a write, we keep the lost write, the fault that we blame for it, and
-//! the few faults just before it.
+//! run with 20 faults loses a write, we keep the lost write, the fault nearest to it, and the few
+//! faults just before it.
+//!
+//! `run`, `report` and `finding.md` all print this one description.
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
@@ -11,7 +13,7 @@ use splitbrain_judge::violation;
 use splitbrain_record::{CheckName, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::milestones::{Milestone, Subject, milestones};
-use super::symptoms::Example;
+use super::symptoms::Medium;
 use super::{RunDetail, answer, assertions, gates, operations, symptoms, table, words};
 
 /// The maximum number of events in a story. This keeps a failure on one screen.
@@ -26,7 +28,7 @@ pub(super) fn lines(
     run: &RunRecord,
     detail: Option<&RunDetail>,
 ) -> Vec<String> {
-    [told(suite, run, detail, Example::Shown), next_steps(suite, run)].concat()
+    [told(suite, run, detail, Medium::Screen), next_steps(suite, run)].concat()
 }
 
 /// Renders the title, the events and the symptoms, starting with an empty line.
@@ -34,7 +36,7 @@ pub(super) fn told(
     suite: &SuiteRecord,
     run: &RunRecord,
     detail: Option<&RunDetail>,
-    example: Example,
+    medium: Medium,
 ) -> Vec<String> {
     // Name any setting that the user gave, even if it is the default.
     let mut target = run.target.clone();
@@ -45,8 +47,13 @@ pub(super) fn told(
         return [title, obstacle(run)].concat();
     }
 
+    [title, failure(run, detail, medium), answer::remedies(suite, run)].concat()
+}
+
+/// Renders a failed run's events and symptoms.
+pub(super) fn failure(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
     let events = detail.map(|detail| events(run, detail)).unwrap_or_default();
-    [title, events, symptoms::lines(run, detail, example), answer::remedies(suite, run)].concat()
+    [events, symptoms::lines(run, detail, medium)].concat()
 }
 
 /// Renders the events that led to the failure, followed by an empty line.
@@ -85,7 +92,8 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
     let symptoms = Vec::from_iter(symptoms.take(2).map(|event| event.at));
     let focus = symptoms.first().copied().unwrap_or(end);
 
-    let blamed = violation::fault(run, &detail.history, &detail.events).map(|fault| fault.id);
+    let nearest =
+        violation::nearest_fault(run, &detail.history, &detail.events).map(|fault| fault.id);
     let earlier = events.iter().rev().filter(|event| event.at <= focus).map(|event| event.subject);
     let faults = earlier.filter(|subject| matches!(subject, Subject::Fault(_)));
     let recent_faults = Vec::from_iter(faults.take(FAULTS_KEPT));
@@ -93,9 +101,10 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
     events.sort_by_key(|event| {
         let rank = match event.subject {
             Subject::Symptom if symptoms.contains(&event.at) => 0,
-            Subject::Fault(id) if Some(id) == blamed => 0,
+            Subject::Fault(id) if Some(id) == nearest => 0,
+            Subject::FinalRestart => 0,
             subject if recent_faults.contains(&subject) => 1,
-            Subject::Heal(id) if Some(id) != blamed => 3,
+            Subject::Heal(id) if Some(id) != nearest => 3,
             _ => 2,
         };
         // Causes come before effects, so later events count as further away.
@@ -111,8 +120,8 @@ fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Mi
         .flat_map(|main| &main.anomaly.operations);
     let proof =
         proof.filter_map(|id| Some(detail.history.operations.get(id.0 as usize)?.invoked.at));
-    let others =
-        events.iter().filter(|event| event.subject != Subject::Cluster).map(|event| event.at);
+    let is_routine = |subject| matches!(subject, Subject::Cluster | Subject::FinalRestart);
+    let others = events.iter().filter(|event| !is_routine(event.subject)).map(|event| event.at);
     proof.chain(others).fold(run.load_began + run.load, Micros::max)
 }
 

@@ -17,7 +17,7 @@ use super::{RunDetail, example, table, words};
 /// them.
 const SHOWN_MAX: usize = 3;
 
-/// How many trailing lines to quote from a script's output.
+/// How many trailing lines the screen quotes from a script's output.
 const OUTPUT_LINES: usize = 4;
 
 /// The maximum length for a sentence, in characters. Sentences may contain text from the store or
@@ -27,23 +27,27 @@ const SENTENCE_MAX: usize = 300;
 const CANARY_NOTE: &str = "This test is a canary: it has an unsafe setting, and must show the anomaly \
                            in its `expect`. Otherwise the other tests could be missing it too.";
 
-/// Whether a story includes a counterexample. A report leaves it out, because the whole proof follows.
+/// Where a failure's description appears.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Example {
-    Shown,
-    Omitted,
+pub(super) enum Medium {
+    /// The screen of `run`, which only has room for the end of a command's output.
+    Screen,
+    /// A report, which needs no example because the whole proof follows.
+    Report,
+    /// `finding.md`, whose readers have nothing else.
+    Page,
 }
 
 /// One symptom's lines, starting with its headline.
 type Symptom = Vec<String>;
 
 /// Renders each symptom, marked with a `✗`.
-pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Example) -> Vec<String> {
-    let mut symptoms = Vec::from_iter(run.workloads().flat_map(user_failures));
+pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
+    let mut symptoms = Vec::from_iter(run.workloads().flat_map(|own| user_failures(own, medium)));
     let crash = detail.and_then(|detail| crash_symptom(run, detail));
     let has_crashed = crash.is_some();
     symptoms.extend(crash);
-    symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, example)));
+    symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, medium)));
 
     // Skip the gates after a crash, since a node that is down breaks most of them.
     if !has_crashed {
@@ -61,6 +65,11 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, example: Exampl
 
     symptoms.truncate(SHOWN_MAX);
     let mut lines = symptoms.concat();
+    for gate in run.gates().filter(|gate| gate.outcome.is_unknown() && gate.measurement.is_some()) {
+        let Check { name, rule, outcome, .. } = gate;
+        let text = format!("gate {name} ({rule}) is undecided: {}.", outcome.text());
+        lines.extend(table::wrapped("  Note: ", &text));
+    }
     for remark in &run.remarks {
         lines.extend(table::wrapped("  Note: ", &format!("{remark}.")));
     }
@@ -81,21 +90,22 @@ fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
     run.checks.iter().filter(|check| check.outcome.is_broken() && !run.expectation.accepts(check))
 }
 
-fn user_failures(run: &RunRecord) -> Vec<Symptom> {
+fn user_failures(run: &RunRecord, medium: Medium) -> Vec<Symptom> {
     let is_unexpected = |name: &CheckName| unexpected(run).any(|check| check.name == *name);
 
     let incident = run.main_incident().filter(|incident| is_unexpected(&incident.check));
-    let mut symptoms = Vec::from_iter(incident.map(|incident| incident_symptom(run, incident)));
+    let mut symptoms =
+        Vec::from_iter(incident.map(|incident| incident_symptom(run, incident, medium)));
     for script in
         run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
     {
         let headline = format!("your check script {} failed", script.name);
-        symptoms.push(symptom(&[vec![headline], quote(&script.output)].concat()));
+        symptoms.push(symptom(&[vec![headline], quote(&script.output, medium)].concat()));
     }
     symptoms
 }
 
-fn incident_symptom(run: &RunRecord, incident: &Incident) -> Symptom {
+fn incident_symptom(run: &RunRecord, incident: &Incident, medium: Medium) -> Symptom {
     let Incident { check, at, process, location, details, exit_code, output, .. } = incident;
     let when = wording::faults_at(*at, &run.faults);
 
@@ -111,12 +121,13 @@ fn incident_symptom(run: &RunRecord, incident: &Incident) -> Symptom {
         },
     };
     sentences.extend(details.clone());
-    sentences.extend(quote(output));
+    sentences.extend(quote(output, medium));
     symptom(&sentences)
 }
 
-fn quote(output: &[String]) -> Vec<String> {
-    output[output.len().saturating_sub(OUTPUT_LINES)..]
+fn quote(output: &[String], medium: Medium) -> Vec<String> {
+    let count = if medium == Medium::Screen { OUTPUT_LINES } else { output.len() };
+    output[output.len().saturating_sub(count)..]
         .iter()
         .filter(|line| !line.trim().is_empty())
         .map(|line| format!("| {line}"))
@@ -125,24 +136,25 @@ fn quote(output: &[String]) -> Vec<String> {
 
 fn crash_symptom(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
     let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
-    let causes = detail.events.iter().filter_map(|record| match &record.event {
-        Event::CrashCause { node, line } if !run.expectation.may_crash.contains(node) => {
-            Some((process_name(&run.target.sidecars, *node), line))
+    let mut causes = detail.events.iter().filter_map(|record| match &record.event {
+        Event::CrashCause { node, line, frames } if !run.expectation.may_crash.contains(node) => {
+            Some((process_name(&run.target.sidecars, *node), line, frames))
         }
         _ => None,
     });
+    let Some((first, line, frames)) = causes.next() else {
+        return Some(symptom(&[format!("a node crashed: {}", check.outcome.text())]));
+    };
 
-    let (nodes, lines): (Vec<String>, Vec<&String>) = causes.unzip();
-    Some(symptom(&match lines.first() {
-        Some(line) => vec![
-            format!("{} crashed; {} logged:", words::row(&nodes), nodes[0]),
-            format!("| {line}"),
-        ],
-        None => vec![format!("a node crashed: {}", check.outcome.text())],
-    }))
+    let nodes: Vec<String> =
+        [first.clone()].into_iter().chain(causes.map(|(node, ..)| node)).collect();
+    let mut sentences =
+        vec![format!("{} crashed; {first} logged:", words::row(&nodes)), format!("| {line}")];
+    sentences.extend(frames.iter().map(|frame| format!("| at {frame}")));
+    Some(symptom(&sentences))
 }
 
-fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, example: Example) -> Option<Symptom> {
+fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Option<Symptom> {
     let main = main_anomaly(&run.judgements, run.main_kind())?;
     let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
     if is_known {
@@ -151,7 +163,7 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, example: Example) -> Opt
 
     let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
     let mut lines = symptom(&[vec![summary], notes].concat());
-    if example == Example::Shown {
+    if medium != Medium::Report {
         lines.extend(example::lines(main.anomaly, &detail.history));
     }
     Some(lines)

@@ -82,6 +82,7 @@ pub(super) fn rule(head: &str) -> String {
 pub(super) fn finish(lines: &[String], style: &Style) -> String {
     let mut text = String::new();
     for line in lines.iter().flat_map(|line| line.split('\n')).flat_map(page::fit) {
+        let line = page::without_controls(&line);
         let line = match style.charset {
             Charset::Unicode => line.trim_end().to_string(),
             Charset::Ascii => line.trim_end().chars().map(ascii).collect(),
@@ -185,6 +186,11 @@ mod tests {
         let ascii = finished(bars, Charset::Ascii, false);
         assert_eq!(ascii, "  ops/s  .:-=+*#@ 0 - 2.1 - 5.2 s ?\n");
         assert_eq!(ascii.trim_end().chars().count(), bars.chars().count());
+    }
+
+    #[test]
+    fn escape_sequences_in_a_record_do_not_reach_the_terminal() {
+        assert_eq!(finished("a\x1b[2Jb\u{9b}c\rd", Charset::Unicode, true), "a [2Jb c d\n");
     }
 
     #[test]

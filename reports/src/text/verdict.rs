@@ -60,7 +60,17 @@ pub(super) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
         }
         None => text.push_str(&format!(" (seed {})", suite.seed)),
     }
-    lines(suite.exit_code, &text)
+    [failed_tests(suite), lines(suite.exit_code, &text)].concat()
+}
+
+/// Names the failed tests if there are several, since some may have scrolled off the screen by now.
+fn failed_tests(suite: &SuiteRecord) -> Vec<String> {
+    let failed = suite.runs.iter().filter(|run| run.result == RunResult::Fail);
+    let names: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
+    if names.len() < 2 {
+        return Vec::new();
+    }
+    table::paragraph("Failed: ", &names.join(", "))
 }
 
 /// Returns whether `check` at the interactive prompt found nothing. A few operations are never

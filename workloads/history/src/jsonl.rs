@@ -58,6 +58,8 @@ impl<W: Write> Writer<W> {
             client,
             node,
             is_final: origin == Origin::Final,
+            rewrite: origin == Origin::Rewrite,
+            backup: origin == Origin::Backup,
             probe: origin == Origin::Probe,
             waited: origin.waited(),
             invoke: op,
@@ -135,9 +137,13 @@ pub fn resume<W: Write>(history: &History, inner: W) -> io::Result<Writer<W>> {
             let node = operation.via.and(operation.node);
             writer.complete_at(stamp, client, node, operation.via, &operation.outcome)?;
         } else {
-            let origin =
-                if operation.is_final { Origin::Final } else { Origin::Load(operation.waited) };
-            writer.invoke(stamp, client, operation.first_node(), origin, &operation.op)?;
+            writer.invoke(
+                stamp,
+                client,
+                operation.first_node(),
+                operation.origin,
+                &operation.op,
+            )?;
         }
     }
     Ok(writer)
@@ -427,8 +433,7 @@ impl Reader {
             node,
             via: None,
             op,
-            is_final: origin == Origin::Final,
-            waited: origin.waited(),
+            origin,
             invoked,
             completed: None,
             // The outcome stays unknown unless a completion follows.
@@ -501,6 +506,10 @@ struct InvokeLine<'a> {
     #[serde(rename = "final", skip_serializing_if = "std::ops::Not::not")]
     is_final: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
+    rewrite: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    backup: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     probe: bool,
     #[serde(skip_serializing_if = "is_zero")]
     waited: Micros,
@@ -554,6 +563,10 @@ struct AnyLine {
     #[serde(rename = "final", default)]
     is_final: bool,
     #[serde(default)]
+    rewrite: bool,
+    #[serde(default)]
+    backup: bool,
+    #[serde(default)]
     probe: bool,
     #[serde(default)]
     waited: Micros,
@@ -577,6 +590,10 @@ impl AnyLine {
             Origin::Probe
         } else if self.is_final {
             Origin::Final
+        } else if self.rewrite {
+            Origin::Rewrite
+        } else if self.backup {
+            Origin::Backup
         } else {
             Origin::Load(self.waited)
         }

@@ -21,8 +21,8 @@
 //! `node` if the response came from a different node than the invocation names, and `via` if the
 //! client was redirected there.
 //!
-//! An invocation with `"final":true` is a final read. `"probe":true` marks the harness's other
-//! operations, which the checkers ignore; see [`Origin`].
+//! An invocation that is not part of the load names its [`Origin`] with `"final":true`,
+//! `"rewrite":true`, `"backup":true` or `"probe":true`.
 //!
 //! Start with [`History`] and [`operation::Op`]. [`level`] defines the consistency levels,
 //! [`verdict`] has the checkers' results, and `seed` has reproducible random streams.
@@ -174,19 +174,29 @@ impl Micros {
 pub enum Origin {
     /// The operation is part of the load, and waited this long for a free client.
     Load(Micros),
-    /// The operation reads the final state.
+    /// The audit reads the final state.
     Final,
+    /// The audit writes a key again, or watches for that write.
+    Rewrite,
+    /// The operation reads a restored backup. It begins when the backup does.
+    Backup,
     /// The harness is examining the store, either in the preflight or to sample the replicas.
     /// Probes never change the workload's keys, and checkers don't see them.
     Probe,
 }
 
 impl Origin {
-    fn waited(self) -> Micros {
-        match self {
-            Origin::Load(waited) => waited,
-            Origin::Final | Origin::Probe => Micros(0),
-        }
+    /// An operation in the load that did not wait for a client.
+    pub const LOAD: Origin = Origin::Load(Micros(0));
+
+    /// Returns the origin for a format that only marks its final reads.
+    pub fn final_if(is_final: bool) -> Origin {
+        if is_final { Origin::Final } else { Origin::LOAD }
+    }
+
+    /// Returns how long the operation was queued for a free client. Always zero in a closed loop.
+    pub fn waited(self) -> Micros {
+        if let Origin::Load(waited) = self { waited } else { Micros(0) }
     }
 }
 
@@ -203,10 +213,8 @@ pub struct Operation {
     pub via: Option<NodeId>,
     /// The request.
     pub op: Op,
-    /// Whether this is one of the final reads after the heal.
-    pub is_final: bool,
-    /// How long the operation was queued for a free client. Always zero in a closed-loop run.
-    pub waited: Micros,
+    /// Why the operation was sent.
+    pub origin: Origin,
     /// The invocation time, taken before the first byte was sent.
     pub invoked: Timestamp,
     /// The completion time, taken after the whole response was read or when the client gave up;
@@ -218,6 +226,18 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Returns whether the operation is part of the load.
+    #[inline]
+    pub fn is_load(&self) -> bool {
+        matches!(self.origin, Origin::Load(_))
+    }
+
+    /// Returns whether this is one of the final reads after the heal.
+    #[inline]
+    pub fn is_final(&self) -> bool {
+        self.origin == Origin::Final
+    }
+
     /// Returns the node that the client asked first, if known.
     pub fn first_node(&self) -> Option<NodeId> {
         self.via.or(self.node)
@@ -268,14 +288,14 @@ impl History {
 
     /// Returns whether any operation is marked as a final read.
     pub fn has_final_reads(&self) -> bool {
-        self.operations.iter().rev().any(|read| read.is_final)
+        self.operations.iter().rev().any(|read| read.is_final())
     }
 
     /// Returns whether `last_read`, the last read of some data, shows that data's final state. If
     /// so, a write that's missing from it is lost rather than just late. Other tools seldom mark
     /// their final reads, so in an imported history (which has no nodes), every last read counts.
     pub fn shows_final_state(&self, last_read: OperationId) -> bool {
-        self.header.nodes == 0 || self.operation(last_read).is_final
+        self.header.nodes == 0 || self.operation(last_read).is_final()
     }
 
     /// Returns a predicate that tells whether a read was sent before its data was last written. The
@@ -283,7 +303,7 @@ impl History {
     /// final state.
     pub fn precedes_last_write(&self) -> impl Fn(&Operation) -> bool + use<'_> {
         let mut last_writes = BTreeMap::new();
-        for write in self.operations.iter().skip_while(|operation| !operation.is_final) {
+        for write in self.operations.iter().skip_while(|operation| !operation.is_final()) {
             last_writes.extend(
                 write.op.written_keys(&write.outcome).into_iter().map(|key| (key, write.id)),
             );
@@ -300,7 +320,7 @@ impl History {
     /// don't read again after a late write.
     pub fn is_superseded_final_read(&self) -> impl Fn(&Operation) -> bool + use<'_> {
         let precedes_last_write = self.precedes_last_write();
-        move |read| self.header.nodes > 0 && read.is_final && precedes_last_write(read)
+        move |read| self.header.nodes > 0 && read.is_final() && precedes_last_write(read)
     }
 
     /// Returns the number of operations, not counting those that set up initial values.

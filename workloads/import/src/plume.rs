@@ -16,7 +16,8 @@ use splitbrain_history::operation::{
     ClientId, Key, Op, Outcome, Reason, Reply, Step, StepReply, Value,
 };
 use splitbrain_history::{
-    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Origin,
+    Timestamp,
 };
 
 /// The transaction ID that all aborted writes share.
@@ -288,9 +289,9 @@ fn operation(transaction: PlumeTransaction, id: u32) -> Operation {
         client,
         node: None,
         op: Op::transaction(steps),
-        is_final: false,
+        origin: Origin::LOAD,
         via: None,
-        waited: Micros(0),
+
         invoked: Timestamp { seq, at: Micros(1000 * first_line) },
         completed: Some(Timestamp { seq: seq + 1, at: Micros(1000 * last_line) }),
         outcome,

@@ -7,7 +7,7 @@ use consistency_checker::check::check_run;
 use splitbrain_history::operation::{ClientId, Op, Outcome, Reply, Value};
 use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
-use splitbrain_history::{History, Micros, Operation, Operations, Timestamp, testing};
+use splitbrain_history::{History, Micros, Operation, Operations, Origin, Timestamp, testing};
 
 use crate::WorkloadSpec;
 
@@ -53,7 +53,7 @@ fn correct_history(count: usize) -> History {
         let outcome = Outcome::Ok(reply);
         generator.completed(client, &op, &outcome);
         operations.push(Operation {
-            is_final,
+            origin: Origin::final_if(is_final),
             completed: Some(at(middle + spread, true)),
             outcome,
             ..testing::invoked(client.0, op, at(middle - spread, false))

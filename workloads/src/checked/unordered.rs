@@ -13,7 +13,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_history::testing::{complete, file, invoked, long_tests, stamp};
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
-use splitbrain_history::{History, Operation};
+use splitbrain_history::{History, Operation, Origin};
 
 use crate::WorkloadSpec;
 
@@ -102,7 +102,7 @@ fn simulate(workload: &str, store: Store, length: usize, random: &mut Stream) ->
         let outcome = Outcome::Ok(read(store, &op, &merged, &operations));
         let (node, completed) = (Some(NodeId(node)), Some(stamp(seq + 1)));
         let read = invoked(u32::MAX - 1, op, stamp(seq));
-        operations.push(Operation { node, is_final: true, completed, outcome, ..read });
+        operations.push(Operation { node, origin: Origin::Final, completed, outcome, ..read });
         seq += 2;
     }
     complete(spec.kind().name(), operations)
@@ -117,8 +117,10 @@ fn alter(history: History, random: &mut Stream) -> History {
     let (value, by) = (Value(random.random_range(1..9)), random.random_range(-2..3));
     let one = random.random_bool(0.5).then(|| random.random_range(0..operations.len() - 3));
     for (index, operation) in operations.iter_mut().enumerate() {
+        if one.map_or(!operation.is_final(), |one| one != index) {
+            continue;
+        }
         match &mut operation.outcome {
-            _ if one.map_or(!operation.is_final, |one| one != index) => {}
             Outcome::Ok(Reply::Siblings(siblings)) if by < 0 => drop(siblings.values.pop_first()),
             Outcome::Ok(Reply::Siblings(siblings)) => drop(siblings.values.insert(value)),
             Outcome::Ok(Reply::Read(total)) => {
@@ -214,7 +216,7 @@ fn counting_the_adds_decides_linearizability_like_trying_every_order() {
     for _ in 0..long_tests::cases(5000) {
         let store = if random.random_bool(0.3) { Store::Correct } else { Store::Linearizable };
         let history = alter(simulate(COUNTER, store, 10, &mut random), &mut random);
-        let load = history.operations.iter().filter(|operation| !operation.is_final);
+        let load = history.operations.iter().filter(|operation| !operation.is_final());
         let is_possible = |kind: &str| {
             let text = file(&complete(kind, load.clone().cloned().collect()));
             brute_force::judge_whole_file(&text).unwrap().possible

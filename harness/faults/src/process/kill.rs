@@ -93,7 +93,7 @@ impl Fault for Kill {
 }
 
 #[derive(Default)]
-struct KillAction {
+pub(crate) struct KillAction {
     order: Vec<NodeId>,
     apart: Time,
     /// The nodes in `order` that we already restarted.

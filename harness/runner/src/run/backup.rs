@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use splitbrain_history::Origin;
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Outcome, Value};
-use splitbrain_history::{Micros, Origin};
 use splitbrain_record::{Backup, Event};
 use splitbrain_results::secret;
 use splitbrain_targets::Target;
@@ -55,7 +55,7 @@ async fn back_up_and_restore(workload: &Workload<'_>) -> anyhow::Result<u64> {
     let reads: Vec<(ClientId, Op)> =
         all_data.into_iter().map(|read| (workload.clients.next_id(), read)).collect();
     for (client, read) in &reads {
-        recorder.invoke(*client, OPERATOR, Origin::Load(Micros(0)), read);
+        recorder.invoke(*client, OPERATOR, Origin::Backup, read);
     }
 
     let copy = restore(&workload.target, &workload.cluster).await?;

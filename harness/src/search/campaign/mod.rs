@@ -297,8 +297,10 @@ impl<'a> Campaign<'a> {
         let events = read_events(&job.directory.events()).unwrap_or_default();
         self.parallelism.learn(&record);
 
+        let workloads = std::iter::once(&job.plan.workload).chain(&job.plan.alongside);
         let trial = Trial {
             parts: proposal.parts,
+            workloads: workloads.map(|workload| workload.name().to_string()).collect(),
             seconds: self.seconds(),
             took: job.took,
             is_cut_short,

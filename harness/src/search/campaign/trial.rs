@@ -28,6 +28,9 @@ pub struct Trial {
     /// The kinds of fault that took effect.
     #[serde(default)]
     pub faults: BTreeSet<splitbrain_record::FaultKind>,
+    /// The run's workloads, as `--workload` names them.
+    #[serde(default)]
+    pub workloads: BTreeSet<String>,
     /// In a stall point sweep, the points that no thread reached. They are not listed in `parts`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed: Vec<String>,
@@ -105,8 +108,6 @@ pub struct LinePattern(pub u64);
 pub struct Failure {
     /// The anomalies and broken gates, most severe first. There is at least one.
     pub symptoms: Vec<Observation>,
-    /// The fault classes that occurred in the run.
-    pub fault_classes: BTreeSet<FaultClass>,
     /// Whether some acknowledged write was unreadable, because no node responded to its final read.
     pub is_unreadable: bool,
     /// The log lines that no passing run had shown so far.
@@ -122,9 +123,13 @@ pub struct Observation {
     pub symptom: Symptom,
     /// A sentence that describes the symptom.
     pub what: String,
-    /// For a crash, the log line that the node died with. A run has one observation per fatal line.
-    pub fatal_line: Option<String>,
-    /// When the node logged the fatal line.
+    /// The classes of the faults that may have led to the symptom, including the final restart.
+    pub fault_classes: BTreeSet<FaultClass>,
+    /// The last words of a node that crashed, or of a command that failed.
+    pub message: Option<String>,
+    /// For a crash, the innermost frames in the store's own code.
+    pub frames: Vec<String>,
+    /// When a crashed node logged `message`.
     pub crashed_at: Option<Micros>,
     /// The log lines around the symptom, if a finding can show them.
     pub log_excerpt: Vec<String>,
@@ -132,7 +137,15 @@ pub struct Observation {
 
 impl Observation {
     pub(in crate::search) fn new(symptom: Symptom, what: String) -> Observation {
-        Observation { symptom, what, fatal_line: None, crashed_at: None, log_excerpt: Vec::new() }
+        Observation {
+            symptom,
+            what,
+            fault_classes: BTreeSet::new(),
+            message: None,
+            frames: Vec::new(),
+            crashed_at: None,
+            log_excerpt: Vec::new(),
+        }
     }
 }
 
@@ -156,6 +169,7 @@ impl Trial {
             parts: Vec::new(),
             sentence: String::new(),
             faults: BTreeSet::new(),
+            workloads: BTreeSet::new(),
             missed: Vec::new(),
             seconds: 0.0,
             took: Micros(0),

@@ -14,7 +14,7 @@ use crate::search::findings;
 use crate::search::standard::list::TESTS;
 
 /// The version of `findings.json`.
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 
 /// Writes the report files for the search in `log`, whose result is in `summary`.
 pub fn save(
@@ -75,6 +75,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         offer,
         findings,
         crash_images: images::coverage(log),
+        workloads: count_each(plans.clone().flat_map(|trial| &trial.workloads)),
         faults: count_each(plans.flat_map(|trial| &trial.faults)),
         known: count_each(first_runs.clone().flat_map(|trial| &trial.known)),
         remarks: measurements.flat_map(|trial| trial.remarks.clone()).collect(),

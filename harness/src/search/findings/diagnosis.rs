@@ -2,14 +2,18 @@
 //! which symptoms fail the run, and nothing here changes that.
 //!
 //! For example, if n2 crashed and a write was lost, we record both symptoms with the lost write
-//! first, along with n2's fatal log line and the run's fault classes.
+//! first, along with n2's last message, its stack frames, and the classes of the earlier faults.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
-use splitbrain_judge::measure::rate;
-use splitbrain_record::{Check, CheckName, Event, Outcome, RunRecord, RunResult, Symptom};
+use splitbrain_judge::measure::{END, rate};
+use splitbrain_judge::{ongoing, violation};
+use splitbrain_record::{
+    Check, CheckName, Event, FaultClass, Outcome, Restart, RunRecord, RunResult, Symptom,
+};
+use splitbrain_runner::run::evaluate::read_history;
 use splitbrain_testbed::host::log_tail;
 
 use super::symptoms::Severity;
@@ -35,7 +39,7 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
         return;
     }
 
-    let observations = observations_of_all(&run.record).into_iter();
+    let observations = observations_of_all(run).into_iter();
     let mut symptoms =
         Vec::from_iter(observations.flat_map(|seen| split_crashes(seen, run, &usual)));
     if symptoms[0].log_excerpt.is_empty() {
@@ -45,7 +49,6 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
     lines.truncate(LINES_MAX);
     run.trial.failure = Some(Failure {
         symptoms,
-        fault_classes: run.record.fault_classes.clone(),
         // Final reads without a response count as unreadable data, unless nodes crashed and no
         // restart failed, in which case their data may be fine. On a crash image, a failed start
         // ends the run anyway.
@@ -58,15 +61,18 @@ pub(in crate::search) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Su
 }
 
 /// Returns the symptoms from all failed workloads, most severe first. There is at least one.
-fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
+fn observations_of_all(run: &FinishedRun) -> Vec<Observation> {
     let mut all: Vec<Observation> = Vec::new();
-    for workload in run.workloads().filter(|workload| workload.result == RunResult::Fail) {
+    for workload in run.record.workloads().filter(|workload| workload.result == RunResult::Fail) {
         for mut observation in observations(workload) {
-            if !run.alongside.is_empty() && matches!(observation.symptom, Symptom::Anomaly(_)) {
+            if !run.record.alongside.is_empty()
+                && matches!(observation.symptom, Symptom::Anomaly(_))
+            {
                 observation.what =
                     format!("{} (workload: {})", observation.what, workload.workload);
             }
             if all.iter().all(|earlier| earlier.symptom != observation.symptom) {
+                observation.fault_classes = earlier_faults(&observation.symptom, workload, run);
                 all.push(observation);
             }
         }
@@ -74,6 +80,36 @@ fn observations_of_all(run: &RunRecord) -> Vec<Observation> {
 
     all.sort_by_key(|observation| Severity::for_symptom(&observation.symptom));
     all
+}
+
+/// Returns the classes of the faults that began before the symptom was proven. If we can't tell when
+/// that was, all faults count.
+fn earlier_faults(
+    symptom: &Symptom,
+    workload: &RunRecord,
+    run: &FinishedRun,
+) -> BTreeSet<FaultClass> {
+    let proven = symptom.anomaly().and_then(|kind| {
+        let history = read_history(&run.directory.for_workload(workload).history()).ok()?;
+        violation::first_proven(kind, &workload.judgements, &history)
+    });
+    let is_earlier = |began: Option<_>| began.is_some_and(|began| began < proven.unwrap_or(END));
+
+    let mut classes = BTreeSet::new();
+    if proven.is_none() {
+        classes.extend(&workload.fault_classes);
+    }
+    for fault in workload.faults.iter().filter(|fault| is_earlier(fault.requested)) {
+        classes.extend(&fault.classes);
+    }
+
+    if is_earlier(violation::final_restart(&run.events)) {
+        classes.insert(FaultClass::Restart);
+        if excerpts::final_restart(run) == Some(Restart::PowerFailure) {
+            classes.insert(FaultClass::PowerFailure);
+        }
+    }
+    classes
 }
 
 /// Returns the symptoms that failed one workload.
@@ -85,7 +121,8 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
                 Symptom::Anomaly(kind) => describe_anomaly(*kind, record),
                 _ => describe_gate(check, record),
             };
-            all.push(Observation::new(symptom, what));
+            let message = command_message(check, record);
+            all.push(Observation { message, ..Observation::new(symptom, what) });
         }
     }
 
@@ -93,6 +130,14 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
         all.push(Observation::new(Symptom::Anything, record.why.clone()));
     }
     all
+}
+
+/// Returns the names of a failed command's failed tests, or its last line of output.
+fn command_message(check: &Check, record: &RunRecord) -> Option<String> {
+    let CheckName::Command(_) = check.name else { return None };
+    let incident = record.incidents.iter().find(|incident| incident.check == check.name)?;
+    let last_line = incident.output.iter().rfind(|line| !line.trim().is_empty());
+    incident.details.as_ref().or(last_line).map(|line| log_lines::quote(line))
 }
 
 fn describe_gate(gate: &Check, record: &RunRecord) -> String {
@@ -130,7 +175,9 @@ fn crashed_nodes(record: &RunRecord) -> BTreeSet<NodeId> {
     crashes.flatten().copied().collect()
 }
 
-/// Splits a crash observation into one observation per distinct fatal line.
+/// Splits a crash observation into one for the first crash, and one for each later crash elsewhere
+/// in the code. A later exit without a stack trace belongs to the first crash: a node may just have
+/// given up on its peers.
 fn split_crashes(
     observation: Observation,
     run: &FinishedRun,
@@ -141,18 +188,32 @@ fn split_crashes(
         return vec![observation];
     }
 
-    let mut distinct = BTreeMap::new();
-    for node in crashed {
-        let fatal_line = fatal_line(run, node, usual);
-        distinct.entry(fatal_line.as_deref().map(log_lines::pattern)).or_insert_with(|| {
-            let (crashed_at, log_excerpt) = fatal_line
-                .as_ref()
-                .map(|line| excerpts::around_crash(run, node, line))
-                .unwrap_or_default();
-            Observation { fatal_line, crashed_at, log_excerpt, ..observation.clone() }
-        });
+    let mut in_order = ongoing::crashed_nodes(&run.events);
+    in_order.retain(|node| crashed.contains(node));
+
+    let mut distinct: Vec<Observation> = Vec::new();
+    for node in in_order {
+        let crash = describe_crash(observation.clone(), node, run, usual);
+        let is_elsewhere = !crash.frames.is_empty()
+            && distinct.iter().all(|earlier| earlier.frames != crash.frames);
+        if distinct.is_empty() || is_elsewhere {
+            distinct.push(crash);
+        }
     }
-    distinct.into_values().collect()
+    distinct
+}
+
+/// Adds what a crashed node's log says to `observation`.
+fn describe_crash(
+    observation: Observation,
+    node: NodeId,
+    run: &FinishedRun,
+    usual: &HashSet<LinePattern>,
+) -> Observation {
+    let Some(line) = fatal_line(run, node, usual) else { return observation };
+    let frames = log_tail::crash_frames(&run.directory.node(node), &line);
+    let (crashed_at, log_excerpt) = excerpts::around_crash(run, node, &line);
+    Observation { message: Some(line), frames, crashed_at, log_excerpt, ..observation }
 }
 
 fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) -> Option<String> {
@@ -163,9 +224,12 @@ fn fatal_line(run: &FinishedRun, crashed: NodeId, usual: &HashSet<LinePattern>) 
 
     let is_routine = |line: &str| usual.contains(&log_lines::pattern(line));
 
-    // A panic message can continue past the line that matched the target's crash pattern.
-    let line = match (listed, log_tail::crash_line(&run.directory.node(crashed), is_routine)) {
-        (Some(listed), Some(whole)) if whole.contains(&listed) => Some(whole),
+    // The line that matched the target's crash pattern may only introduce the real message, like
+    // Python's "Traceback".
+    let logs = run.directory.node(crashed);
+    let has_trace = |line: &str| !log_tail::crash_frames(&logs, line).is_empty();
+    let line = match (listed, log_tail::crash_line(&logs, is_routine)) {
+        (Some(listed), Some(whole)) if whole.contains(&listed) || has_trace(&whole) => Some(whole),
         (listed, guessed) => listed.or(guessed),
     };
     line.as_deref().map(log_lines::quote)

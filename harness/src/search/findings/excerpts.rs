@@ -11,15 +11,15 @@ use serde_json::Value as Json;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_judge::measure::END;
-use splitbrain_record::{Event, Phase};
-use splitbrain_reports::text::{self, RunDetail, StoreSetup, Subject};
+use splitbrain_judge::violation;
+use splitbrain_record::{Event, Restart};
+use splitbrain_reports::text::{self, StoreSetup, Subject};
 use splitbrain_results::{log_index, secret};
-use splitbrain_runner::run::evaluate::read_history;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::KnownTargets;
 
 use super::log_excerpt::{Line, LogExcerpt};
-use super::log_lines;
+use super::{log_lines, read_detail};
 use crate::search::campaign::FinishedRun;
 
 /// We consider log lines unrelated if they come this long after a symptom.
@@ -49,11 +49,10 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
         setup.tasks.insert(name.clone(), task.steps.iter().map(|step| step.title()).collect());
     }
 
-    if run.events.iter().any(|record| record.event == Event::Phase(Phase::Restart))
-        && let Event::Setup(planned) = &run.events[0].event
-    {
-        setup.final_restart = Some(planned.restart);
-    }
+    let launch = &description.launch;
+    setup.before.clone_from(&launch.before);
+    setup.after = launch.after.iter().chain(&launch.after_each).map(|step| step.title()).collect();
+    setup.final_restart = final_restart(run);
 
     let at_calls = run
         .plan
@@ -73,6 +72,12 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
         setup.suite = Some(compact_suite(&run.plan));
     }
     setup
+}
+
+/// Returns how the audit restarted all nodes, if it got that far.
+pub(super) fn final_restart(run: &FinishedRun) -> Option<Restart> {
+    let Event::Setup(setup) = &run.events.first()?.event else { return None };
+    violation::final_restart(&run.events).and(Some(setup.restart))
 }
 
 /// Masks the user's secrets. Also masks the run's throwaway password, which readers would mistake for a leak.
@@ -129,9 +134,7 @@ pub(super) fn around_symptom(run: &FinishedRun) -> Vec<String> {
 }
 
 fn first_symptom(run: &FinishedRun) -> Option<Micros> {
-    let history = read_history(&run.directory.for_workload(&run.record).history()).ok()?;
-    let milestones =
-        text::milestones(&run.record, &RunDetail { history, events: run.events.clone() });
+    let milestones = text::milestones(&run.record, &read_detail(&run.directory, &run.record)?);
     let symptom = milestones.iter().find(|milestone| milestone.subject == Subject::Symptom);
     symptom
         .map(|milestone| milestone.at)

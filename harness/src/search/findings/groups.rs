@@ -1,11 +1,12 @@
 //! Groups failed runs by their cause, as far as we can tell.
 //!
-//! Crashes with the same fatal log line have the same cause. Any other failure joins a group with
-//! the same worst symptom, as long as all the group's runs still share a fault class.
+//! Crashes with the same message and stack frames belong together, and so do a command's failures
+//! with the same message. Any other failure joins a group with the same worst symptom, as long as
+//! some class of fault came before that symptom in all the group's runs.
 //!
-//! For example, suppose one run loses a write under a power failure, and another under a power
-//! failure plus a partition. They form one group, and we conclude that the partition wasn't needed.
-//! A run that loses a write under a partition alone starts a new group.
+//! For example, suppose one run loses a write after a power failure, and another after a power
+//! failure and a partition. They form one group. A run that loses a write after only a partition
+//! starts a new group. If a symptom has appeared without any fault, it forms only one group.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +24,7 @@ pub(super) struct Case<'a> {
     pub trial: &'a Trial,
     pub failure: &'a Failure,
     pub observation: &'a Observation,
-    /// The fatal line's pattern, if this is a crash.
+    /// The pattern of the observation's message.
     pub line: Option<LinePattern>,
 }
 
@@ -33,11 +34,9 @@ impl<'a> Case<'a> {
 
         let mut cases = Vec::new();
         for observation in &failure.symptoms {
-            if Severity::for_symptom(&observation.symptom) == Severity::Crash {
-                let line = observation.fatal_line.as_deref().map(log_lines::pattern);
+            if cases.is_empty() || Severity::for_symptom(&observation.symptom) == Severity::Crash {
+                let line = observation.message.as_deref().map(log_lines::pattern);
                 cases.push(Case { trial, failure, observation, line });
-            } else if cases.is_empty() {
-                cases.push(Case { trial, failure, observation, line: None });
             }
         }
         cases
@@ -66,9 +65,16 @@ impl<'a> Case<'a> {
         symptoms
     }
 
-    /// Returns the names of the run's fault classes.
-    pub(super) fn fault_classes(&self) -> Vec<String> {
-        self.failure.fault_classes.iter().map(ToString::to_string).collect()
+    /// Returns whether the symptom appeared before any fault, or in a run without any.
+    pub(super) fn needs_no_fault(&self) -> bool {
+        self.observation.fault_classes.is_empty() && self.trial.cut.is_none()
+    }
+
+    /// Returns whether two cases have the same symptom, message and stack frames.
+    fn has_same_message(&self, other: &Case<'_>) -> bool {
+        self.observation.symptom == other.observation.symptom
+            && self.line == other.line
+            && self.observation.frames == other.observation.frames
     }
 
     /// Returns the kind of crash, if the run started from a crash image.
@@ -78,11 +84,10 @@ impl<'a> Case<'a> {
 
     /// Returns whether two cases are identical in everything that we group by.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
-        self.observation.symptom == other.observation.symptom
+        self.has_same_message(other)
             && self.symptoms() == other.symptoms()
-            && self.line == other.line
             && self.severity() == other.severity()
-            && self.failure.fault_classes == other.failure.fault_classes
+            && self.observation.fault_classes == other.observation.fault_classes
             && self.crash() == other.crash()
     }
 }
@@ -95,18 +100,21 @@ impl<'a> Group<'a> {
     pub(super) fn explains(&self, case: &Case<'_>) -> bool {
         let first = &self.0[0];
         if first.line.is_some() || case.line.is_some() {
-            return first.line == case.line;
+            return first.has_same_message(case);
         }
 
         let fault_classes = self.fault_classes();
         are_alike(&first.observation.symptom, &case.observation.symptom)
-            && (fault_classes.is_empty() || !fault_classes.is_disjoint(&case.failure.fault_classes))
+            && (fault_classes.is_empty()
+                || !fault_classes.is_disjoint(&case.observation.fault_classes))
     }
 
     /// Returns the fault classes that all of the group's runs have in common.
     fn fault_classes(&self) -> BTreeSet<FaultClass> {
-        let mut common = self.0[0].failure.fault_classes.clone();
-        common.retain(|class| self.0.iter().all(|case| case.failure.fault_classes.contains(class)));
+        let mut common = self.0[0].observation.fault_classes.clone();
+        common.retain(|class| {
+            self.0.iter().all(|case| case.observation.fault_classes.contains(class))
+        });
         common
     }
 
@@ -126,7 +134,7 @@ impl<'a> Group<'a> {
 /// Returns a campaign's groups, most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-    cases.sort_by_key(|case| (case.severity(), case.failure.fault_classes.len(), case.crash()));
+    cases.sort_by_key(|case| (case.severity(), case.observation.fault_classes.len(), case.crash()));
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for case in cases {

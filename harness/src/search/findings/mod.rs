@@ -16,13 +16,14 @@ mod tests;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord};
-use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun};
+use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord, units};
+use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun, RunDetail};
+use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
+use splitbrain_runner::run::evaluate::{read_events, read_history};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
-use splitbrain_results::directory::{self, SuiteDirectory};
 
 use super::campaign::log::{Kind, Log};
 use super::campaign::trial::{LogLine, Trial};
@@ -98,13 +99,13 @@ pub(super) fn from_log(log: &Log, directory: &SuiteDirectory) -> Vec<Finding> {
     findings
 }
 
-/// Returns the last line for a campaign's report. It names the findings, or gives the judge's
+/// Returns the last line for a campaign's report. It counts the findings, or gives the judge's
 /// reason if there are none.
 pub(super) fn last_line(findings: &[Finding], summary: &SuiteRecord) -> String {
     if findings.is_empty() {
         return summary.exit_reason.clone();
     }
-    format!("found {}", Vec::from_iter(findings.iter().map(Finding::title)).join("; "))
+    units::counted(findings.len() as u64, "finding")
 }
 
 /// Writes each finding's bug report into its run directory.
@@ -120,13 +121,23 @@ pub(super) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
         }
 
         for finding in findings.iter().filter(|finding| finding.run == record.name) {
-            let page = excerpts::without_local_paths(&text::finding_page(finding, record));
+            let detail = read_detail(&run, record);
+            let page =
+                text::with_width(None, || text::finding_page(finding, record, detail.as_ref()));
+            let page = excerpts::without_local_paths(&page);
             if let Err(error) = directory::write(&run.path().join(&finding.bug_report), page) {
                 // A full disk must not hide a finding.
                 tracing::error!("{error:#}");
             }
         }
     }
+}
+
+/// Reads the history and the events of a run's worst workload, unless they are missing.
+pub(crate) fn read_detail(run: &RunDirectory, record: &RunRecord) -> Option<RunDetail> {
+    let directory = run.for_workload(record);
+    let history = read_history(&directory.history()).ok()?;
+    Some(RunDetail { history, events: read_events(&directory.events()).ok()? })
 }
 
 /// Names a run's bug reports, counting from zero. One run can show several bugs.
@@ -157,7 +168,7 @@ fn describe(
         kind: observation.symptom.clone(),
         is_unreadable: shown.is_unreadable(),
         symptoms: shown.symptoms(),
-        fault_classes: shown.fault_classes(),
+        needs_no_fault: cases.iter().any(Case::needs_no_fault),
         seconds: first_seen,
         plans: group.plans().len(),
         run: trial.name.clone(),
@@ -170,7 +181,8 @@ fn describe(
         },
         why: observation.what.clone(),
         remarks: trial.remarks.clone(),
-        fatal_line: observation.fatal_line.clone(),
+        message: observation.message.clone(),
+        frames: observation.frames.clone(),
         log_lines: telling_lines(group, shown, log),
         tried: log.runs_of(&trial.plan).filter(|run| !run.is_cut_short).count(),
         failed: group.failures_of(&trial.plan),
@@ -218,7 +230,7 @@ impl ExampleRank {
             is_live: case.crash().is_none(),
             severity: case.severity(),
             crash: case.crash(),
-            fault_classes: case.failure.fault_classes.len(),
+            fault_classes: case.observation.fault_classes.len(),
             is_single,
         }
     }
@@ -239,7 +251,7 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
             Vec::from_iter(case.symptoms().iter().map(ToString::to_string)).join(" and ");
         let why = match case.crash() {
             Some(crash) => format!("{symptoms} after a {crash}"),
-            None => text::finding_title(&symptoms, &case.fault_classes()),
+            None => format!("{symptoms}; {}", case.trial.sentence),
         };
         runs.push(KeptRun { name: case.trial.name.clone(), why });
     }

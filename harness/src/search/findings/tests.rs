@@ -15,12 +15,12 @@ fn passed(plan: &str) -> Trial {
 
 /// Returns a failed run with these anomalies and gates, most severe first.
 fn failed(plan: &str, symptoms: &str, fault_classes: &[FaultClass]) -> Trial {
-    let observation = |name: &str| Observation::new(name.parse().unwrap(), String::new());
-    let failure = Failure {
-        symptoms: symptoms.split(' ').map(observation).collect(),
+    let observation = |name: &str| Observation {
         fault_classes: fault_classes.iter().copied().collect(),
-        ..Failure::default()
+        ..Observation::new(name.parse().unwrap(), String::new())
     };
+    let failure =
+        Failure { symptoms: symptoms.split(' ').map(observation).collect(), ..Failure::default() };
     Trial { result: RunResult::Fail, failure: Some(failure), ..passed(plan) }
 }
 
@@ -31,7 +31,7 @@ fn with(mut trial: Trial, change: impl FnOnce(&mut Failure)) -> Trial {
 
 fn crashed(plan: &str, line: &str, fault_classes: &[FaultClass]) -> Trial {
     with(failed(plan, "no-crash settled", fault_classes), |failure| {
-        failure.symptoms[0].fatal_line = Some(line.into())
+        failure.symptoms[0].message = Some(line.into())
     })
 }
 
@@ -61,6 +61,28 @@ fn crashes_are_grouped_by_their_fatal_line() {
         crashed("c", "panic: no entry 123", &[Network]),
     ];
     assert_eq!(summary(&trials), ["a 2", "b 1"]);
+}
+
+#[test]
+fn the_same_message_from_two_places_is_two_findings() {
+    let crashed_at = |plan, frame: &str| {
+        let trial = crashed(plan, "panic: nil pointer dereference", &[Restart]);
+        with(trial, |failure| failure.symptoms[0].frames = vec![frame.to_string()])
+    };
+    let trials = [crashed_at("a", "apply"), crashed_at("b", "restore"), crashed_at("c", "apply")];
+    assert_eq!(summary(&trials), ["a 2", "b 1"]);
+}
+
+#[test]
+fn a_symptom_that_needs_no_fault_is_one_finding_and_says_so() {
+    let trials = [
+        failed("a", "stale-read", &[Network]),
+        failed("b", "stale-read", &[Restart]),
+        failed("c", "stale-read", &[]),
+    ];
+    assert_eq!(summary(&trials), ["c 3"]);
+    assert_eq!(findings(&trials)[0].title(), "stale reads, even without faults");
+    assert_eq!(findings(&trials[..1])[0].title(), "stale reads");
 }
 
 #[test]

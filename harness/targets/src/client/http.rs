@@ -145,7 +145,7 @@ impl HttpClient {
 
         let description = self.description.clone();
         let request =
-            request_of(&description, op).ok_or(Outcome::Fail(Reason::new(Reason::NOT_OFFERED)))?;
+            request_of(&description, op).ok_or(Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))?;
         if let Some(login) = &description.client.login
             && self.login.is_none()
         {
@@ -293,7 +293,7 @@ impl HttpClient {
         let base = self.description.base(address);
         let left = until.saturating_duration_since(Instant::now());
         let built = request.build(&self.client, (&base, &headers), &values, left);
-        built.ok_or(Outcome::Fail(Reason::new(Reason::NOT_OFFERED)))
+        built.ok_or(Outcome::Fail(Reason::new(Reason::UNSUPPORTED)))
     }
 
     /// Returns the node that a response redirects to, but only if the request definitely had no

@@ -9,7 +9,10 @@ use std::path::Path;
 
 use splitbrain_record::{Diagnostic, TargetFailure};
 use splitbrain_results::nofollow::{self, Access};
+use splitbrain_results::secret;
 use splitbrain_targets::LOGS;
+
+use super::stack_trace::own_frames;
 
 /// How many lines we quote. Most programs report an error in one line, and a panic takes three.
 const LINES: usize = 5;
@@ -63,6 +66,13 @@ pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option
     LOGS.iter().rev().find_map(fatal).or_else(last_error)
 }
 
+/// Returns the innermost frames in the store's own code, for the crash that logged `line`.
+pub fn crash_frames(directory: &Path, line: &str) -> Vec<String> {
+    let logs = LOGS.map(|log| tail(&directory.join(log), 16 * BYTES).unwrap_or_default());
+    let mut frames = logs.iter().map(|log| own_frames(&secret::masked(log), &secret::masked(line)));
+    frames.rfind(|frames| !frames.is_empty()).unwrap_or_default()
+}
+
 /// Returns whether a line looks like an error message.
 pub fn is_error(line: &str) -> bool {
     let lowercase = line.to_lowercase();
@@ -85,7 +95,7 @@ fn quote(lines: &[String]) -> String {
 /// Returns the tail of what was written to a log since the offset `since`.
 fn output_since(log: &Path, since: u64) -> String {
     let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
-    splitbrain_results::secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
+    secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
 }
 
 /// Returns the lines that [`log_tail`] quotes.

@@ -22,6 +22,7 @@ pub mod local;
 pub mod log_tail;
 mod sample;
 pub mod ssh;
+mod stack_trace;
 
 pub use self::files::{NodeFile, NodeFiles};
 pub use self::local::files::LocalFiles;

@@ -109,7 +109,7 @@ fn best_attempts(history: &History, since: Micros) -> HashMap<FinalRead, &Operat
     for read in history
         .operations
         .iter()
-        .filter(|read| read.is_final && read.invoked.at >= since && !is_outdated(read))
+        .filter(|read| read.is_final() && read.invoked.at >= since && !is_outdated(read))
     {
         let node = if read.op.is_local() { read.node } else { None };
         let best = attempts.entry((read.op.to_string(), node)).or_insert(read);
@@ -146,7 +146,7 @@ fn durability(run: &Facts<'_>, judgements: &[Judgement]) -> Check {
 fn why_missed_by_writes(run: &Facts<'_>, fault: &FaultRecord) -> Option<String> {
     let began = fault.in_force?;
     let id = fault.id.0;
-    let load = || run.history.operations.iter().take_while(|operation| !operation.is_final);
+    let load = || run.history.operations.iter().take_while(|operation| !operation.is_final());
     let writes = || load().filter(|operation| !operation.op.is_read());
 
     let last_sent = writes().last()?.invoked.at;
@@ -215,7 +215,7 @@ fn shrunken_group(groups: &Groups, load_began: Micros, written: &BTreeSet<Key>) 
 fn compared_replicas(history: &History) -> BTreeMap<&Key, BTreeSet<NodeId>> {
     let mut replicas = BTreeMap::<_, BTreeSet<_>>::new();
     let is_outdated = history.precedes_last_write();
-    for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
+    for read in history.operations.iter().filter(|read| read.is_final() && read.op.is_local()) {
         if read.reply().is_some() && !is_outdated(read) {
             replicas.entry(read.op.key()).or_default().extend(read.node);
         }

@@ -158,7 +158,7 @@ fn nodes(coverage: &Coverage, events: &[EventRecord], history: &History, clients
 /// the node is a follower, and the target doesn't recognize its refusal. A longer run wouldn't
 /// help.
 fn undeclared_refusal(history: &History, node: NodeId) -> Option<String> {
-    let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final;
+    let at_node = |operation: &&Operation| operation.node == Some(node) && !operation.is_final();
     let mut writes = history.operations.iter().filter(at_node).filter(|sent| !sent.op.is_read());
     let first = &writes.next()?.outcome;
     let operation::Outcome::Info(reason) = first else { return None };
@@ -211,7 +211,7 @@ fn groups(history: &History, groups: &Groups, faults: &[FaultRecord]) -> Option<
 /// its group owns the key.
 fn denied_replica(history: &History, groups: &Groups) -> Option<String> {
     let members = groups.members(END);
-    let is_denial = |read: &&Operation| read.is_final && read.outcome.is_no_replica();
+    let is_denial = |read: &&Operation| read.is_final() && read.outcome.is_no_replica();
     for read in history.operations.iter().filter(is_denial) {
         let key = read.op.key();
         if let Some(node) = read.node
@@ -243,14 +243,14 @@ fn refuses_as_follower(events: &[EventRecord], history: &History, node: NodeId) 
         outcome.is_refusal() || (is_standby && is_closed)
     };
     let mut at_node = history.operations.iter().filter(|operation| operation.node == Some(node));
-    at_node.any(|operation| !operation.is_final && is_refused(&operation.outcome))
+    at_node.any(|operation| !operation.is_final() && is_refused(&operation.outcome))
 }
 
 /// Describes the kind of operation that the store nearly always refused, if any. In that case, a
 /// longer run wouldn't help.
 fn dominant_refusal(history: &History) -> Option<String> {
     let mut refusals: BTreeMap<(OpKind, &Reason), usize> = BTreeMap::new();
-    let load = || history.operations.iter().filter(|operation| !operation.is_final);
+    let load = || history.operations.iter().filter(|operation| !operation.is_final());
     for operation in load() {
         if let operation::Outcome::Fail(reason) = &operation.outcome
             && operation.outcome.is_refusal()

@@ -33,7 +33,7 @@ impl Availability {
 
     /// Counts an operation, unless it was never sent because the target doesn't support it.
     fn count(&mut self, operation: &Operation) {
-        if operation.outcome.is_not_offered() {
+        if operation.outcome.is_unsupported() {
             return;
         }
         self.asked += 1;
@@ -45,7 +45,7 @@ impl Availability {
 pub fn over_load(history: &History, load: Window, shed: u64) -> Availability {
     let mut availability = Availability::default();
     for operation in &history.operations {
-        if !operation.is_final && load.contains(operation.invoked.at) {
+        if operation.is_load() && load.contains(operation.invoked.at) {
             availability.count(operation);
         }
     }
@@ -66,7 +66,7 @@ pub fn percent_outside_faults(
 
     let mut outside = Availability::default();
     for operation in &history.operations {
-        if !operation.is_final && is_outside(operation.invoked.at) {
+        if operation.is_load() && is_outside(operation.invoked.at) {
             outside.count(operation);
         }
     }
@@ -76,7 +76,7 @@ pub fn percent_outside_faults(
 /// Measures each node's availability. Shed arrivals are left out, since they belong to no node.
 pub fn by_node(history: &History) -> BTreeMap<NodeId, Availability> {
     let mut nodes = BTreeMap::<NodeId, Availability>::new();
-    for operation in history.operations.iter().filter(|operation| !operation.is_final) {
+    for operation in history.operations.iter().filter(|operation| operation.is_load()) {
         let Some(node) = operation.first_node() else { continue };
         nodes.entry(node).or_default().count(operation);
     }
@@ -122,7 +122,7 @@ mod tests {
     fn an_operation_that_the_target_does_not_offer_is_not_counted() {
         let mut builder = HistoryBuilder::new("register", 3);
         builder.write(0, 1, "r0", 1, 1_000_000, 1_001_000);
-        builder.read_failed(1, 2, "r0", 2_000_000, 2_001_000, "not-offered");
+        builder.read_failed(1, 2, "r0", 2_000_000, 2_001_000, "unsupported");
         assert_eq!(over_load(&builder.history(), LOAD, 0), Availability { ok: 1, asked: 1 });
     }
 

@@ -95,9 +95,9 @@ pub fn by_group(history: &History, groups: &Groups, period: Window) -> Vec<(Grou
 /// Returns the load's writes that tell us whether the store accepts writes. This excludes writes
 /// with an unmet condition, since even a read-only store can report that.
 pub fn writes<'h>(operations: impl IntoIterator<Item = &'h Operation>) -> Vec<&'h Operation> {
-    let writes = operations.into_iter().filter(|write| !write.is_final && !write.op.is_read());
+    let writes = operations.into_iter().filter(|write| !write.is_final() && !write.op.is_read());
     writes
-        .filter(|write| !write.outcome.is_not_offered() && !write.outcome.is_unmet_condition())
+        .filter(|write| !write.outcome.is_unsupported() && !write.outcome.is_unmet_condition())
         .collect()
 }
 

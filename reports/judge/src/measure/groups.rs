@@ -122,8 +122,8 @@ impl Groups {
     /// sent.
     pub fn operations<'h>(&self, history: &'h History) -> BTreeMap<GroupId, Vec<&'h Operation>> {
         let mut by_group = BTreeMap::<_, Vec<_>>::new();
-        for operation in history.operations.iter().filter(|operation| !operation.is_final) {
-            if self.may_have_moved(operation) || operation.outcome.is_not_offered() {
+        for operation in history.operations.iter().filter(|operation| !operation.is_final()) {
+            if self.may_have_moved(operation) || operation.outcome.is_unsupported() {
                 continue;
             }
             for group in self.operation_owners(operation) {

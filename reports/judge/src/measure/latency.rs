@@ -56,11 +56,11 @@ impl Default for Latencies {
 
 /// Returns an operation's latency, or `None` if it did not succeed or is a final read.
 pub fn latency(operation: &Operation) -> Option<Micros> {
-    if operation.is_final || !matches!(operation.outcome, Outcome::Ok(_)) {
+    if !operation.is_load() || !matches!(operation.outcome, Outcome::Ok(_)) {
         return None;
     }
     let took = operation.completed?.at.0.saturating_sub(operation.invoked.at.0);
-    Some(Micros(took + operation.waited.0))
+    Some(Micros(took + operation.origin.waited().0))
 }
 
 /// Summarizes the latencies of all operations in a history.
@@ -116,7 +116,7 @@ mod tests {
         builder.final_read(0, 1, "r0", Some(1), 1_000_000, 1_500_000);
         let mut history = builder.history();
         let mut operations = history.operations.into_vec();
-        operations[0].waited = Micros(30_000);
+        operations[0].origin = splitbrain_history::Origin::Load(Micros(30_000));
         history.operations = Operations::new(operations).unwrap();
         let took = Some(Micros(32_000));
         assert_eq!(summarize(&history), LatencyRecord { p50: took, p99: took, max: took });

@@ -1,7 +1,7 @@
-//! Data loss (RPO): the lost writes, the time that they span, and the faults that caused them.
+//! Data loss (RPO): the lost writes, the time that they span, and the faults around them.
 //!
-//! The lost-write checker decides which writes are lost. Here we work out which faults to blame for
-//! each write:
+//! The lost-write checker decides which writes are lost. To measure a recovery point, we assign each
+//! write to a fault by its time. That doesn't show that the fault caused the loss.
 //!
 //! - We blame the faults that were active when the write was invoked.
 //! - If there were none, we blame the nearest fault in time, such as a kill just after the
@@ -127,7 +127,7 @@ fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
 /// node can drop a write between two attempts.
 fn last_local_reads(history: &History) -> Vec<&Operation> {
     let mut last_reads = BTreeMap::new();
-    for read in history.operations.iter().filter(|read| read.is_final && read.op.is_local()) {
+    for read in history.operations.iter().filter(|read| read.is_final() && read.op.is_local()) {
         if read.reply().is_some() {
             last_reads.insert((read.node, read.op.to_string()), read);
         }

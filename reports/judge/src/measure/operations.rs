@@ -14,7 +14,7 @@ use super::latency::{Latencies, latency};
 /// Counts a history's operations, with one entry for each kind that occurred.
 pub fn count(history: &History) -> Vec<OperationStats> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
-    let of_clients = |op: &&Operation| !op.is_final && op.client != ClientId::INITIAL;
+    let of_clients = |op: &&Operation| op.is_load() && op.client != ClientId::INITIAL;
     for operation in history.operations.iter().filter(of_clients) {
         kinds.entry(operation.op.kind()).or_default().add(operation);
     }

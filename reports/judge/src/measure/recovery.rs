@@ -143,7 +143,7 @@ fn served_by_every_node(history: &History, first_fault: Micros) -> Vec<Vec<&Oper
     let reads = history
         .operations
         .iter()
-        .filter(|read| !read.is_final && read.op.kind() == OpKind::Read && !read.op.is_local());
+        .filter(|read| read.is_load() && read.op.kind() == OpKind::Read && !read.op.is_local());
 
     let mut served = Vec::new();
     for requests in [gaps::writes(&history.operations), reads.collect()] {

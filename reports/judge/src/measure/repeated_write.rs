@@ -115,7 +115,7 @@ fn reversal_on_key<'h>(
 /// Returns the value that an operation saw, unless that could be a stale read.
 fn current_value(operation: &Operation) -> Option<Value> {
     match operation.reply()? {
-        Reply::Read(value) if operation.is_final => *value,
+        Reply::Read(value) if operation.is_final() => *value,
         Reply::Compared { swapped: true, observed } => *observed,
         _ => None,
     }
@@ -127,7 +127,7 @@ fn survivor_after<'h>(history: &'h History, update: &Operation) -> Option<&'h Op
         let last_read = history
             .operations
             .iter()
-            .rfind(|read| read.is_final && read.op.key() == write.op.key());
+            .rfind(|read| read.is_final() && read.op.key() == write.op.key());
         last_read
             .and_then(current_value)
             .is_some_and(|value| write.op.written_value() == Some(Some(value)))

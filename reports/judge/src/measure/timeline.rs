@@ -178,7 +178,7 @@ impl Timeline {
     /// Fills each column with the count and latencies of operations that succeeded in it.
     fn fill_columns(&mut self, operations: &[Operation]) {
         let mut latencies = vec![Latencies::new(); self.columns.len()];
-        for operation in operations.iter().filter(|operation| !operation.is_final) {
+        for operation in operations.iter().filter(|operation| operation.is_load()) {
             // If an operation didn't complete within the timeline, it only counts in the column
             // where it was invoked.
             let from = operation.invoked.at;

@@ -134,7 +134,7 @@ fn is_evidence(event: &Event) -> bool {
 
 fn lose_final_reads(run: &mut Run, node: NodeId) {
     let mut operations = run.history.operations.to_vec();
-    for read in operations.iter_mut().filter(|read| read.is_final && read.node == Some(node)) {
+    for read in operations.iter_mut().filter(|read| read.is_final() && read.node == Some(node)) {
         read.outcome = operation::Outcome::Fail(Reason::new("timeout"));
     }
     run.history.operations = Operations::new(operations).unwrap();

@@ -11,7 +11,7 @@ use std::collections::BinaryHeap;
 use clap::Args;
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
-use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp};
 use splitbrain_history::operation::{ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Value};
 
 /// What kind of history to generate.
@@ -87,9 +87,8 @@ pub(crate) fn generate(parameters: Parameters, mut give: impl FnMut(Operation)) 
                     client: ClientId(number[client as usize]),
                     node: None,
                     op,
-                    is_final: false,
+                    origin: Origin::LOAD,
                     via: None,
-                    waited: Micros(0),
                     invoked: stamp,
                     completed: None,
                     outcome: Outcome::Info(unanswered.clone()),

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use anyhow::bail;
 use rand::RngExt;
-use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use splitbrain_history::{Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp};
 use splitbrain_history::operation::{ClientId, Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Siblings, Value};
 use splitbrain_history::seed::Seed;
 use splitbrain_workloads::{WorkloadSpec, written_keys};
@@ -49,9 +49,9 @@ pub fn history(spec: &WorkloadSpec, count: usize) -> anyhow::Result<History> {
     let mut stamps = (0..).map(|seq| Timestamp { seq, at: Micros(seq) });
     let mut now = || stamps.next().expect("the range has no end");
     let invoke = |client, node, op, is_final, invoked| {
-        let (id, node, waited) = (OperationId(0), Some(NodeId(node)), Micros(0));
+        let (id, node, origin) = (OperationId(0), Some(NodeId(node)), Origin::final_if(is_final));
         let outcome = Outcome::Info(Reason::new("timeout"));
-        Operation { id, client, node, via: None, op, is_final, waited, invoked, completed: None, outcome }
+        Operation { id, client, node, via: None, op, origin, invoked, completed: None, outcome }
     };
     let mut clients: Vec<(ClientId, Option<Operation>)> =
         (0..CLIENTS).map(|client| (ClientId(client), None)).collect();

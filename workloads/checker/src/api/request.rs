@@ -9,7 +9,7 @@ use splitbrain_history::operation::{
 };
 use splitbrain_history::verdict::{Anomaly, Judgement, Verdict};
 use splitbrain_history::{
-    Header, History, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+    Header, History, Kind, Micros, Operation, OperationId, Operations, Origin, Timestamp,
 };
 
 use super::recorder::{Completion, RecordedCall};
@@ -247,8 +247,7 @@ fn to_operation(call: &Recorded) -> Result<Operation, String> {
         node: None,
         via: None,
         op,
-        is_final: call.is_final,
-        waited: Micros(0),
+        origin: Origin::final_if(call.is_final),
         invoked: stamp(call.began),
         completed: call.ended().map(stamp),
         outcome,

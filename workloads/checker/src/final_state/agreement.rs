@@ -38,7 +38,7 @@ pub(crate) fn is_asked(history: &History) -> bool {
         return is_bank || history.header.consistency.is_some_and(is_weak);
     }
 
-    let mut finals = history.operations.iter().filter(|operation| operation.is_final).peekable();
+    let mut finals = history.operations.iter().filter(|operation| operation.is_final()).peekable();
     // The local reads may be in the missing part of a truncated history.
     history.header.consistency.is_some_and(|level| *level.spec == EVENTUAL)
         || !history.complete
@@ -222,7 +222,7 @@ fn unanswered_client(history: &History) -> Option<String> {
             Outcome::Fail(_) => FinalOutcome::Failed,
             Outcome::Info(_) => FinalOutcome::Unknown,
         };
-        let is_final_read = operation.is_final && operation.op.is_read();
+        let is_final_read = operation.is_final() && operation.op.is_read();
         let read = if is_final_read { Some((Some(operation.op.key()), outcome)) } else { None };
         unanswered.record(operation.client, read);
     }

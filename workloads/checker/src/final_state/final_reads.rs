@@ -145,7 +145,7 @@ pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepR
 }
 
 fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
-    history.operations.iter().filter(|read| read.is_final && read.op.is_read())
+    history.operations.iter().filter(|read| read.is_final() && read.op.is_read())
 }
 
 /// Returns the node that a local read asked; `None` for any other operation.

@@ -45,10 +45,10 @@ pub(crate) fn count_messages(history: &History, judgement: Judgement) -> Judgeme
                 acknowledged.push((key, *value));
             }
             (_, Some(Reply::Dequeued(value))) => delivered.extend(value.map(|value| (key, value))),
-            (_, Some(Reply::Listed(values))) if operation.is_final => {
+            (_, Some(Reply::Listed(values))) if operation.is_final() => {
                 delivered.extend(values.iter().map(|value| (key, *value)));
             }
-            (_, Some(Reply::Polled(messages))) if operation.is_final => {
+            (_, Some(Reply::Polled(messages))) if operation.is_final() => {
                 delivered.extend(messages.iter().map(|message| (key, message.value)));
             }
             _ => {}

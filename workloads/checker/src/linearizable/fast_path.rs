@@ -84,8 +84,8 @@ impl FastPath {
         if operation.client != ClientId::INITIAL {
             let reveals_state = !matches!(operation.reply(), Some(Reply::Written | Reply::Deleted));
             self.observed.record(matches!(operation.op, Op::Read { .. }), is_ok, reveals_state);
-            self.asked += u64::from(!operation.is_final);
-            self.final_reads += u64::from(operation.is_final);
+            self.asked += u64::from(!operation.is_final());
+            self.final_reads += u64::from(operation.is_final());
         }
 
         if matches!(operation.op, Op::List { .. }) {

@@ -38,7 +38,7 @@ fn recorded(history: &History) -> Vec<ParsedOperation> {
         client: operation.client,
         op: operation.op.clone(),
         node: operation.node,
-        is_final: operation.is_final,
+        is_final: operation.is_final(),
         began: operation.invoked.seq as usize,
         began_at: operation.invoked.at.0,
         ended: operation.completed.map(|stamp| stamp.seq as usize),

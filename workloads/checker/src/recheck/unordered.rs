@@ -21,7 +21,7 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
     let needs_final_state =
         [AnomalyKind::LostWrite, AnomalyKind::Resurrected].contains(&anomaly.kind);
     let is_in_proof = |operation: &Operation| {
-        anomaly.operations.contains(&operation.id) || (needs_final_state && operation.is_final)
+        anomaly.operations.contains(&operation.id) || (needs_final_state && operation.is_final())
     };
 
     let mut operations: Vec<Operation> = match history.header.kind {

@@ -49,7 +49,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
 /// Cuts off a run's history where the audit starts rewriting keys, because those keys then have a
 /// second writer.
 fn before_rewrites(history: &History) -> Cow<'_, History> {
-    let mut audit = history.operations.iter().skip_while(|operation| !operation.is_final);
+    let mut audit = history.operations.iter().skip_while(|operation| !operation.is_final());
     match audit.find(|operation| !operation.op.is_read()) {
         Some(rewrite) if history.header.nodes > 0 => {
             let earlier = history.operations[..rewrite.id.0 as usize].to_vec();
@@ -147,7 +147,7 @@ fn summarize(
 
 /// The final local reads visit every node in turn, so they belong to no session.
 fn is_in_session(operation: &Operation) -> bool {
-    !(operation.is_final && operation.op.is_local())
+    !(operation.is_final() && operation.op.is_local())
 }
 
 /// Converts the history for the transaction checker, which ignores local reads. We turn local reads

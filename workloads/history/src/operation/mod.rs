@@ -672,12 +672,12 @@ impl Outcome {
     /// Returns whether a node rejected the request, as a follower does if only the leader serves.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Outcome::Fail(reason) if &*reason.0 != Reason::NOT_SENT)
-            && !self.is_not_offered()
+            && !self.is_unsupported()
     }
 
-    /// Returns whether the operation wasn't sent because the target defines no request for it.
-    pub fn is_not_offered(&self) -> bool {
-        matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::NOT_OFFERED)
+    /// Returns whether the operation wasn't sent because the target doesn't support it.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self, Outcome::Fail(reason) if &*reason.0 == Reason::UNSUPPORTED)
     }
 }
 
@@ -702,8 +702,8 @@ impl Reason {
     /// The request never reached a node, not even in part.
     pub const NOT_SENT: &str = "not-sent";
 
-    /// The target defines no request for this form of operation.
-    pub const NOT_OFFERED: &str = "not-offered";
+    /// The target or its driver has no request for this form of operation, so nothing was sent.
+    pub const UNSUPPORTED: &str = "unsupported";
 
     /// Returns whether this reason means that the client never got a response from the node.
     pub fn is_of_no_answer(&self) -> bool {

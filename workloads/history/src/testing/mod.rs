@@ -15,7 +15,7 @@ use crate::seed::{Seed, Stream};
 
 use crate::operation::{ClientId, Key, NodeId, Op, Outcome, Reason};
 use crate::verdict::Verdict;
-use crate::{Header, History, Micros, Operation, OperationId, Timestamp};
+use crate::{Header, History, Micros, Operation, OperationId, Origin, Timestamp};
 
 pub fn header(workload: &str) -> Header {
     Header::new(workload, 3)
@@ -29,15 +29,14 @@ pub fn stamp(seq: u64) -> Timestamp {
 /// Returns an operation at `n1` that has not completed. [`complete`] gives it its ID.
 pub fn invoked(client: u32, op: Op, invoked: Timestamp) -> Operation {
     let (id, client, node) = (OperationId(0), ClientId(client), Some(NodeId(1)));
-    let (waited, outcome) = (Micros(0), Outcome::Info(Reason::new("open")));
+    let outcome = Outcome::Info(Reason::new("open"));
     Operation {
         id,
         client,
         node,
         via: None,
         op,
-        is_final: false,
-        waited,
+        origin: Origin::LOAD,
         invoked,
         completed: None,
         outcome,

@@ -5,7 +5,7 @@ use crate::operation::{
     ClientId, Condition, Consistency, InvalidAnswer, Key, Op, Outcome, Reason, Reply, RequestKey,
     Siblings, Step, StepReply, Token, Transaction, Value,
 };
-use crate::{Header, History, Micros, Operation, OperationId, Operations, Timestamp};
+use crate::{Header, History, Micros, Operation, OperationId, Operations, Origin, Timestamp};
 
 /// Parses a three-node history with one operation per line: client, node, invocation and completion
 /// time in milliseconds, request and reply. No two times may be equal.
@@ -122,8 +122,9 @@ fn operation(line: &str) -> Operation {
     }
     let (op, reply) = request_and_reply(&request, consistency, holder);
     let (node, outcome) = (Some(node.parse().unwrap()), outcome.unwrap_or(Outcome::Ok(reply)));
-    let (id, waited) = (OperationId(0), Micros(0));
-    Operation { id, client, node, via: None, op, is_final, waited, invoked, completed, outcome }
+    let id = OperationId(0);
+    let origin = Origin::final_if(is_final);
+    Operation { id, client, node, via: None, op, origin, invoked, completed, outcome }
 }
 
 #[expect(clippy::too_many_lines, reason = "one arm for each operation")]

@@ -7,7 +7,7 @@ use rand::RngExt;
 use super::{complete, invoked, key, stamp};
 use crate::operation::{Consistency, Key, NodeId, Op, Outcome, Reason, Reply, Value};
 use crate::seed::Stream;
-use crate::{History, Micros, Operation, Timestamp};
+use crate::{History, Micros, Operation, Origin, Timestamp};
 
 /// The kind of operations in a random history.
 #[derive(Clone, Copy)]
@@ -234,7 +234,13 @@ fn append_final_reads(
         let outcome = Outcome::Ok(store.answer(random, &op));
         let read = invoked(operations.len() as u32, op, stamp(seq));
         let completed = Some(stamp(seq + 1));
-        operations.push(Operation { node: None, is_final: true, completed, outcome, ..read });
+        operations.push(Operation {
+            node: None,
+            origin: Origin::Final,
+            completed,
+            outcome,
+            ..read
+        });
         seq += 2;
     }
 }

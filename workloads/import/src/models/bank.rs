@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{
     Condition, Key, Op, Outcome, Reply, Step, StepReply, Transaction, Value,
 };
-use splitbrain_history::{History, HistoryError, Kind, Operation, Operations, SEQ_MAX};
+use splitbrain_history::{History, HistoryError, Kind, Operation, Operations, Origin, SEQ_MAX};
 
 use super::{Keys, initial, no_answer, outcome};
 use crate::Remark;
@@ -118,7 +118,7 @@ pub(super) fn with_opening(
         remarks.push(Remark::Unchecked(ONLY_TOTALS.to_string()));
         // Without the opening balances, a final read tells us no more than any other read.
         let mut operations = history.operations.into_vec();
-        operations.iter_mut().for_each(|read| read.is_final = false);
+        operations.iter_mut().for_each(|read| read.origin = Origin::LOAD);
         history.operations = Operations::in_order(operations);
     }
 

@@ -10,7 +10,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::operation::{ClientId, Key, Op, Outcome, Reply, Step, StepReply, Value};
 use splitbrain_history::{
-    History, HistoryError, Micros, Operation, OperationId, Operations, Timestamp, line,
+    History, HistoryError, Micros, Operation, OperationId, Operations, Origin, Timestamp, line,
 };
 
 use crate::edn::Edn;
@@ -183,9 +183,9 @@ pub(super) fn prepend(first: impl IntoIterator<Item = (Op, Reply)>, history: His
             client: ClientId::INITIAL,
             node: None,
             op,
-            is_final: false,
+            origin: Origin::LOAD,
             via: None,
-            waited: Micros(0),
+
             invoked: stamp(2 * index),
             completed: Some(stamp(2 * index + 1)),
             outcome: Outcome::Ok(reply),

@@ -39,7 +39,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::{
-    Header, History, HistoryError, Kind, Micros, Operation, OperationId, Operations, Timestamp,
+    Header, History, HistoryError, Kind, Operation, OperationId, Operations, Origin, Timestamp,
 };
 
 use self::collector::{CollectedOperations, Collector};
@@ -314,9 +314,8 @@ fn operation(raw: &RawOperation<'_>, (op, outcome): (Op, Outcome)) -> Operation 
         client: raw.client,
         node: None,
         op,
-        is_final: raw.is_final,
+        origin: Origin::final_if(raw.is_final),
         via: None,
-        waited: Micros(0),
         invoked: Timestamp { seq: raw.began, at: raw.invoked_at },
         completed: raw.ended.map(|seq| Timestamp { seq, at: raw.completed_at }),
         outcome,

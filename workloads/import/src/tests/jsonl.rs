@@ -46,7 +46,7 @@ fn a_file_round_trips() {
     let history = read_text(FILE).unwrap();
     assert!(history.complete);
     assert_eq!(history.operations.len(), 6);
-    assert!(history.operations[4].is_final && !history.operations[0].is_final);
+    assert!(history.operations[4].is_final() && !history.operations[0].is_final());
     assert_eq!(String::from_utf8(jsonl::write(&history, Vec::new()).unwrap()).unwrap(), FILE);
 }
 
@@ -192,7 +192,7 @@ fn inconsistencies_are_reported_with_their_line() {
       = help: continue with a new client number
     line 3, column 2: expected a "seq" greater than 5 (the previous event's), got 5
     line 3, column 28: this response does not match the operation "read r"
-    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `probe`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
+    line 2, column 65: unknown field `colour`, expected one of `seq`, `us`, `client`, `node`, `via`, `final`, `rewrite`, `backup`, `probe`, `waited`, `invoke`, `ok`, `fail`, `info`, `end`
     line 2, column 43: unknown name `reed`, expected one of `read`, `write`, `compare-and-set`, `delete`, `list`, `increment`, `add`, `read-siblings`, `write-siblings`, `append`, `read-list`, `enqueue`, `dequeue`, `read-queue`, `acquire`, `renew`, `release`, `write-guarded`, `read-guarded`, `watch`, `send`, `poll`, `transaction`, `once`
     line 2, column 38: expected a node such as "n1", got "x1"
     line 2, column 1: expected exactly one of "invoke", "ok", "fail" and "info"

@@ -174,9 +174,9 @@ async fn examine(
 
 /// Compares the replicas of `keys`, then sends the final reads for them.
 ///
-/// Replicas can agree while an acknowledged write is still sitting in a queue or a hinted handoff.
-/// So if the store may return stale data, we keep rereading the affected keys until nothing is
-/// missing or time runs out.
+/// A write that one read misses may only be late: it can sit in a lagging follower's log, or in a
+/// hinted handoff. So we keep rereading the affected keys until nothing is missing or time runs out.
+/// The earlier reads stay in the history, where they are stale unless the guarantee allows that.
 async fn read_final_state(
     workload: &Workload<'_>,
     stage: Stage,
@@ -200,8 +200,7 @@ async fn read_final_state(
 
     loop {
         // Decide this before reading, so that the last reads start after the deadline.
-        let may_repeat =
-            !is_late(&workload.events, &comparison) && may_read_old_data(workload.plan);
+        let may_repeat = !is_late(&workload.events, &comparison) && may_read_again(workload.plan);
         send_final_reads(workload, &reads).await?;
         if !may_repeat {
             return Ok(());
@@ -230,17 +229,15 @@ async fn read_final_state(
     }
 }
 
-/// Returns whether the guarantee under test, or a known bug, allows a read to miss an acknowledged write.
-fn may_read_old_data(plan: &PlannedRun) -> bool {
-    use WorkloadSpec::{Bank, BoundedReads, Sessions, Siblings, UniqueIds, Watch};
+/// Returns whether the checkers would still notice a forbidden miss after a second read. For queues,
+/// logs and jobs they only judge the last read, so at the strongest level there must be no other.
+fn may_read_again(plan: &PlannedRun) -> bool {
+    use WorkloadSpec::{Jobs, Log, Queue};
 
     let mut known = plan.known.iter().flat_map(KnownBug::anomalies);
-    plan.consistency.is_some_and(|level| !level.is_strongest())
+    !matches!(plan.workload, Jobs(_) | Log(_) | Queue(_))
+        || plan.consistency.is_some_and(|level| !level.is_strongest())
         || known.any(is_provable_early)
-        || matches!(
-            plan.workload,
-            Bank(_) | BoundedReads(_) | Sessions(_) | Siblings(_) | UniqueIds(_) | Watch(_)
-        )
 }
 
 /// Returns whether the audit must stop, because its next step could repair damage that fails the run.

@@ -7,15 +7,12 @@
 
 use std::time::Instant;
 
-use futures_util::future::try_join_all;
-use splitbrain_faults::Feature;
+use splitbrain_faults::{Feature, final_restart};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Phase, Purpose, Restart, TargetFailure};
 use splitbrain_results::secret;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::disk::{DiskControl, PowerCut, cannot_mount};
-use splitbrain_testbed::cluster::Cluster;
-use splitbrain_testbed::{NodeChange, Testbed as _};
+use splitbrain_targets::disk::cannot_mount;
 use tokio::time::timeout;
 
 use crate::run::Run;
@@ -63,15 +60,7 @@ pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Resu
     let mut nodes = Vec::from_iter(NodeId::first(run.target.nodes()));
     nodes.retain(|node| !retired.contains(node));
 
-    change_all(&run.cluster, &nodes, NodeChange::Kill).await?;
-    if restart == Restart::PowerFailure {
-        try_join_all(nodes.iter().map(|node| cut_power(&run.cluster, *node))).await?;
-    }
-
-    // Start all before waiting: a node may not become ready until a majority is running.
-    change_all(&run.cluster, &nodes, NodeChange::Start).await?;
-    let started = Instant::now();
-    if let Err(error) = change_all(&run.cluster, &nodes, NodeChange::AwaitReady).await {
+    if let Err(error) = final_restart(&*run.cluster, nodes, restart).await {
         let failure = error.downcast::<TargetFailure>()?;
         run.events.emit(Event::RestartFailed(secret::masked(&failure.summary)));
         return Ok(false);
@@ -79,23 +68,11 @@ pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Resu
 
     // A timeout isn't an error here. Next we wait for the cluster to settle, and that step reports
     // it.
+    let started = Instant::now();
     let mut status = run.cluster.status();
     let is_ready = status.wait_for(|status| status.since(started).without_all(&retired).is_ready());
     timeout(run.target.description().timeouts().start, is_ready).await.ok();
 
     run.events.emit(Event::Phase(Phase::Restarted));
     Ok(true)
-}
-
-async fn change_all(cluster: &Cluster, nodes: &[NodeId], change: NodeChange) -> anyhow::Result<()> {
-    let changes = nodes.iter().map(|node| cluster.change(*node, change.clone()));
-    try_join_all(changes).await.map(drop)
-}
-
-/// Tells a dead node's file layer to discard unsynced data on the next start.
-async fn cut_power(cluster: &Cluster, node: NodeId) -> anyhow::Result<()> {
-    let done = cluster.disk_report(node).await.unwrap_or_default().power_cuts;
-    let cut = PowerCut { number: done + 1, torn: None, only_contents: false };
-    let orders = DiskControl { power_failure: Some(cut), ..DiskControl::default() };
-    cluster.change(node, NodeChange::Disk(orders)).await
 }

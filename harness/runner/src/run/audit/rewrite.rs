@@ -168,7 +168,7 @@ fn fault_periods(events: &EventLog) -> Vec<Range<Micros>> {
 }
 
 async fn send_watch(clients: &Arc<ClientPool>, node: NodeId, watch: &Op) -> anyhow::Result<()> {
-    clients.auditor(node).await?.call(watch, Origin::Load(Micros(0))).await;
+    clients.auditor(node).await?.call(watch, Origin::Rewrite).await;
     Ok(())
 }
 
@@ -211,7 +211,7 @@ async fn try_rewrite(
         let value = Value(values.fetch_add(1, Ordering::Relaxed));
         let Some(op) = last.successor(worker.id(), value) else { return true };
 
-        last.outcome = worker.call(&op, Origin::Load(Micros(0))).await;
+        last.outcome = worker.call(&op, Origin::Rewrite).await;
         last.op = op;
         if rewrite::is_done(&last.outcome) {
             return true;
@@ -223,7 +223,7 @@ async fn try_rewrite(
 /// Returns a node's last successful final watch, which starts after all the events so far.
 fn last_watch(history: &History, node: NodeId) -> Option<(NodeId, &Op)> {
     let mut finals =
-        history.operations.iter().filter(|read| read.is_final && read.reply().is_some());
+        history.operations.iter().filter(|read| read.is_final() && read.reply().is_some());
     let watch = finals.rfind(|read| read.node == Some(node) && read.op.kind() == OpKind::Watch)?;
     Some((node, &watch.op))
 }

@@ -1,47 +1,63 @@
 //! Finds the files that determine what a test does, apart from the suite itself.
 //!
-//! For example, with `run: python3 kv.py`, the store is `kv.py`, not the interpreter. We hash these
-//! files, so that `merge` and `--resume` never combine results from different versions.
+//! For example, with `run: python3 kv.py`, the store is `kv.py` and the modules that it may import,
+//! not the interpreter. We hash these files, so that `merge` and `--resume` never combine results
+//! from different versions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
-use splitbrain_results::hash::{hash, hexadecimal, sha256};
+use splitbrain_record::FileHashes;
+use splitbrain_results::hash::hash;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::anchor::is_code;
 use splitbrain_workloads::WorkloadSpec;
 
 use crate::suite::plan::PlannedRun;
 
+/// Files by path, each with a name that is the same on every machine.
+type Files = BTreeMap<PathBuf, PathBuf>;
+
 /// Hashes the code that a target's commands refer to, and the files that are copied to its nodes.
-/// Returns `None` if there are none apart from `program`.
-pub fn hash_for_target(description: &Description, program: &Path) -> Option<String> {
+/// Leaves out `program` itself.
+pub fn hash_target(description: &Description, program: &Path) -> FileHashes {
+    let mut files = Files::new();
+    for (name, path) in &description.launch.copies {
+        files.insert(path.into(), name.into());
+    }
+
     let json = serde_json::to_value(description).expect("a description is plain data");
-    let mut files = BTreeSet::from_iter(description.launch.copies.values().map(PathBuf::from));
     for line in strings(&json) {
         // Paths to the user's files were made absolute when the target was loaded.
-        let paths = words(line).filter(|word| word.is_absolute());
-        files.extend(paths.flat_map(|path| with_modules(&path)));
+        for path in words(line).filter(|word| word.is_absolute()) {
+            add_with_modules(&mut files, &path);
+        }
     }
 
     files.remove(program);
     hash_all(&files)
 }
 
-/// Hashes the user's commands and check scripts in a test. Returns `None` if it has none.
-pub fn hash_for_test(run: &PlannedRun) -> Option<String> {
-    let mut files = BTreeSet::new();
+/// Hashes the user's commands and check scripts in a test.
+pub fn hash_test(run: &PlannedRun) -> FileHashes {
+    let mut paths = BTreeSet::new();
     for check in run.checks.values() {
-        files.extend(words(&check.0.command).flat_map(|path| with_modules(&path)));
+        paths.extend(words(&check.0.command));
     }
 
     if let WorkloadSpec::Commands(spec) = &run.workload {
-        files.extend(code_in(&spec.directory));
+        paths.extend(entries(&spec.directory));
         for word in words(spec.run.as_deref().unwrap_or_default()) {
             let path = spec.directory.join(word);
-            files.extend(with_modules(&path).into_iter().chain(code_in(&path)));
+            paths.extend(entries(&path).chain([path]));
         }
+    }
+
+    let mut files = Files::new();
+    for path in &paths {
+        add_with_modules(&mut files, path);
     }
     hash_all(&files)
 }
@@ -59,30 +75,45 @@ fn words(line: &str) -> impl Iterator<Item = PathBuf> {
     shlex::split(line).unwrap_or_default().into_iter().map(PathBuf::from)
 }
 
-/// Returns `file` if it's code. For a script, we also include sibling files in the same language,
-/// since it may import them.
-fn with_modules(file: &Path) -> Vec<PathBuf> {
-    if !file.is_file() || !is_code(file) {
-        return Vec::new();
+/// Adds `file` if it's code. For a script, we also add the modules that it may import.
+fn add_with_modules(files: &mut Files, file: &Path) {
+    if files.contains_key(file) || !file.is_file() || !is_code(file) {
+        return;
     }
 
-    let mut files = vec![file.to_path_buf()];
-    if let (Some(language), Some(directory)) = (file.extension(), file.parent()) {
-        files.extend(code_in(directory).filter(|other| other.extension() == Some(language)));
+    let directory = file.parent().expect("a file is in a directory");
+    let modules = file.extension().map(|language| modules(directory, language));
+    for path in modules.into_iter().flatten().chain([file.to_path_buf()]) {
+        let name = path.strip_prefix(directory).expect("it is below the directory").to_path_buf();
+        files.entry(path).or_insert(name);
     }
-    files
 }
 
-fn code_in(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    let entries = directory.read_dir().into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).filter(|path| path.is_file() && is_code(path))
+/// Returns the files in one language in `directory` and in its packages. We only descend through
+/// directories that have such files, which keeps us out of results and virtual environments.
+fn modules(directory: &Path, language: &OsStr) -> Vec<PathBuf> {
+    let is_module = |path: &PathBuf| path.extension() == Some(language) && path.is_file();
+    let mut found: Vec<PathBuf> = entries(directory).filter(is_module).collect();
+    if found.is_empty() {
+        return found;
+    }
+
+    // Following links could lead in a circle.
+    for package in entries(directory).filter(|path| path.is_dir() && !path.is_symlink()) {
+        found.extend(modules(&package, language));
+    }
+    found
 }
 
-/// Hashes only the contents, because paths differ between machines. We skip unreadable files; the
-/// code that needs them reports the error later.
-fn hash_all(files: &BTreeSet<PathBuf>) -> Option<String> {
-    let hashes = BTreeSet::from_iter(files.iter().filter_map(|file| hash(file).ok()));
-    (!hashes.is_empty()).then(|| hexadecimal(&sha256(String::from_iter(hashes))))
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// We skip unreadable files; the code that needs them reports the error later.
+fn hash_all(files: &Files) -> FileHashes {
+    let hashed =
+        |(path, name): (&PathBuf, &PathBuf)| Some((name.display().to_string(), hash(path).ok()?));
+    files.iter().filter_map(hashed).collect()
 }
 
 #[cfg(test)]
@@ -90,16 +121,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_and_its_modules_identify_a_store_wherever_they_are() {
+    fn a_script_and_its_packages_identify_a_store_wherever_they_are() {
         let hash_of = |module: &str| {
             let directory = tempfile::tempdir().unwrap();
-            std::fs::write(directory.path().join("kv.py"), "import log").unwrap();
-            std::fs::write(directory.path().join("log.py"), module).unwrap();
+            std::fs::write(directory.path().join("kv.py"), "import app.log").unwrap();
+            std::fs::create_dir(directory.path().join("app")).unwrap();
+            std::fs::write(directory.path().join("app/log.py"), module).unwrap();
             std::fs::write(directory.path().join("notes.txt"), format!("{directory:?}")).unwrap();
 
             let mut description = Description::default();
             description.launch.run = Some(format!("python3 {}/kv.py", directory.path().display()));
-            hash_for_target(&description, Path::new("/usr/bin/python3")).unwrap()
+            hash_target(&description, Path::new("/usr/bin/python3"))
         };
 
         assert_eq!(hash_of("sync()"), hash_of("sync()"));

@@ -4,15 +4,15 @@
 //! missing. For example, merging parts `1/3` and `3/3` can't pass even if all their runs did,
 //! because part `2/3` is missing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
 use splitbrain_record::{
-    Diagnostic, Goal, PartRecord, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord,
-    TargetRecord,
+    Diagnostic, FileHashes, Goal, PartRecord, Purpose, RunRecord, RunResult, SuitePlan,
+    SuiteRecord, TargetRecord, units,
 };
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::sparse::{Links, copy};
@@ -126,7 +126,7 @@ impl StoredPart {
         let StoredPart { summary, record, .. } = self;
         let parts = record.of.to_string();
         let build = "build splitbrain once, and run all parts with that program";
-        let plan = "run all parts with the same suite and scripts, and the same --set, --only and --repeat";
+        let plan = "run all parts with the same suite, and the same --set, --only and --repeat";
         [
             Property::new("suite", &summary.suite, "merge each suite's parts separately"),
             Property::new("seed", &summary.seed, "run all parts with the same --seed"),
@@ -149,14 +149,15 @@ fn stays_inside(name: &str) -> bool {
 fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
     let first = &parts[0];
     let mut parts_by_number = BTreeMap::new();
-    // For each target and its settings, the first part that tested it, and the program that part
-    // used.
+    // For each target and its settings, the first part that tested it, and its record there.
     let mut programs = BTreeMap::new();
 
     for part in parts {
         for (expected, actual) in first.shared_properties().iter().zip(&part.shared_properties()) {
             check_equal(first, expected, part, actual)?;
         }
+
+        check_files(first, &first.record.inputs, part, &part.record.inputs)?;
 
         let PartRecord { number, of, .. } = part.record;
         if let Some(duplicate) = parts_by_number.insert(number, part) {
@@ -167,8 +168,9 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
 
         for target in part.summary.runs.iter().map(|run| &run.target) {
             let entry = programs.entry((&target.name, &target.settings));
-            let (first_part, first_program) = entry.or_insert_with(|| (part, find_program(target)));
-            check_equal(first_part, first_program, part, &find_program(target))?;
+            let (first_part, first_target) = *entry.or_insert((part, target));
+            check_equal(first_part, &find_program(first_target), part, &find_program(target))?;
+            check_files(first_part, &first_target.inputs, part, &target.inputs)?;
         }
     }
     Ok(())
@@ -178,14 +180,38 @@ fn check_compatible(parts: &[StoredPart]) -> Result<(), Diagnostic> {
 fn find_program(target: &TargetRecord) -> Property {
     Property {
         name: format!("program of {}", target.name),
-        value: [&target.version, &target.binary]
-            .into_iter()
-            .chain(&target.inputs)
-            .cloned()
-            .collect::<Vec<_>>()
-            .join(" "),
-        help: "use the same program and the same scripts on all machines",
+        value: format!("{} {}", target.version, target.binary),
+        help: "use the same program on all machines",
     }
+}
+
+/// Returns an error if a file differs between two parts, or only one of them has it.
+fn check_files(
+    first: &StoredPart,
+    in_first: &FileHashes,
+    second: &StoredPart,
+    in_second: &FileHashes,
+) -> Result<(), Diagnostic> {
+    let Some((name, _)) = in_first.symmetric_difference(in_second).next() else { return Ok(()) };
+
+    let message = format!("{} and {} tested different versions of {name}", first.path, second.path);
+    Err(Diagnostic::new(message, "use the same scripts and modules on all machines"))
+}
+
+/// Says what we compared to make sure that the parts tested the same thing.
+pub fn describe_comparison(parts: &[StoredPart]) -> String {
+    const NAMED_MAX: usize = 8;
+
+    let targets = parts.iter().flat_map(|part| &part.summary.runs).map(|run| &run.target);
+    let files = targets.flat_map(|target| &target.inputs).chain(&parts[0].record.inputs);
+    let names: BTreeSet<&str> = files.map(|(name, _)| name.as_str()).collect();
+
+    let mut same = ["plans", "build of Splitbrain", "store program"].map(String::from).to_vec();
+    same.extend(names.iter().take(NAMED_MAX).map(ToString::to_string));
+    if names.len() > NAMED_MAX {
+        same.push(units::counted((names.len() - NAMED_MAX) as u64, "more file"));
+    }
+    format!("The parts have the same {}. No other file was compared.", judge::wording::row(&same))
 }
 
 /// Returns an error if two parts disagree on a property.
@@ -285,7 +311,7 @@ mod tests {
             sidecars: BTreeMap::new(),
             version: "1".to_string(),
             binary: "abc".to_string(),
-            inputs: None,
+            inputs: FileHashes::new(),
             hosts: Vec::new(),
         };
         // Opening the built-in store would execute the test program, so use a stand-in.

@@ -69,7 +69,6 @@ impl Part {
         let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
         let mut plans = String::new();
         for run in planned {
-            plans.extend(inputs::hash_for_test(run));
             let target = portable(&run.target);
             let control = run.control.as_ref().map(portable);
             let run = PlannedRun { target, control, ..run.clone() };
@@ -82,6 +81,7 @@ impl Part {
             of: self.of as u32,
             suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
             plans: hexadecimal(&sha256(plans)),
+            inputs: planned.iter().flat_map(inputs::hash_test).collect(),
             build: build.context("cannot read the splitbrain executable")?,
         })
     }

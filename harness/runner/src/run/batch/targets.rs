@@ -92,8 +92,8 @@ impl Targets {
         records
             .map(|record| {
                 let TargetRecord { name, version, binary, inputs, .. } = record;
-                let scripts = inputs.as_ref().map(|hash| format!(", scripts {hash:.12}"));
-                format!("{name} {version} (sha256 {binary:.12}{})", scripts.unwrap_or_default())
+                let scripts = inputs.iter().map(|(file, hash)| format!(", {file} {hash:.12}"));
+                format!("{name} {version} (sha256 {binary:.12}{})", scripts.collect::<String>())
             })
             .collect()
     }
@@ -245,7 +245,7 @@ fn target_record(
         sidecars: target.process_names(),
         version: target.version().to_string(),
         binary,
-        inputs: inputs::hash_for_target(target.description(), target.program()),
+        inputs: inputs::hash_target(target.description(), target.program()),
         hosts: Vec::new(),
     })
 }

@@ -13,6 +13,9 @@ use splitbrain_results::nofollow::{self, Access};
 
 const PYTEST_OPTIONS: &str = "PYTEST_ADDOPTS";
 
+/// The file that we ask pytest to write.
+const PYTEST_FILE: &str = "pytest.xml";
+
 /// Limits on how much we keep in an event.
 const TESTS_MAX: usize = 100;
 const NAME_MAX: usize = 200;
@@ -21,7 +24,7 @@ const NAME_MAX: usize = 200;
 pub(super) fn request(env: &mut BTreeMap<String, String>, directory: &Path) {
     let own = env.get(PYTEST_OPTIONS).cloned().or(std::env::var(PYTEST_OPTIONS).ok());
     let option =
-        quoted(&format!("--junitxml={}", directory.join("junit.xml").display())).to_string();
+        quoted(&format!("--junitxml={}", directory.join(PYTEST_FILE).display())).to_string();
     env.insert(PYTEST_OPTIONS.into(), format!("{option} {}", own.unwrap_or_default()));
 }
 
@@ -30,9 +33,16 @@ pub(super) fn read(directory: &Path, execution: &mut Execution) {
     let files = directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "xml")) {
         let Ok(file) = nofollow::open(&path, Access::Read) else { continue };
-        let (failed, broken) = parse(BufReader::new(file));
-        execution.failed_tests.extend(failed);
-        execution.broken_tests.extend(broken);
+        let (failures, errors) = parse(BufReader::new(file));
+        execution.failed_tests.extend(failures);
+
+        // For pytest, an error is a broken fixture. For Java's runners and most others, it is an
+        // exception in the test itself.
+        if path.ends_with(PYTEST_FILE) {
+            execution.broken_tests.extend(errors);
+        } else {
+            execution.failed_tests.extend(errors);
+        }
     }
 }
 

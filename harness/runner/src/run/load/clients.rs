@@ -268,8 +268,8 @@ impl Worker {
     /// returns its outcome.
     pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
         // In a sharded store, keep track of which group owns each key that the load uses.
-        let is_load = matches!(origin, Origin::Load(_));
-        if is_load && let Some(owners) = &self.pool.owners {
+        let may_write = matches!(origin, Origin::Load(_) | Origin::Rewrite);
+        if may_write && let Some(owners) = &self.pool.owners {
             op.keys().into_iter().for_each(|key| owners.request(key));
         }
 
@@ -281,7 +281,7 @@ impl Worker {
         let mut outcome = match origin {
             // A final read asks for the newest value, even if the target is configured for stale reads.
             Origin::Final => self.client.call_final(op).await,
-            Origin::Load(_) | Origin::Probe => self.client.call(op).await,
+            _ => self.client.call(op).await,
         };
 
         // `route.node` is where the request ended up, after any redirect. We replace the connection
@@ -301,7 +301,7 @@ impl Worker {
         if must_reconnect {
             self.reconnect(&outcome);
         }
-        if is_load {
+        if may_write {
             self.pool.recorder.count(route.node, op, &outcome);
             if op.is_acknowledged_write(&outcome) {
                 // If this write triggers a fault, the client waits here until the fault is

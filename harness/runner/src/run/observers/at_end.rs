@@ -1,8 +1,7 @@
 //! Records facts that we only know once a run ends, such as crashes that only show up in a log.
 
-use std::collections::BTreeSet;
-
-use splitbrain_record::{Event, ExitCause, ProcessChange};
+use splitbrain_judge::ongoing;
+use splitbrain_record::Event;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::{logs, secret};
 use splitbrain_testbed::Testbed as _;
@@ -61,18 +60,10 @@ pub(in crate::run) async fn record_logged_crashes(
     }
 
     // A crash line often just introduces the real error, like Python's "Traceback".
-    let crashed = events.records().into_iter().filter_map(|record| match record.event {
-        Event::CrashLogged { node, .. }
-        | Event::Process {
-            node,
-            change: ProcessChange::Exited { cause: ExitCause::Crash, .. },
-            ..
-        } => Some(node),
-        _ => None,
-    });
-    for node in BTreeSet::from_iter(crashed) {
-        if let Some(line) = log_tail::crash_line(&directory.node(node), |_| false) {
-            events.emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX) });
-        }
+    for node in ongoing::crashed_nodes(&events.records()) {
+        let logs = directory.node(node);
+        let Some(line) = log_tail::crash_line(&logs, |_| false) else { continue };
+        let frames = log_tail::crash_frames(&logs, &line);
+        events.emit(Event::CrashCause { node, line: logs::printable(&line, LOG_LINE_MAX), frames });
     }
 }

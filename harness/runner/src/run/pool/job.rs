@@ -83,6 +83,10 @@ impl Job {
                     .unwrap_or_else(|error| tracing::error!("{error:#}"));
             }
 
+            if keep_data || record.result != RunResult::Pass {
+                warn_of_secret(&judged);
+            }
+
             // Crash images need the files next to a recorded run's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data)?;
@@ -107,6 +111,14 @@ async fn execute_in_sandbox(
         tokio::task::spawn_blocking(move || images::restore(&image, &source, &directory)).await??;
     }
     images::sandbox::execute(imaging, setup, &context.directory, context.interrupt).await
+}
+
+/// Warns if the data that we keep contains a secret, since users pass failed runs on to others.
+fn warn_of_secret(directory: &RunDirectory) {
+    if let Some((file, variable)) = directory.secret_in_data() {
+        let file = file.display();
+        tracing::warn!("{file} contains the value of {variable}; check before you share this run");
+    }
 }
 
 /// Removes the nodes' data if the run passed, unless `keep_data` is set. Otherwise, shrinks the

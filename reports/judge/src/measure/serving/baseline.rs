@@ -40,7 +40,7 @@ pub(super) fn attempts<'h>(
     let mut roles = BTreeMap::new();
     let mut attempts = Vec::new();
 
-    for operation in load.filter(|operation| !operation.outcome.is_not_offered()) {
+    for operation in load.filter(|operation| !operation.outcome.is_unsupported()) {
         let Some((node, end)) = operation.first_node().zip(operation.completed) else { continue };
         let sent = operation.invoked.at;
         let group = groups.owner(operation.op.key(), sent).unwrap_or(GroupId::DEFAULT);

@@ -61,7 +61,7 @@ fn invoked_in(history: &History, period: Range<Micros>) -> Vec<&Operation> {
 /// The audit retries a final read until it succeeds, so the reads must not end in a long series of
 /// failures.
 fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
-    let reads = operations.iter().filter(|read| read.is_final && !read.op.is_local());
+    let reads = operations.iter().filter(|read| read.is_final() && !read.op.is_local());
     let failures = Vec::from_iter(reads.rev().take_while(|read| read.reply().is_none()));
     match failures.last().zip(failures.first()) {
         Some((first, last)) => deadline.judge("reads failed", first, last),
@@ -85,7 +85,7 @@ fn judge_rewrites(kind: &Kind, operations: &[&Operation], deadline: &Deadline) -
 fn judge_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     let mut first_failures = BTreeMap::new();
     let mut previous_at_node = BTreeMap::new();
-    for read in operations.iter().filter(|read| read.is_final && !read.op.is_local()) {
+    for read in operations.iter().filter(|read| read.is_final() && !read.op.is_local()) {
         let subject = (read.first_node(), read.op.key());
         let previous = previous_at_node.insert(read.first_node(), read);
         if read.reply().is_some() || previous.is_none_or(|previous| previous.reply().is_none()) {
@@ -108,7 +108,7 @@ fn judge_watches(operations: &[&Operation]) -> Service {
         return Service::Restored;
     };
 
-    for watch in operations.iter().filter(|watch| !watch.is_final) {
+    for watch in operations.iter().filter(|watch| !watch.is_final()) {
         let is_empty = matches!(watch.reply(), Some(Reply::Watched(watched)) if **watched == Default::default());
         if is_empty && watch.ended() > Some(write.invoked.seq) {
             return Service::Unproven(format!("an open watch got no event; {}", describe(watch)));

@@ -57,8 +57,7 @@ impl<'h> HealedLoad<'h> {
         let Event::Setup(setup) = &events.first()?.event else { return None };
         let deadline = Deadline::from_events(events)?;
         let planned_end = time_of(events, Phase::Heal)?;
-        let mut attempts =
-            attempts(events, history.operations.iter().take_while(|op| !op.is_final));
+        let mut attempts = attempts(events, history.operations.iter().filter(|op| op.is_load()));
 
         // If there were no faults, use the load's first half as the baseline.
         let middle = Micros(deadline.healed.0.midpoint(planned_end.0));

@@ -112,7 +112,7 @@ pub(super) fn find_read_of_stale_swap(
 /// Returns whether some version explains what `read` returned. The version must not be overwritten,
 /// unless this is a local read that isn't final.
 fn explains(register: &Register<'_>, read: &Operation) -> bool {
-    let may_be_stale = read.op.is_local() && !read.is_final;
+    let may_be_stale = read.op.is_local() && !read.is_final();
     let source = observed(read).and_then(|value| register.source(value, read));
     source.is_some_and(|(_, version)| may_be_stale || version.overwritten_at() >= begin(read))
 }

@@ -10,7 +10,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_history::testing::long_tests::cases;
 use splitbrain_history::verdict::Verdict;
-use splitbrain_history::{History, Operation};
+use splitbrain_history::{History, Operation, Origin};
 
 use super::fuzz::agree;
 use crate::check::check_run;
@@ -95,7 +95,7 @@ fn random(random: &mut Stream, model: Model) -> History {
 fn final_read(count: usize, values: Vec<Value>) -> Operation {
     let op = Op::ReadQueue { queue: key(0), consistency: Consistency::Linearizable };
     Operation {
-        is_final: true,
+        origin: Origin::Final,
         completed: Some(stamp(3 * count as u64 + 1)),
         outcome: Outcome::Ok(Reply::Listed(values)),
         ..invoked(count as u32, op, stamp(3 * count as u64))

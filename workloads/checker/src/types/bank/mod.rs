@@ -193,7 +193,7 @@ impl<'h> TotalChecker<'h> {
     /// Returns whether a read must find the accounts, rather than the state from before the
     /// opening.
     fn must_find_accounts(&self, read: &Operation) -> bool {
-        self.is_imported || (read.is_final && self.open_since < read.invoked.seq)
+        self.is_imported || (read.is_final() && self.open_since < read.invoked.seq)
     }
 
     /// Records that the accounts existed by the time an operation ended.

@@ -152,7 +152,7 @@ impl CounterHistory {
         } else {
             self.increments += 1;
         }
-        let observation = SumObservation { time, is_read, is_final: operation.is_final };
+        let observation = SumObservation { time, is_read, is_final: operation.is_final() };
         self.by_sum.entry(value).or_default().push(observation);
         Ok(())
     }

@@ -89,7 +89,7 @@ impl JobProgress {
                 }
                 Some(Action::Run(value))
             }
-            (op, Some(Reply::Listed(values))) if operation.is_final && !op.is_local() => {
+            (op, Some(Reply::Listed(values))) if operation.is_final() && !op.is_local() => {
                 self.done.extend(values);
                 Some(Action::Read(values.clone()))
             }

@@ -68,7 +68,7 @@ impl Converter {
             return None;
         };
         let log = self.log_id(name);
-        if operation.is_final {
+        if operation.is_final() {
             self.first_finals.entry(log).or_insert(operation.invoked.seq);
         } else if !operation.op.is_read() {
             // The audit wrote to the log again, so it has a new end.
@@ -83,7 +83,7 @@ impl Converter {
             (&Op::Send { value, .. }, _) => vec![Step::Send { log, value, offset: None }],
             // A final poll that returns nothing has found the end. `since` is when the final polls began.
             (&Op::Poll { from, .. }, Some(Reply::Polled(messages)))
-                if messages.is_empty() && operation.is_final =>
+                if messages.is_empty() && operation.is_final() =>
             {
                 self.has_end[log as usize] = true;
                 vec![Step::End { log, offset: from, since: self.first_finals[&log] }]

@@ -94,7 +94,7 @@ fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, Str
     let final_reads = history
         .operations
         .iter()
-        .filter(|read| read.is_final && !read.op.is_local() && read.reply().is_some());
+        .filter(|read| read.is_final() && !read.op.is_local() && read.reply().is_some());
     let current = final_reads.filter(|read| !precedes_last_write(read));
     let reread: BTreeSet<&Key> = current.map(|read| read.op.key()).collect();
     let is_superseded = history.is_superseded_final_read();
@@ -273,7 +273,7 @@ enum QueueViolation {
 impl QueueHistory {
     fn record(&mut self, operation: &Operation) -> Result<(), String> {
         let time = Interval::for_operation(operation);
-        if time.end != NEVER && !operation.is_final {
+        if time.end != NEVER && !operation.is_final() {
             self.last_end = self.last_end.max(time.end);
         }
         self.calls += 1;

@@ -145,7 +145,7 @@ fn convert(operation: &history::Operation) -> Option<Action> {
                 node: operation.node,
             };
             let seen = watched.events.iter().map(change).collect();
-            Some(Action::Watch { seen, span, is_final: operation.is_final })
+            Some(Action::Watch { seen, span, is_final: operation.is_final() })
         }
         _ => None,
     }
@@ -157,7 +157,7 @@ fn find_silent_node(history: &History) -> Option<NodeId> {
     let last_watches: BTreeMap<NodeId, &history::Operation> = history
         .operations
         .iter()
-        .filter(|watch| watch.is_final && matches!(watch.op, Op::Watch { .. }))
+        .filter(|watch| watch.is_final() && matches!(watch.op, Op::Watch { .. }))
         .filter_map(|watch| Some((watch.node?, watch)))
         .collect();
 
