@@ -158,9 +158,8 @@ async fn examine(
     }
 
     // Without a leader there are no positions to wait for, and waiting would count as convergence.
-    let began = workload.clock.now();
     if stage == Stage::Healed && !has_one_leader(&workload.target) {
-        read_final_state(workload, stage, &keys, began, &Settling::NoPositions).await?;
+        read_final_state(workload, stage, &keys, &Settling::NoPositions).await?;
         settle(workload, stage, before).await;
         return Ok(());
     }
@@ -169,7 +168,7 @@ async fn examine(
     if stage == Stage::Restarted && matches!(settling, Settling::Never { .. }) {
         return Ok(());
     }
-    read_final_state(workload, stage, &keys, began, &settling).await
+    read_final_state(workload, stage, &keys, &settling).await
 }
 
 /// Compares the replicas of `keys`, then sends the final reads for them.
@@ -181,14 +180,13 @@ async fn read_final_state(
     workload: &Workload<'_>,
     stage: Stage,
     keys: &BTreeSet<Key>,
-    began: Micros,
     settling: &Settling,
 ) -> anyhow::Result<()> {
     let mut reads = workload.plan.workload.final_reads(keys, Consistency::Linearizable);
     // In a sharded store, we need each key's owner to know which nodes hold a replica.
     refresh_owners(&workload.target, &workload.cluster, &reads).await;
 
-    let mut comparison = begin_comparison(workload, stage, keys, began, settling).await?;
+    let mut comparison = begin_comparison(workload, stage, keys, settling).await?;
     while_nudging(workload, compare(workload, &mut comparison)).await;
 
     if stage == Stage::Healed {
