@@ -202,7 +202,7 @@ async fn work(
 
         readers.activity.lock().sent(slot, worker.node(), &op, Instant::now());
         let outcome = roaming.call(&mut worker, &op, Origin::Load(waited)).await;
-        readers.activity.lock().completed(slot);
+        readers.activity.lock().completed(slot, &op, &outcome);
         generator.lock().completed(id, &op, &outcome);
         router.observe(worker.node(), &op, &outcome);
 
