@@ -45,8 +45,8 @@ use consistency_checker::check::summary;
 pub use exit_code::ExitCode;
 pub use overload::was_overloaded;
 pub use recheck::recheck;
-use splitbrain_history::History;
 use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_history::{History, Micros};
 pub use suite::{conclude, conclude_run, worst};
 use thiserror::Error;
 pub use workloads::with_workloads;
@@ -229,9 +229,12 @@ fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
         _ => None,
     });
 
+    let whole_run = measure::Window { from: Micros(0), to: measure::END };
+    let starved = run.starvation().within(if load.length().0 > 0 { load } else { whole_run });
+
     RunRecord {
         resources,
-        starved: run.starvation().within(load),
+        starved,
         fault_classes: run.fault_classes(),
         load: load.length(),
         load_began: load.from,

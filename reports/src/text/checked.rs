@@ -46,7 +46,7 @@ fn gates(runs: &[&RunRecord]) -> Option<String> {
             _ => value.at_most.unwrap_or(value.at_least),
         };
 
-        let entry = worst.entry((&gate.name, &gate.rule)).or_insert((badness, gate));
+        let entry = worst.entry(&gate.name).or_insert((badness, gate));
         if badness > entry.0 {
             *entry = (badness, gate);
         }

@@ -225,7 +225,11 @@ impl Batch<'_> {
         // We must not put somebody's running database through a second failover.
         let is_ours = !self.targets.get(plan).target.description().is_external();
         let record = summary.runs.iter().find(|run| run.name == plan.name);
+
+        // Until a test has got past its setup, an error more likely means that the target is wrong.
+        let can_start = summary.runs.iter().any(|run| run.result != RunResult::Environment);
         is_ours
+            && can_start
             && record.is_some_and(judge::was_overloaded)
             && !summary.repeated.contains(&plan.name)
             && !self.pool.signals.is_interrupted()
