@@ -58,8 +58,9 @@ fn commands(page: &str) -> Vec<(Vec<String>, bool)> {
                 ' ' | '\n' | '/' if is_block => rest,
                 _ => continue,
             };
-            // A report begins with `splitbrain` and the version.
-            if !line.starts_with(|c: char| c.is_ascii_digit()) {
+            // A report begins with `splitbrain` and the version, and may name it as the store.
+            let is_version = line.starts_with(|c: char| c.is_ascii_digit());
+            if !is_version && !part[..at].ends_with("Results for ") {
                 commands.push((words(line), is_block));
             }
         }
@@ -240,9 +241,11 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     std::io::stdout().write_all(screen.as_bytes()).unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    assert!(screen.lines().count() < 24, "the screen is too long");
+    // A slow machine may add warnings, so we leave them out, and compare the lines one by one.
+    let is_warning = |line: &&str| line.starts_with("Warning: ") || line.starts_with("         ");
+    let height = screen.lines().filter(|line| !is_warning(line)).count();
+    assert!(height < 24, "the screen is too long");
 
-    // A slow machine may add a warning, so we compare the lines one by one.
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let (_, section) = readme.split_once("## The release gate").unwrap();
     let (shown, _) = section.split("```text\n").nth(1).unwrap().split_once("```").unwrap();

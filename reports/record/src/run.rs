@@ -104,7 +104,8 @@ pub struct RunRecord {
     /// The share of CPU time that other programs used during the load, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub background_cpu: Option<f64>,
-    /// How long the harness or a node was waiting for a CPU during the load.
+    /// How long the harness or a node was waiting for a CPU during the load, or during the whole
+    /// run if the load never began.
     pub starved: Micros,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
