@@ -87,6 +87,8 @@ class Store:
         roots = (os.environ.get("XDG_DATA_HOME", Path.home() / ".local/share"), "/usr/local/share")
         drivers = [path for root in roots for path in Path(root).glob(f"splitbrain/drivers/*/{name}")]
         drivers += Path(program).parent.glob(name)
+        if not drivers:
+            sys.exit(f"{name} is not installed; run `splitbrain install --driver-only {self.name}`")
         self.driver = max(drivers, key=lambda path: path.stat().st_mtime)
 
     @contextlib.contextmanager
