@@ -51,9 +51,8 @@ const WATCHES: u8 = 20;
 /// How far a random starting revision may be from the newest revision.
 const JUMP_MAX: u64 = 1_000;
 
-/// How long a final watch waits for events. A watch without events ends a node's final reads, so
-/// this must be long enough for a busy machine.
-const FINAL_WAIT_MS: u32 = 1_500;
+/// How long a final watch waits for events at first. The audit waits longer if any are missing.
+const FINAL_WAIT_MS: u32 = 300;
 
 impl Workload for WatchSpec {
     fn describe(&self) -> String {
@@ -102,7 +101,7 @@ impl Workload for WatchSpec {
         let mut reads: Vec<Op> =
             written.iter().map(|key| Op::Read { key: key.clone(), consistency }).collect();
         if consistency != Consistency::Local {
-            reads.push(watch(1, FINAL_WAIT_MS));
+            reads.push(watch(1, self.wait_ms.min(FINAL_WAIT_MS)));
         }
         reads
     }

@@ -388,6 +388,7 @@ fn run_standard(
     let mut summary = batch.summary(SuitePlan::default(), Vec::new());
     summary.plan.add_gap(Cause::Interrupted, "the standard suite has not finished");
 
+    let mut parallelism = batch.parallelism();
     while !batch.pool.signals.is_interrupted() {
         let due = standard.due(&summary.runs, batch.origin.seed);
         if due.is_empty() {
@@ -395,9 +396,9 @@ fn run_standard(
             standard.conclude(&summary.runs, &args.waive, &mut summary.plan);
             break;
         }
-        summary = batch.run_after(summary, &due, progress.clone())?;
+        summary = batch.run_after(summary, &due, &mut parallelism, progress.clone())?;
     }
-    batch.run_after(summary, own, progress)
+    batch.run_after(summary, own, &mut parallelism, progress)
 }
 
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.
@@ -426,8 +427,12 @@ fn try_alternatives(
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
         batch.targets = Targets::open(&plans, 1)?;
-        *summary =
-            batch.run_after(summary.clone(), &plans, args.output.progress_without_results())?;
+        *summary = batch.run_after(
+            summary.clone(),
+            &plans,
+            &mut batch.parallelism(),
+            args.output.progress_without_results(),
+        )?;
     }
     Ok(())
 }

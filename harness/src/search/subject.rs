@@ -248,6 +248,15 @@ impl Subject {
     }
 }
 
+/// Explains why a target with these capabilities can't run a workload.
+fn needs_more_than(capabilities: &[Capability]) -> String {
+    if capabilities.is_empty() {
+        return "the target only supports read and write".to_string();
+    }
+    let names: Vec<&str> = capabilities.iter().map(|capability| capability.name()).collect();
+    format!("the target only supports read, write, {}", names.join(", "))
+}
+
 impl Variant {
     /// Checks that the target can run a workload, and that the workload can test this guarantee.
     pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
@@ -256,7 +265,7 @@ impl Variant {
         if !self.description.has_client()
             || !adapted.needs().iter().all(|need| capabilities.contains(need))
         {
-            return Err("the target lacks an operation".to_string());
+            return Err(needs_more_than(&capabilities));
         }
 
         if let Some(reason) = &self.refusal_of_keys

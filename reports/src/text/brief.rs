@@ -43,7 +43,7 @@ pub(super) fn outcome_line(run: &RunRecord, name_width: usize) -> Option<String>
 
 /// Renders the line for a run that we will repeat because the machine was overloaded.
 pub fn deferred_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
-    let why = "undecided on an overloaded machine; will run again, alone";
+    let why = "undecided, perhaps for lack of CPU time; will run again, alone";
     theme::finish(&[format!("BUSY  {:name_width$}  {why}", run.name)], style)
 }
 
@@ -181,7 +181,7 @@ fn repetitions(suite: &SuiteRecord) -> Vec<String> {
     let names = words::row(&suite.repeated);
     table::paragraph(
         "Note: ",
-        &format!("the machine was overloaded, so {names} ran a second time, alone."),
+        &format!("{names} had no result while short of CPU time, and ran again alone."),
     )
 }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Workloads: register and set.
-//! The nodes use TCP and their disks. A failover after a partition takes 1.2 s.
+//! The nodes use the network and their disks. A failover after a partition takes 1.2 s.
 //! Not tested:
 //!   - clock-skew: not applicable, because no node read its wall clock
 //! ```
@@ -45,8 +45,8 @@ fn why_stopped(baseline: RunResult) -> &'static str {
 
 fn resources_in_use(resources: Resources) -> Option<String> {
     let links = match resources.connections {
-        Use::Unused => "UDP between them",
-        Use::Unknown | Use::Used => "the links between them",
+        Use::Unused => "UDP",
+        Use::Unknown | Use::Used => "the network",
     };
     let all = [
         (resources.peer_links, links),

@@ -3,12 +3,15 @@
 //! Templates give times in units of `E`, the failover time, and rates in units of `R`. For example,
 //! if we cut off the leader and another node takes over after 800 ms, a `3E` pause lasts 2.4 s. If
 //! operations take 40 ms, `R` is 50 operations per second.
+//!
+//! Without a failover, `E` is the time that the replicas take to converge. A shorter partition may
+//! fall between two rounds of gossip.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
-use splitbrain_record::{FaultRecord, RunRecord, WaitResult};
+use splitbrain_record::{Convergence, FaultRecord, RunRecord, WaitResult};
 
 use super::template::Units;
 
@@ -50,6 +53,12 @@ pub(in crate::search) fn failover_time(record: &RunRecord, reports_leader: bool)
         longest
     };
     (micros > 0).then(|| Time::from_millis((micros / 1000) as u32).max(ELECTION_MIN))
+}
+
+/// Returns how long a run's replicas took to converge at least, if it measured that.
+pub(in crate::search) fn convergence_time(record: &RunRecord) -> Option<Time> {
+    let Convergence::After { at_least, .. } = record.convergence.as_ref()? else { return None };
+    Some(Time::from_millis((at_least.0 / 1000) as u32))
 }
 
 /// Returns how many microseconds a fault waited for its `until` condition, if the condition was
@@ -107,6 +116,8 @@ pub(in crate::search) struct Calibration {
     /// `None` until we have measured it. Until then, we assume that every kind of failover is
     /// possible.
     pub failover: Option<Failover>,
+    /// The longest time that the replicas took to converge, if we know it.
+    pub convergence: Option<Time>,
     pub latency: Micros,
     /// The factor by which we stretch this plan's times.
     pub stretch: f64,
@@ -115,7 +126,7 @@ pub(in crate::search) struct Calibration {
 impl Calibration {
     /// The calibration that we assume before the first run.
     pub(in crate::search) const ASSUMED: Calibration =
-        Calibration { failover: None, latency: LATENCY_ASSUMED, stretch: 1.0 };
+        Calibration { failover: None, convergence: None, latency: LATENCY_ASSUMED, stretch: 1.0 };
 
     /// Calibrates from the runs so far. We use the 10th percentile of their latencies, because
     /// faults and other clusters inflate the rest.
@@ -127,6 +138,7 @@ impl Calibration {
         latencies.sort_unstable();
         Calibration {
             failover,
+            convergence: None,
             latency: latencies.get(latencies.len() / 10).copied().unwrap_or(LATENCY_ASSUMED),
             stretch: 1.0,
         }
@@ -139,7 +151,9 @@ impl Calibration {
     pub(in crate::search) fn units(self) -> Units {
         let election = match self.failover {
             Some(Failover::Measured(_, time) | Failover::Given(time)) => time.max(ELECTION_MIN),
-            Some(Failover::Missing | Failover::NotMeasurable) | None => ELECTION_ASSUMED,
+            Some(Failover::Missing | Failover::NotMeasurable) | None => {
+                self.convergence.unwrap_or(ELECTION_ASSUMED).max(ELECTION_ASSUMED)
+            }
         };
         let rate = (2_000_000 / self.latency.0.max(1)) as u32;
         Units { election: self.stretched(election), rate: rate.clamp(RATE_MIN, RATE_MAX) }

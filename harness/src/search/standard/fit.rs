@@ -110,8 +110,8 @@ impl Store<'_> {
             json!({ "for": "1s" })
         } else if has_leader {
             json!({ "until": { "other-leader": true }, "at-most": "20s" })
-        } else if base.workload.is_commands() {
-            json!({ "for": "3s" })
+        } else if base.workload.is_commands() || !description.general.leaders.is_one() {
+            json!({ "for": "2E + 2s" })
         } else {
             json!({ "until": { "acknowledged": 25 }, "at-most": "8s" })
         };

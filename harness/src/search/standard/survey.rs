@@ -13,7 +13,9 @@ use splitbrain_workloads::WorkloadSpec;
 
 use super::fit::{Fitted, Store};
 use super::list::{Measurement, Resource, TESTS, Test};
-use crate::search::plans::calibration::{Calibration, Cause, Failover, failover_time};
+use crate::search::plans::calibration::{
+    Calibration, Cause, Failover, convergence_time, failover_time,
+};
 use crate::search::plans::space::Space;
 use crate::search::subject::{Subject, Variant};
 
@@ -23,6 +25,7 @@ pub struct Outcome {
     pub(in crate::search) result: RunResult,
     pub(in crate::search) latency: Option<Micros>,
     pub(in crate::search) failover: Option<Time>,
+    pub(in crate::search) convergence: Option<Time>,
     pub(in crate::search) resources: Resources,
 }
 
@@ -32,6 +35,7 @@ impl Outcome {
             result: record.result,
             latency: record.latency.p50,
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
+            convergence: convergence_time(record),
             resources: record.resources.unwrap_or_default(),
         }
     }
@@ -42,6 +46,7 @@ impl Outcome {
             result: RunResult::Pass,
             latency: None,
             failover: None,
+            convergence: None,
             resources: Resources::default(),
         }
     }
@@ -108,7 +113,9 @@ impl Survey {
             }
 
             let latency = baseline.and_then(|baseline| baseline.latency);
-            let calibration = Calibration::new(survey.failover, latency);
+            let convergence = measured.iter().filter_map(|(_, test)| test.convergence).max();
+            let calibration =
+                Calibration { convergence, ..Calibration::new(survey.failover, latency) };
             let store = Store { space, variant, calibration, resources: survey.scope.resources };
             for test in stage {
                 survey.add(test, &store);

@@ -53,6 +53,16 @@ fn tests_wait_for_the_measurements_and_follow_the_failover_time() {
 }
 
 #[test]
+fn without_a_failover_faults_follow_the_slowest_convergence() {
+    let converged =
+        |secs| Outcome { convergence: Some(Time::from_secs(secs)), ..Outcome::assumed() };
+
+    let survey = after(small("nodes: 3"), &[converged(1), converged(4), converged(2)]);
+
+    assert!(faults(&survey, "one-way-partition").contains("for: 9s"));
+}
+
+#[test]
 fn nothing_follows_a_baseline_that_did_not_pass() {
     for result in [RunResult::Fail, RunResult::Undecided] {
         let scope = after(small("nodes: 3"), &[Outcome { result, ..Outcome::assumed() }]).scope;

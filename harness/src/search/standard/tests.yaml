@@ -1,5 +1,5 @@
 # The standard suite, most important test first. ../plans/parts.yaml explains the notation; for example, 2E is twice
-# the measured failover time.
+# the measured failover time or, for a store without a failover, twice the time that its replicas take to converge.
 #
 # A test is a list of steps. Each step starts shortly after the previous step's first fault is healed. Within a step,
 # `at` counts from that step's first fault. We leave out the steps that the target doesn't support or guarantee.
@@ -122,7 +122,7 @@ tests:
       snapshots: [true]
       warm-up: [2s]
     steps:
-      - faults: [partition: { isolate: $follower, scope: $peers, action: reject, for: 3s }]
+      - faults: [partition: { isolate: $follower, scope: $peers, action: reject, for: 1E + 2500ms }]
       - faults: [kill: { node: $follower, for: $lag + 1s }, $drop-old-entries]
       - needs: [failover]
         faults:
@@ -148,9 +148,9 @@ tests:
     is: [delay, packet]
     choose: { clients: [36] }
     steps:
-      - faults: [delay: { node: all, scope: $peers, by: 40ms, spread: 40ms, for: 3s }]
-      - faults: [packet: { node: all, loss: 10%, duplicate: 10%, for: 2s }]
-    otherwise: [delay: { node: $follower, scope: $peers, by: 40ms, spread: 40ms, for: 3s }]
+      - faults: [delay: { node: all, scope: $peers, by: 40ms, spread: 40ms, for: 1E + 2500ms }]
+      - faults: [packet: { node: all, loss: 10%, duplicate: 10%, for: 1E + 1500ms }]
+    otherwise: [delay: { node: $follower, scope: $peers, by: 40ms, spread: 40ms, for: 1E + 2500ms }]
 
   # Bytes are in flight on slow links when their connections break, again and again.
   - name: broken-links

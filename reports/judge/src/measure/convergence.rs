@@ -14,6 +14,7 @@ use splitbrain_history::Micros;
 use splitbrain_record::{Convergence, Event, EventRecord, Phase, ReplicaComparison};
 
 use super::Window;
+use super::serving::time_of;
 
 /// The minimum time that an agreement must last.
 pub const QUIET_MIN: Micros = Micros(1_000_000);
@@ -55,10 +56,15 @@ fn required_quiet(from: Micros, rounds: &[ReplicaComparison]) -> Micros {
     quiet
 }
 
+/// Returns the time from which convergence is measured, once the audit has begun. The audit must use
+/// the same time, or it could stop comparing just before an agreement counts as stable.
+pub fn heal_time(events: &[EventRecord]) -> Option<Micros> {
+    time_of(events, Phase::Quiesce)
+}
+
 /// Measures a run's convergence. Returns `None` if the comparisons never finished.
 pub fn measure(events: &[EventRecord]) -> Option<Convergence> {
-    let reached = |phase| events.iter().find(|record| record.event == Event::Phase(phase));
-    let from = reached(Phase::FinalReads).and(reached(Phase::Quiesce))?.us;
+    let from = time_of(events, Phase::FinalReads).and(heal_time(events))?;
     let rounds: Vec<_> = rounds(events).filter(|round| round.began >= from).cloned().collect();
     let last = rounds.last()?;
 

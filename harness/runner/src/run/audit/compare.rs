@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Consistency, Key, Op, Outcome};
 use splitbrain_judge::measure::{Window, convergence};
-use splitbrain_record::{Bound, Event, Metric, Phase, ReplicaComparison, Settling};
+use splitbrain_record::{Bound, Event, Metric, ReplicaComparison, Settling};
 use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::clock::{Clock, micros};
@@ -153,17 +153,9 @@ pub(super) async fn begin_comparison(
         timeout,
         silence_timeout: timeout.max(settle_timeout(&workload.target)),
         clock: workload.clock,
-        healed: heal_time(&workload.events),
+        healed: convergence::heal_time(&workload.events.records()).expect("the audit has begun"),
         began: workload.clock.now(),
     })
-}
-
-/// Returns the time from which the judge measures convergence. We must use the same time, or we
-/// could stop comparing just before the judge considers an agreement stable.
-fn heal_time(events: &EventLog) -> Micros {
-    let quiesce = Event::Phase(Phase::Quiesce);
-    let record = events.records().into_iter().find(|record| record.event == quiesce);
-    record.expect("the audit has begun").us
 }
 
 /// Returns how long the replicas may differ.

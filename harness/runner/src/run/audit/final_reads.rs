@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::RETRY_PAUSE;
 use super::compare::is_answer;
 use super::connections::{Connections, shares};
+use super::watches::send_final_watches;
 use crate::run::Workload;
 use crate::run::audit::connections::connect;
 use crate::run::audit::{extended, has_one_leader, running_nodes, settle_timeout};
@@ -29,13 +30,12 @@ pub(super) async fn send_final_reads(workload: &Workload<'_>, reads: &[Op]) -> a
         try_join_all(nodes.chunks(1).map(|node| read_at_any(workload, node, &reads))).await?;
     }
 
-    // Each node serves watches from its own events. We send watches last, so that they cover
-    // everything the reads saw.
-    try_join_all(nodes.chunks(1).map(|node| read_at_any(workload, node, &watches))).await?;
-    Ok(())
+    // We send watches last, so that they cover everything the reads saw.
+    send_final_watches(workload, &nodes, &watches).await
 }
 
-async fn read_at_any(
+/// Sends each read to `nodes` in turn, until one of them serves it.
+pub(super) async fn read_at_any(
     workload: &Workload<'_>,
     nodes: &[NodeId],
     reads: &[Op],

@@ -19,6 +19,7 @@ mod restart;
 mod rewrite;
 pub(super) mod sample;
 mod settle;
+mod watches;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -25,6 +25,7 @@ use splitbrain_workloads::written_keys;
 use tokio::time::sleep;
 
 use super::connections::{Connections, shares};
+use super::watches::patient;
 use super::{RETRY_PAUSE, Stage};
 use crate::run::Workload;
 use crate::run::audit::connections::connect;
@@ -168,7 +169,7 @@ fn fault_periods(events: &EventLog) -> Vec<Range<Micros>> {
 }
 
 async fn send_watch(clients: &Arc<ClientPool>, node: NodeId, watch: &Op) -> anyhow::Result<()> {
-    clients.auditor(node).await?.call(watch, Origin::Rewrite).await;
+    clients.auditor(node).await?.call(&patient(watch), Origin::Rewrite).await;
     Ok(())
 }
 

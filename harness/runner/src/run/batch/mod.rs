@@ -148,7 +148,13 @@ impl Batch<'_> {
         plans: &[PlannedRun],
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
-        self.run_after(self.summary(SuitePlan::default(), Vec::new()), plans, progress)
+        let summary = self.summary(SuitePlan::default(), Vec::new());
+        self.run_after(summary, plans, &mut self.parallelism(), progress)
+    }
+
+    /// Returns a limit on the runs that execute side by side. It learns from the runs that use it.
+    pub fn parallelism(&self) -> Parallelism {
+        Parallelism::new(self.jobs, self.pool.size())
     }
 
     /// Executes `plans` and adds their results to `summary`, saving it after each run.
@@ -160,6 +166,7 @@ impl Batch<'_> {
         &self,
         mut summary: SuiteRecord,
         plans: &[PlannedRun],
+        parallelism: &mut Parallelism,
         progress: Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
         progress.batch_begins(plans);
@@ -170,14 +177,13 @@ impl Batch<'_> {
             .iter()
             .cloned()
             .partition(|plan| self.jobs == Some(1) || self.targets.must_run_alone(plan));
-        let parallelism = Parallelism::new(self.jobs, self.pool.size());
         summary = self.execute(summary, &together, parallelism, &progress)?;
-        summary = self.execute(summary, &alone, Parallelism::fixed(1), &progress)?;
+        summary = self.execute(summary, &alone, &mut Parallelism::fixed(1), &progress)?;
 
         let mut again = plans.to_vec();
         again.retain(|plan| self.needs_repetition(plan, &summary));
         summary.repeated.extend(again.iter().map(|plan| plan.name.clone()));
-        summary = self.execute(summary, &again, Parallelism::fixed(1), &progress)?;
+        summary = self.execute(summary, &again, &mut Parallelism::fixed(1), &progress)?;
 
         self.conclude(summary)
     }
@@ -187,7 +193,7 @@ impl Batch<'_> {
         &self,
         mut summary: SuiteRecord,
         plans: &[PlannedRun],
-        mut parallelism: Parallelism,
+        parallelism: &mut Parallelism,
         progress: &Arc<dyn Progress>,
     ) -> anyhow::Result<SuiteRecord> {
         let progress = InOrder::new(progress.clone());
@@ -198,7 +204,7 @@ impl Batch<'_> {
         };
 
         let mut queue = self.pool.queue();
-        while let Some(job) = queue.next(&mut parallelism, &mut next_job)? {
+        while let Some(job) = queue.next(parallelism, &mut next_job)? {
             let FinishedJob { index, plan, record, .. } = job;
             let record = match record {
                 Ok(record) => record,

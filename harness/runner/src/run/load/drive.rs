@@ -148,7 +148,8 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
 
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
     if !ongoing::has_failed_to_recover(&run.events.records()) {
-        try_join_all(run.workloads().map(|workload| await_evidence(workload))).await?;
+        let count = run.workloads.len();
+        try_join_all(run.workloads().map(|workload| await_evidence(workload, count))).await?;
     }
     Ok(())
 }

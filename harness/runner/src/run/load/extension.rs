@@ -38,10 +38,11 @@ struct Evidence {
 }
 
 impl Evidence {
-    fn collect(events: &[EventRecord], history: History) -> Evidence {
+    fn collect(events: &[EventRecord], history: History, workloads: usize) -> Evidence {
         let service = serving::judge_nodes(events, &history);
         let history = ended_now(history);
-        let is_thin = lacks_load(events, &history) || serving::lacks_writes(events, &history);
+        let is_thin =
+            lacks_load(events, &history) || serving::lacks_writes(events, &history, workloads);
         Evidence { service, is_thin }
     }
 }
@@ -78,8 +79,12 @@ fn requests_since_heal(events: &[EventRecord]) -> u64 {
     counts.sum()
 }
 
-/// Waits until more load wouldn't change the result, or time runs out.
-pub(super) async fn await_evidence(workload: &Workload<'_>) -> anyhow::Result<()> {
+/// Waits until more load wouldn't change the result, or time runs out. `workloads` is how many
+/// the run has.
+pub(super) async fn await_evidence(
+    workload: &Workload<'_>,
+    workloads: usize,
+) -> anyhow::Result<()> {
     if let Some(commands) = &workload.commands {
         let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&workload.events.records()));
         tokio::time::timeout(settle_timeout(&workload.target), commands.await_requests(missing))
@@ -105,7 +110,7 @@ pub(super) async fn await_evidence(workload: &Workload<'_>) -> anyhow::Result<()
             &workload.clients,
             &workload.events,
             &workload.directory,
-            move |history| Evidence::collect(&events, history),
+            move |history| Evidence::collect(&events, history, workloads),
         )
         .await?;
 

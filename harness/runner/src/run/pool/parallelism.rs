@@ -1,9 +1,9 @@
 //! Decides how many clusters run at a time.
 //!
 //! A cluster mostly waits for timers, so several fit on one CPU. We find the right number the way
-//! TCP finds its window size. For example, with four clusters running and the CPUs 50 % busy, we
-//! raise the limit to five. We lower it when CPU or memory runs short, or when nodes had to wait
-//! for a CPU.
+//! TCP finds its window size. For example, with four clusters running that each keep 15 % of the
+//! CPUs busy, we raise the limit to five. We lower it when CPU or memory runs short, or when nodes
+//! had to wait for a CPU.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,12 @@ pub(crate) const FILES_PER_CLUSTER: u64 = 2_048;
 /// The time between two measurements.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The limit grows below the low CPU utilization, and shrinks above the high one.
+/// How many measurements the cost of a cluster is averaged over. A run is nearly idle in some
+/// phases, and a cluster that we start then can't be taken back.
+const COST_SAMPLES: u32 = 30;
+
+/// The limit grows while the expected CPU utilization is below the low mark, and shrinks when the
+/// current one is above the high mark.
 const BUSY_LOW: f64 = 0.8;
 const BUSY_HIGH: f64 = 0.95;
 
@@ -46,8 +51,26 @@ struct Meter {
     limit_min: usize,
     /// A moving average of CPU utilization, or `None` before the first measurement.
     busy: Option<f64>,
+    cost: Cost,
     /// The available memory in bytes before the first cluster started.
     memory: u64,
+}
+
+/// The average share of the CPUs that is busy per running cluster.
+#[derive(Default)]
+struct Cost {
+    per_cluster: f64,
+    samples: u32,
+}
+
+impl Cost {
+    fn record(&mut self, busy: f64, running: usize) {
+        if running > 0 {
+            self.samples = (self.samples + 1).min(COST_SAMPLES);
+            let sample = busy / running as f64;
+            self.per_cluster += (sample - self.per_cluster) / f64::from(self.samples);
+        }
+    }
 }
 
 impl Parallelism {
@@ -76,6 +99,7 @@ impl Parallelism {
             cpu,
             limit_min: 1,
             busy: None,
+            cost: Cost::default(),
             memory,
         });
         Parallelism { limit: 1, meter }
@@ -86,8 +110,9 @@ impl Parallelism {
         if let Some(meter) = &mut self.meter
             && meter.measured.elapsed() >= INTERVAL
         {
-            let busy = meter.measure_busy_share();
-            let by_processors = next_limit(self.limit, running, busy).max(meter.limit_min);
+            let busy = meter.measure_busy_share(running);
+            let by_processors =
+                next_limit(self.limit, running, busy, &meter.cost).max(meter.limit_min);
             let limit = by_processors.min(meter.clusters_in_memory(running));
             self.limit = limit.clamp(1, meter.limit_max);
         }
@@ -111,10 +136,10 @@ impl Parallelism {
     }
 }
 
-fn next_limit(limit: usize, running: usize, busy: f64) -> usize {
+fn next_limit(limit: usize, running: usize, busy: f64, cost: &Cost) -> usize {
     if busy > BUSY_HIGH {
         limit.min(running.saturating_sub(1))
-    } else if busy < BUSY_LOW && running >= limit {
+    } else if cost.per_cluster * (running as f64) < BUSY_LOW && running >= limit {
         limit + 1
     } else {
         limit
@@ -122,10 +147,11 @@ fn next_limit(limit: usize, running: usize, busy: f64) -> usize {
 }
 
 impl Meter {
-    fn measure_busy_share(&mut self) -> f64 {
+    fn measure_busy_share(&mut self, running: usize) -> f64 {
         if let Some(now) = CpuTime::now() {
             let share = now.busy_share_since(self.cpu, self.measured.elapsed(), processors());
             self.busy = Some(self.busy.map_or(share, |busy| busy.midpoint(share)));
+            self.cost.record(share, running);
             self.cpu = now;
         }
         self.measured = Instant::now();
@@ -162,10 +188,21 @@ mod tests {
 
     #[test]
     fn the_limit_grows_only_while_it_is_reached_and_processors_are_free() {
-        assert_eq!(next_limit(4, 4, 0.5), 5);
-        assert_eq!(next_limit(4, 2, 0.5), 4);
-        assert_eq!(next_limit(4, 4, 0.9), 4);
-        assert_eq!(next_limit(4, 4, 1.0), 3);
+        let cost = |per_cluster| Cost { per_cluster, samples: 1 };
+
+        assert_eq!(next_limit(4, 4, 0.5, &cost(0.125)), 5);
+        assert_eq!(next_limit(4, 2, 0.5, &cost(0.25)), 4);
+        assert_eq!(next_limit(4, 4, 0.9, &cost(0.225)), 4);
+        assert_eq!(next_limit(4, 4, 1.0, &cost(0.25)), 3);
+    }
+
+    #[test]
+    fn an_idle_moment_does_not_raise_the_limit() {
+        let mut cost = Cost::default();
+        (0..20).for_each(|_| cost.record(0.5, 1));
+        cost.record(0.1, 2);
+
+        assert_eq!(next_limit(2, 2, 0.1, &cost), 2);
     }
 
     #[test]

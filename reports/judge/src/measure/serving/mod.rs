@@ -22,8 +22,9 @@ use splitbrain_record::{Event, EventRecord, FaultRecord, Phase, RunSetup, units}
 use super::Window;
 use super::starvation::Starvation;
 
-/// How many writes we want after the last heal, so that the checkers have something to judge. The
-/// first 32 may all go to new keys, and some bugs only show when a key is overwritten.
+/// How many writes we want after the last heal, over all workloads, so that the checkers have
+/// something to judge. The first 32 may all go to new keys, and some bugs only show when a key is
+/// overwritten.
 const WRITES_WANTED: usize = 64;
 
 /// What a history shows about the store's service. The strings describe what was not served.
@@ -104,12 +105,13 @@ impl Deadline {
     }
 }
 
-/// Returns whether a run with faults has had too few writes since the last heal. We want more,
-/// because a restarted node may drop writes that it acknowledges.
-pub fn lacks_writes(events: &[EventRecord], history: &History) -> bool {
+/// Returns whether one of a run's `workloads` has had less than its share of writes since the last
+/// heal. We want more, because a restarted node may drop writes that it acknowledges.
+pub fn lacks_writes(events: &[EventRecord], history: &History, workloads: usize) -> bool {
     let Some(healed) = faults(events).filter_map(|fault| fault.healed).max() else { return false };
     let later = history.operations.iter().filter(|write| write.invoked.at > healed);
-    later.filter(|write| write.op.is_acknowledged_write(&write.outcome)).count() < WRITES_WANTED
+    let acknowledged = later.filter(|write| write.op.is_acknowledged_write(&write.outcome));
+    acknowledged.count() < WRITES_WANTED.div_ceil(workloads)
 }
 
 /// Returns the first proven failure. If there is none, returns the first unproven result.
