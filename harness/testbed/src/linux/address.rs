@@ -9,8 +9,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::iter::Chain;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use parking_lot::Mutex;
 use tokio::net::TcpSocket;
@@ -89,7 +90,8 @@ pub enum AddressError {
 pub struct RunAddress {
     ip: Ipv4Addr,
     ports: RangeInclusive<u16>,
-    next_port: Mutex<u16>,
+    /// The ports that we have not handed out yet, in order.
+    unused: Mutex<Chain<RangeInclusive<u16>, Range<u16>>>,
     _guard: TcpListener,
 }
 
@@ -109,9 +111,10 @@ impl RunAddress {
     fn locked(ip: Ipv4Addr, guard: TcpListener) -> Result<RunAddress, AddressError> {
         let ports = usable_ports(&ephemeral_range()?)?;
         // Some stores listen on all addresses, so concurrent runs must not start at the same port.
-        let first = ports.start() + (hash(ip) % (ports.len() - ENOUGH_PORTS + 1)) as u16;
+        let first = ports.start() + (hash(ip) % ports.len()) as u16;
+        let unused = (first..=*ports.end()).chain(*ports.start()..first);
 
-        Ok(RunAddress { ip, ports, next_port: Mutex::new(first), _guard: guard })
+        Ok(RunAddress { ip, ports, unused: Mutex::new(unused), _guard: guard })
     }
 
     /// Returns the address.
@@ -145,10 +148,7 @@ impl RunAddress {
     /// describes the port's purpose in the error message.
     pub fn port(&self, what: impl Into<String>) -> Result<SocketAddr, AddressError> {
         let what = what.into();
-        let mut next = self.next_port.lock();
-        while *next <= *self.ports.end() {
-            let port = *next;
-            *next += 1;
+        for port in self.unused.lock().by_ref() {
             let address = SocketAddr::new(IpAddr::V4(self.ip), port);
             // Another program may listen on this port at the wildcard address.
             if port != GUARD_PORT && probe(address).is_ok() {
@@ -236,6 +236,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_run_can_use_the_whole_range_wherever_it_starts() {
+        let address = RunAddress::take().unwrap();
+
+        assert_eq!(address.unused.lock().clone().count(), address.ports.len());
+    }
+
+    #[test]
     fn two_runs_never_share_an_address() {
         let first = RunAddress::take().unwrap();
         let second = RunAddress::take().unwrap();
@@ -249,7 +256,7 @@ mod tests {
         let first = run.port("one").unwrap();
         let squatter = TcpListener::bind((run.ip(), first.port() + 1)).unwrap();
         let second = run.port("two").unwrap();
-        assert!(second.port() > squatter.local_addr().unwrap().port());
+        assert!(![first, squatter.local_addr().unwrap()].contains(&second));
     }
 
     #[test]
