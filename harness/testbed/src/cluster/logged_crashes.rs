@@ -38,12 +38,47 @@ impl Cluster {
         }
 
         let exits = self.exits.clone();
-        let shows_crash = move |line: &String| {
-            markers.iter().any(|marker| line.contains(marker))
-                && !exits.expected().excuses(node, line)
-        };
         let paths = logs::LOGS.map(|log| self.directory.node(node).join(log));
-        let search = move || paths.iter().flat_map(|log| logs::lines(log, 0)).find(shows_crash);
+        let search = move || {
+            let lines = paths.iter().flat_map(|log| logs::lines(log, 0));
+            first_crash(lines, &markers, |error| exits.expected().excuses(node, error))
+        };
         spawn_blocking(search).await.expect("the search does not panic")
+    }
+}
+
+/// Returns the first line with one of the `markers`, unless its error `is_excused`.
+fn first_crash(
+    mut lines: impl Iterator<Item = String>,
+    markers: &[String],
+    is_excused: impl Fn(&str) -> bool,
+) -> Option<String> {
+    while let Some(line) = lines.find(|line| markers.iter().any(|marker| line.contains(marker))) {
+        // Python names the error below the stack, on the first line that isn't indented.
+        let is_traceback = line.contains("Traceback (most recent call last)");
+        let error = if is_traceback { lines.find(|line| !line.starts_with(' ')) } else { None };
+
+        if !is_excused(error.as_ref().unwrap_or(&line)) {
+            return Some(line);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_traceback_is_judged_by_its_exception() {
+        let traceback =
+            |error| format!("Traceback (most recent call last):\n  File \"a.py\"\n{error}\n");
+        let is_crash = |log: String| {
+            let lines = log.lines().map(String::from);
+            first_crash(lines, &["Traceback".into()], |error| error.contains("Errno 5")).is_some()
+        };
+
+        assert!(!is_crash(traceback("OSError: [Errno 5]")));
+        assert!(is_crash(traceback("OSError: [Errno 5]") + &traceback("KeyError: 7")));
     }
 }
