@@ -19,9 +19,9 @@ use splitbrain_testbed::clock::{Clock, micros};
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 
-use super::Stage;
 use super::connections::{clients_for, shares};
 use super::replicas::{Answers, Replicas};
+use super::{RETRY_PAUSE, Stage};
 use crate::run::Workload;
 use crate::run::audit::settle::catch_up_timeout;
 use crate::run::audit::{extended, running_nodes, settle_timeout};
@@ -77,6 +77,8 @@ pub(super) struct Comparison {
     /// The time from which the judge measures convergence.
     healed: Micros,
     began: Micros,
+    /// When a node last responded to a read for the first time.
+    advanced: Micros,
 }
 
 impl Comparison {
@@ -101,7 +103,8 @@ impl Comparison {
             return agreement.is_stable;
         }
         if !last.silent.is_empty() {
-            return elapsed >= extended(self.silence_timeout);
+            // A store that limits its request rate only serves some of the reads in each round.
+            return since(self.advanced) >= extended(self.silence_timeout);
         }
 
         // A replica that's still catching up is slow, not divergent.
@@ -155,6 +158,7 @@ pub(super) async fn begin_comparison(
         clock: workload.clock,
         healed: convergence::heal_time(&workload.events.records()).expect("the audit has begun"),
         began: workload.clock.now(),
+        advanced: workload.clock.now(),
     })
 }
 
@@ -214,7 +218,11 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
         .chunks_mut(per_node)
         .map(|of_node| read_node(&workload.cluster, of_node, &replicas.reads, &asked));
     let answers = join_all(reading).await;
+    let known = replicas.responses();
     let round = replicas.update(answers, asked.len(), Window { from, to: workload.clock.now() });
+    if replicas.responses() > known {
+        comparison.advanced = from;
+    }
 
     let has_all_nodes = clients.len() == per_node * workload.target.client_nodes().len();
     if comparison.is_converging && has_all_nodes {
@@ -263,9 +271,10 @@ async fn read_locally(
             failures = 0;
         } else {
             failures += 1;
-        }
-        if failures == FAILURES_MAX {
-            break;
+            if failures == FAILURES_MAX {
+                break;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
     answers

@@ -37,6 +37,11 @@ impl Replicas {
         (0..self.reads.len()).collect()
     }
 
+    /// Counts the reads that have a response, over all nodes.
+    pub(super) fn responses(&self) -> usize {
+        self.answers.values().map(Answers::len).sum()
+    }
+
     /// Returns the indices of reads that lack a response from some node, or whose responses differ.
     pub(super) fn unsettled(&self) -> Vec<usize> {
         let is_missing = |index| self.answers.values().any(|answers| !answers.contains_key(&index));
