@@ -100,6 +100,9 @@ impl<'h> Violation<'h> {
         if proven.zip(first_fault).is_some_and(|(proven, fault)| proven < fault) {
             notes.push("This first happened before any fault.".to_string());
         }
+        if times.are_lost {
+            notes.extend(whereabouts(&times, run, history, events));
+        }
         notes.extend(affected_groups(&times, &cluster));
         notes.extend(
             run.convergence
@@ -145,6 +148,33 @@ pub fn first_proven(
 /// Returns when the audit began to restart all nodes, if it got that far.
 pub fn final_restart(events: &[EventRecord]) -> Option<Micros> {
     Some(events.iter().find(|record| record.event == Event::Phase(Phase::Restart))?.us)
+}
+
+/// Says which nodes still have some of the lost writes, and which we could not ask.
+fn whereabouts(
+    lost: &AnomalyTimes<'_>,
+    run: &RunRecord,
+    history: &History,
+    events: &[EventRecord],
+) -> Vec<String> {
+    let mut notes = Vec::new();
+
+    let ids: Vec<OperationId> = lost.sorted.iter().map(|write| write.id).collect();
+    let held = loss::still_held(history, &ids);
+    if !held.is_empty() {
+        notes.push(format!("The replicas differ{}.", wording::still_held(&held)));
+    }
+
+    let since = final_restart(events).unwrap_or(run.load_began + run.load);
+    let unread: Vec<String> =
+        loss::unread_nodes(history, since).iter().map(ToString::to_string).collect();
+    if !unread.is_empty() {
+        notes.push(format!(
+            "{} served no final read, and may still have the data.",
+            wording::row(&unread)
+        ));
+    }
+    notes
 }
 
 /// Names the anomalous operations' groups, and any moves their keys made.

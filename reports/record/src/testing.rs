@@ -262,6 +262,7 @@ pub fn lost_write(culprit: u32, key: &str) -> Anomaly {
         culprit: OperationId(culprit),
         operations: vec![OperationId(culprit)],
         swaps: Vec::new(),
+        cycle: Vec::new(),
         explanation: Vec::new(),
     }
 }

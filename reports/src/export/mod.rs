@@ -2,6 +2,7 @@
 //! a test case (`junit`), annotate the failures (`github`), and put a table on its summary page
 //! (`markdown`).
 
+mod cycle;
 pub mod github;
 pub mod junit;
 pub mod markdown;

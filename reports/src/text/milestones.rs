@@ -243,7 +243,13 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
 
     for (node, term) in roles.terms() {
         if term.from > since && previous != Some(node) {
-            let mut text = format!("{node} became leader{}", group.suffix());
+            // We saw no election if an earlier leader has only just begun to respond again.
+            let before = roles.at(node, term.from.saturating_sub(Micros(1)));
+            let is_back = matches!(before, NodeState::Silent | NodeState::Paused)
+                && roles.led_before(node, term.from);
+            let verb = if is_back { "responded again as" } else { "became" };
+
+            let mut text = format!("{node} {verb} leader{}", group.suffix());
             let split = roles.split_brains().iter().find(|split| split.from == term.from);
             if let Some(split) = split.filter(|split| split.length() >= NOTICEABLE) {
                 let others = Vec::from_iter(

@@ -50,7 +50,7 @@ mod standard;
 mod story;
 mod summary;
 mod symptoms;
-mod table;
+pub(crate) mod table;
 pub(crate) mod theme;
 mod timeline;
 mod verdict;

@@ -4,11 +4,13 @@
 //! For example, if n2 crashes and the cluster then fails to settle, we show the crash and skip the
 //! broken gates, since they are just its consequences.
 
+use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    Check, CheckName, Event, Incident, Metric, Purpose, RunRecord, process_name,
+    Check, CheckName, Event, ExitCause, Incident, Metric, ProcessChange, Purpose, RunRecord,
+    process_name,
 };
 
 use super::{RunDetail, example, table, words};
@@ -148,8 +150,18 @@ fn crash_symptom(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
 
     let nodes: Vec<String> =
         [first.clone()].into_iter().chain(causes.map(|(node, ..)| node)).collect();
+
+    // A node may log one of the target's `crash` strings and keep running.
+    let has_exited = detail.events.iter().any(|record| {
+        matches!(
+            record.event,
+            Event::Process { change: ProcessChange::Exited { cause: ExitCause::Crash, .. }, .. }
+        )
+    });
+    let verb = if has_exited { "crashed" } else { "reported a crash" };
+
     let mut sentences =
-        vec![format!("{} crashed; {first} logged:", words::row(&nodes)), format!("| {line}")];
+        vec![format!("{} {verb}; {first} logged:", words::row(&nodes)), format!("| {line}")];
     sentences.extend(frames.iter().map(|frame| format!("| at {frame}")));
     Some(symptom(&sentences))
 }
@@ -166,7 +178,22 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
     if medium != Medium::Report {
         lines.extend(example::lines(main.anomaly, &detail.history));
     }
+    if main.anomaly.kind != AnomalyKind::TwoHolders {
+        lines.extend(two_holders(run));
+    }
     Some(lines)
+}
+
+/// Says who held a lock at the same time, since that explains why the data under it went wrong.
+fn two_holders(run: &RunRecord) -> Vec<String> {
+    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    let Some(anomaly) = anomalies.find(|anomaly| anomaly.kind == AnomalyKind::TwoHolders) else {
+        return Vec::new();
+    };
+
+    let mut lines = table::wrapped("    ", &format!("Two clients held the lock {}:", anomaly.key));
+    lines.extend(anomaly.explanation.iter().flat_map(|step| table::wrapped("    - ", step)));
+    lines
 }
 
 fn gate_failures(run: &RunRecord) -> Vec<Symptom> {

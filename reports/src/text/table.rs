@@ -142,7 +142,7 @@ pub(super) fn titled(title: &str, body: Vec<String>) -> Vec<String> {
 const GAP: usize = 2;
 
 /// Truncates a string to `room` columns, ending it with `..`.
-pub(super) fn shortened(text: &str, room: usize) -> String {
+pub(crate) fn shortened(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_string();
     }

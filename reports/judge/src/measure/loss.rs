@@ -92,13 +92,13 @@ pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
     (own.verdict != Verdict::Unknown).then_some(lost)
 }
 
-/// Counts the lost writes that each node still returns in its last local read. They still count as
+/// Counts the lost writes that each node still returns in its last final reads. They still count as
 /// lost, since clients on other nodes don't see them.
 pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
     let lost_values = written_values(history, lost);
 
     let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
-    for read in last_local_reads(history) {
+    for read in last_final_reads(history) {
         let Some(node) = read.node else { continue };
         let values = match read.reply() {
             Some(Reply::Listed(values)) => &values[..],
@@ -114,6 +114,16 @@ pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u
     counted.filter(|(_, number)| *number > 0).collect()
 }
 
+/// Returns the nodes that have not responded to any final read since `since`. We don't know what they
+/// hold.
+pub fn unread_nodes(history: &History, since: Micros) -> Vec<NodeId> {
+    let reads =
+        history.operations.iter().filter(|read| read.is_final() && read.invoked.at >= since);
+    let responses = reads.filter(|read| read.reply().is_some() || read.outcome.is_no_replica());
+    let responded: BTreeSet<NodeId> = responses.filter_map(|read| read.node).collect();
+    NodeId::first(history.header.nodes).filter(|node| !responded.contains(node)).collect()
+}
+
 /// Returns the values that these operations wrote or appended.
 fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
     let values = ids.iter().filter_map(|id| match &history.operations.get(id.0 as usize)?.op {
@@ -123,11 +133,11 @@ fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
     values.collect()
 }
 
-/// Returns each node's last response to each final local read. The audit repeats its reads, and a
+/// Returns each node's last response to each final read. The audit repeats its reads, and a
 /// node can drop a write between two attempts.
-fn last_local_reads(history: &History) -> Vec<&Operation> {
+fn last_final_reads(history: &History) -> Vec<&Operation> {
     let mut last_reads = BTreeMap::new();
-    for read in history.operations.iter().filter(|read| read.is_final() && read.op.is_local()) {
+    for read in history.operations.iter().filter(|read| read.is_final()) {
         if read.reply().is_some() {
             last_reads.insert((read.node, read.op.to_string()), read);
         }

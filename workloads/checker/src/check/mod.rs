@@ -26,8 +26,8 @@ pub use self::models::{ExplainedCall, Explanation, ModelHistory};
 pub use self::summary::LevelSummary;
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::Key;
-use splitbrain_history::verdict::{Judgement, Verdict};
-use splitbrain_history::{History, Kind};
+use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
+use splitbrain_history::{History, Kind, OperationId};
 
 use self::table::{Checker, Role, Unsupported};
 use crate::final_state::agreement;
@@ -94,17 +94,32 @@ pub fn check_run(history: &History) -> Assessment {
 /// empty if the checker cannot name the keys.
 pub fn failing_final_state(mut history: History) -> Option<BTreeSet<Key>> {
     history.complete = true;
+    let failed = failed_final_checks(&history);
 
+    let culprits = failed.iter().flat_map(|judgement| judgement.culprits.values().flatten());
+    (!failed.is_empty()).then(|| keys_of(culprits, &history))
+}
+
+/// Like [`failing_final_state`], but only for lost writes.
+pub fn keys_with_lost_writes(mut history: History) -> BTreeSet<Key> {
+    history.complete = true;
+    let failed = failed_final_checks(&history);
+
+    let lost =
+        failed.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
+    keys_of(lost.flatten(), &history)
+}
+
+fn failed_final_checks(history: &History) -> Vec<Judgement> {
     let checkers =
         table::checkers(&history.header.kind, history.header.consistency).unwrap_or_default();
     let of_final_state = checkers.iter().filter(|checker| checker.role == Role::FinalState);
-    let mut failed =
-        Vec::from_iter(of_final_state.map(|checker| run(checker, &history, Budget::default())));
-    failed.retain(|judgement| judgement.verdict == Verdict::Fail);
+    let judgements = of_final_state.map(|checker| run(checker, history, Budget::default()));
+    judgements.filter(|judgement| judgement.verdict == Verdict::Fail).collect()
+}
 
-    let culprits = failed.iter().flat_map(|judgement| judgement.culprits.values().flatten());
-    let keys = culprits.flat_map(|id| history.operation(*id).op.keys()).cloned();
-    (!failed.is_empty()).then(|| keys.collect())
+fn keys_of<'a>(ids: impl Iterator<Item = &'a OperationId>, history: &History) -> BTreeSet<Key> {
+    ids.flat_map(|id| history.operation(*id).op.keys()).cloned().collect()
 }
 
 /// Returns the history with `level` in its header, which is where the checkers look for it.

@@ -363,7 +363,15 @@ fn explain_register(
     )];
 
     let Candidate { kind, culprit, .. } = *candidate;
-    Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
+    Anomaly {
+        kind,
+        key: versions.key.clone(),
+        culprit,
+        operations,
+        swaps,
+        explanation,
+        cycle: Vec::new(),
+    }
 }
 
 /// Says why the final version cannot have overwritten the lost value, `written`.

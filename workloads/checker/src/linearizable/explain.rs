@@ -35,7 +35,15 @@ pub(super) fn anomaly(versions: &Versions<'_>, candidate: &Candidate<KeyedViolat
         }
     };
 
-    Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
+    Anomaly {
+        kind,
+        key: versions.key.clone(),
+        culprit,
+        operations,
+        swaps,
+        explanation,
+        cycle: Vec::new(),
+    }
 }
 
 /// Returns the operations and the swaps that prove a violation.

@@ -38,7 +38,15 @@ impl<P> Candidate<P> {
         let mut operations: Vec<_> = operations.into_iter().chain([culprit]).collect();
         operations.sort_unstable();
         operations.dedup();
-        Anomaly { kind, key: key.clone(), culprit, operations, swaps: Vec::new(), explanation }
+        Anomaly {
+            kind,
+            key: key.clone(),
+            culprit,
+            operations,
+            swaps: Vec::new(),
+            explanation,
+            cycle: Vec::new(),
+        }
     }
 
     fn with_proof<Q>(&self, proof: Q) -> Candidate<Q> {

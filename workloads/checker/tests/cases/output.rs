@@ -63,7 +63,7 @@ fn write_judgement(out: &mut String, case: &Case, history: &History, judgement: 
     }
     let ids = |ids: &[OperationId]| ids.iter().map(|id| format!(" {}", id.0)).collect::<String>();
     for anomaly in anomalies {
-        let Anomaly { kind, key, culprit, operations, swaps, explanation } = anomaly;
+        let Anomaly { kind, key, culprit, operations, swaps, explanation, .. } = anomaly;
         write!(out, "  {kind} of {key}, culprit {}, operations{}", culprit.0, ids(operations))
             .unwrap();
         if !swaps.is_empty() {

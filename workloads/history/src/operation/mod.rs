@@ -457,10 +457,10 @@ impl fmt::Display for Op {
             Op::Dequeue { queue, .. } => write!(f, "dequeue {queue}"),
             Op::ReadQueue { queue, .. } => write!(f, "read {queue}"),
             Op::Acquire { lock, .. } => write!(f, "acquire {lock}"),
-            Op::Renew { lock, token, .. } => write!(f, "renew {lock} under {token}"),
-            Op::Release { lock, token, .. } => write!(f, "release {lock} under {token}"),
+            Op::Renew { lock, token, .. } => write!(f, "renew {lock} (token {token})"),
+            Op::Release { lock, token, .. } => write!(f, "release {lock} (token {token})"),
             Op::WriteGuarded { resource, value, token } => {
-                write!(f, "write {resource}={value} under {token}")
+                write!(f, "write {resource}={value} (token {token})")
             }
             Op::ReadGuarded { resource, .. } => write!(f, "read {resource}"),
             Op::Watch { from, .. } => write!(f, "watch from {from}"),

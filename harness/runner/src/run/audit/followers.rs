@@ -50,7 +50,7 @@ pub(super) async fn read_at_followers(workload: &Workload<'_>, reads: &[Op]) -> 
 
 /// Sends reads to a node, unless it won't serve any. We use a single client, because at weak
 /// consistency levels only the order within a session can expose a wrong response.
-async fn read_batch(
+pub(super) async fn read_batch(
     clients: &Arc<ClientPool>,
     events: &EventLog,
     clock: Clock,

@@ -14,6 +14,7 @@ mod compare;
 mod connections;
 mod final_reads;
 mod followers;
+mod other_nodes;
 mod replicas;
 mod restart;
 mod rewrite;
@@ -43,6 +44,7 @@ use tokio::time::{sleep, timeout};
 use crate::run::audit::compare::{begin_comparison, compare, is_late};
 use crate::run::audit::final_reads::send_final_reads;
 use crate::run::audit::followers::read_at_followers;
+use crate::run::audit::other_nodes::ask_other_nodes;
 use crate::run::audit::restart::restart_all;
 use crate::run::audit::rewrite::rewrite_keys;
 use crate::run::audit::settle::{catch_up_timeout, may_lose_nodes, settle};
@@ -202,7 +204,7 @@ async fn read_final_state(
         let may_repeat = !is_late(&workload.events, &comparison) && may_read_again(workload.plan);
         send_final_reads(workload, &reads).await?;
         if !may_repeat {
-            return Ok(());
+            return ask_other_nodes(workload).await;
         }
         let Some(failing) = with_history(
             &workload.clients,

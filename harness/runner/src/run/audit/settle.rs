@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
+use splitbrain_judge::wording::row;
 use splitbrain_record::{Event, Settling};
 use splitbrain_results::secret;
 use splitbrain_targets::{GroupId, Position, Target};
@@ -20,7 +21,7 @@ use tokio::time::timeout;
 
 use super::{Stage, convergence_timeout};
 use crate::run::Workload;
-use crate::run::audit::{settle_timeout, sleep_unstarved};
+use crate::run::audit::{has_one_leader, settle_timeout, sleep_unstarved};
 use crate::run::ready::{STABLE_FOR, await_stable};
 use crate::run::tolerated::{missing_nodes, retired_nodes};
 use crate::suite::plan::PlannedRun;
@@ -188,7 +189,17 @@ async fn unsettled(
             *why = format!("{why} ({})", secret::masked(&error));
         }
     }
-    never_settled(lagging)
+    never_settled(lagging, rival_leaders(&status).filter(|_| has_one_leader(target)))
+}
+
+/// Names the nodes that all claim to lead one group. We can't tell which of them is stuck.
+fn rival_leaders(status: &ClusterStatus) -> Option<String> {
+    status.groups().into_iter().find_map(|group| {
+        let leaders: Vec<String> =
+            status.leaders(group).map(|(node, _)| node.to_string()).collect();
+        let claim = format!("{} each claim to be the leader{}", row(&leaders), group.suffix());
+        (leaders.len() > 1).then_some(claim)
+    })
 }
 
 fn has_advanced(node: NodeId, earlier: &ClusterStatus, now: &ClusterStatus) -> bool {
@@ -219,10 +230,13 @@ fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
     groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
 }
 
-/// Builds the result from the lagging nodes and the reason for each.
-fn never_settled(nodes: Vec<(NodeId, String)>) -> Settling {
+/// Builds the result from the lagging nodes and the reason for each. While there are `rivals`, we
+/// don't know whom the others should follow, so only the rivals are the reason.
+fn never_settled(nodes: Vec<(NodeId, String)>, rivals: Option<String>) -> Settling {
     let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
-    let why = if reasons.is_empty() {
+    let why = if let Some(rivals) = rivals {
+        rivals
+    } else if reasons.is_empty() {
         "the nodes did not agree on one leader".to_string()
     } else {
         reasons.join(", ")

@@ -141,7 +141,7 @@ fn check_faults(
                 run.name,
                 planned.fault.kind()
             );
-            let help = "log in as root there, or exclude this test with --only";
+            let help = "log in as root there, or select the other tests with --only";
             return Err(Diagnostic::new(message, help));
         }
     }

@@ -26,7 +26,7 @@ pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnosti
     {
         let what =
             format!("{}: cannot begin {} on a system call: {why}", run.name, planned.fault.kind());
-        let help = "allow seccomp(2) in the container, or exclude this test with --only";
+        let help = "allow seccomp(2) in the container, or select the other tests with --only";
         return Some(Diagnostic::new(what, help));
     }
 
@@ -48,5 +48,5 @@ fn obstacle_to_fault(
     } else {
         "run splitbrain as root; a container also needs `--device /dev/fuse --cap-add SYS_ADMIN`"
     };
-    Some(Diagnostic::new(what, format!("{remedy}; or exclude this test with --only")))
+    Some(Diagnostic::new(what, format!("{remedy}; or select the other tests with --only")))
 }

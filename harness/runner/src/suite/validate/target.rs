@@ -199,6 +199,10 @@ fn add_unknown_setting(problems: &mut Problems, path: Path, name: &str, kind: &D
     let described = kind.general.set.iter().find(|(_, setting)| setting.about.contains(&own_name));
     problem.help = match described {
         Some((ours, _)) => Some(format!("this target calls it `{ours}`")),
+        None if name == "spares" => Some(
+            "give the target a `spare` command line, and declare `set: { spares: {} }` in it"
+                .to_string(),
+        ),
         None => similar(name, known, "`splitbrain list targets` explains each"),
     };
 }

@@ -210,6 +210,7 @@ impl<'h> CounterOperations<'h> {
             culprit: culprit.id,
             operations: shown,
             swaps: Vec::new(),
+            cycle: Vec::new(),
             explanation: proof.sentences,
         })
     }
