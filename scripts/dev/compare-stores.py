@@ -53,10 +53,11 @@ def run_store(store, directory):
     summary = out / "latest/summary.json"
     if not summary.exists():
         sys.exit(f"{store} did not run (exit code {code}); is it installed?")
-    return row(store, json.loads(summary.read_text())["runs"])
+    return row(store, json.loads(summary.read_text()))
 
 
-def row(store, runs):
+def row(store, summary):
+    runs = summary["runs"]
     page = f"workloads/stores/{store.partition('@')[0]}/README.md"
     name = f"[{store}](../{page})" if (ROOT / page).exists() else store
     version = re.search(r"\d[\d.]*", runs[0]["target"].get("version", ""))
@@ -70,8 +71,10 @@ def row(store, runs):
 
     passed = sum(run["result"] == "pass" for run in runs)
     lost = ", ".join(tests_by_symptom.pop("lost-write", []))
-    others = "; ".join(f"{what} in {', '.join(tests)}" for what, tests in tests_by_symptom.items())
-    return f"| {name} | {passed} of {len(runs)} | {lost} | {others} |\n"
+    others = [f"{what} in {', '.join(tests)}" for what, tests in tests_by_symptom.items()]
+    if all(run["name"] != "power-failure" for run in runs):
+        others.append("power failures not tested")
+    return f"| {name} | {passed} of {len(runs)} | {lost} | {'; '.join(others)} |\n"
 
 
 def read_page():
