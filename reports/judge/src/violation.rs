@@ -50,7 +50,7 @@ pub fn describe(
     let lost_by_checker =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
     let lost: Vec<OperationId> = lost_by_checker.flatten().copied().collect();
-    let held = wording::still_held(&loss::still_held(history, &lost));
+    let held = wording::still_held(&loss::still_held(history, &lost, events));
 
     let context = if final_restart(events).is_some_and(|restart| restart < times.first()) {
         "after the final restart of all nodes".to_string()
@@ -116,7 +116,7 @@ impl<'h> Violation<'h> {
         Some(Violation {
             summary: times.with_place(counts),
             label: if times.are_unreplicated {
-                "write that a replica missed".into()
+                "write that a final read missed".into()
             } else if times.are_lost {
                 // The write may have been sent long before the fault that lost it.
                 "write that was later lost".into()
@@ -157,17 +157,17 @@ fn whereabouts(
     history: &History,
     events: &[EventRecord],
 ) -> Vec<String> {
-    let mut notes = Vec::new();
+    let since = final_restart(events).unwrap_or(run.load_began + run.load);
+    let unread = loss::unread_nodes(history, since);
 
     let ids: Vec<OperationId> = lost.sorted.iter().map(|write| write.id).collect();
-    let held = loss::still_held(history, &ids);
+    let held = loss::still_held(history, &ids, events);
+
+    let mut notes = Vec::new();
     if !held.is_empty() {
         notes.push(format!("The replicas differ{}.", wording::still_held(&held)));
     }
-
-    let since = final_restart(events).unwrap_or(run.load_began + run.load);
-    let unread: Vec<String> =
-        loss::unread_nodes(history, since).iter().map(ToString::to_string).collect();
+    let unread: Vec<String> = unread.iter().map(ToString::to_string).collect();
     if !unread.is_empty() {
         notes.push(format!(
             "{} served no final read, and may still have the data.",

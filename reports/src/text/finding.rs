@@ -7,7 +7,7 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, Crash, CrashImage, Symptom, page, units};
+use splitbrain_record::{CheckName, Crash, CrashImage, Invariant, Symptom, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
@@ -155,6 +155,11 @@ fn phrase(symptom: &Symptom) -> String {
         Symptom::Check(CheckName::Serving) => "a node that does not serve requests again",
         Symptom::Check(CheckName::CameBack) => "a node that does not recover",
         Symptom::Check(CheckName::Settled) => "a node that does not catch up",
+        Symptom::Check(CheckName::Invariant(invariant)) => match invariant {
+            Invariant::ElectionSafety => "two leaders in one epoch",
+            Invariant::MonotonicEpoch => "an epoch that decreases",
+            Invariant::MonotonicCommit => "a committed position that decreases",
+        },
         Symptom::Check(CheckName::Command(name)) => return format!("a failure of {name}"),
         Symptom::Anything => "a failure",
         other => return other.to_string(),

@@ -143,7 +143,8 @@ fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
 
     let mut text = action(fault);
     text.extend(parameters(fault).map(|parameters| format!(" ({parameters})")));
-    if !fault.took_effect() {
+    // If a node did not come back, the story's next lines say so.
+    if !fault.took_effect() && fault.failure.is_none() {
         text.push_str(", without a proven effect");
     }
     if let Some(outage) = fault.unavailable.filter(|outage| outage.at_least >= NOTICEABLE) {
@@ -243,11 +244,8 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
 
     for (node, term) in roles.terms() {
         if term.from > since && previous != Some(node) {
-            // We saw no election if an earlier leader has only just begun to respond again.
-            let before = roles.at(node, term.from.saturating_sub(Micros(1)));
-            let is_back = matches!(before, NodeState::Silent | NodeState::Paused)
-                && roles.led_before(node, term.from);
-            let verb = if is_back { "responded again as" } else { "became" };
+            let verb =
+                if has_resumed(roles, node, term, since) { "responded again as" } else { "became" };
 
             let mut text = format!("{node} {verb} leader{}", group.suffix());
             let split = roles.split_brains().iter().find(|split| split.from == term.from);
@@ -293,6 +291,17 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
         }
     }
     changes
+}
+
+/// Returns whether `node` stopped responding while it led after `since`, and responds again when `term`
+/// begins. In that case, we have seen no election.
+fn has_resumed(roles: &ClusterHistory, node: NodeId, term: Window, since: Micros) -> bool {
+    let is_silent = |at| matches!(roles.at(node, at), NodeState::Silent | NodeState::Paused);
+
+    let own = roles.terms().into_iter().filter(|(leader, _)| *leader == node);
+    let ended = own.map(|(_, earlier)| earlier.to).filter(|end| *end <= term.from).max();
+    ended.is_some_and(|end| end > since && is_silent(end))
+        && is_silent(term.from.saturating_sub(Micros(1)))
 }
 
 fn anomaly_milestones(violation: &Violation<'_>) -> Vec<Milestone> {
@@ -342,7 +351,14 @@ pub fn plan_sentence(run: &RunRecord) -> String {
         all => steps.push(units::counted((all - NAMED_MAX) as u64, "more fault")),
     }
 
-    let workload = run.workload.split([',', ' ', ':']).next().unwrap_or_default();
+    let name = |run: &RunRecord| {
+        run.workload.split([',', ' ', ':']).next().unwrap_or_default().to_string()
+    };
+    let workloads = match run.alongside.len() {
+        0 => format!("{} workload", name(run)),
+        1 => format!("{} and {} workloads", name(run), name(&run.alongside[0])),
+        others => format!("{} workloads", others + 1),
+    };
     let size = run.target.unusual_nodes().map(|nodes| units::counted(nodes.into(), "node") + ", ");
-    format!("{} ({}{workload} workload)", steps.join(", then "), size.unwrap_or_default())
+    format!("{} ({}{workloads})", steps.join(", then "), size.unwrap_or_default())
 }

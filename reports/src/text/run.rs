@@ -224,7 +224,7 @@ fn loss(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
     for phrase in phrases.into_iter().flatten() {
         text.push_str(&format!("; {phrase}"));
     }
-    text.push_str(&words::still_held(&loss::still_held(&detail.history, &lost)));
+    text.push_str(&words::still_held(&loss::still_held(&detail.history, &lost, &detail.events)));
 
     let end = operations.iter().map(|op| op.invoked.at).max().unwrap_or_default();
     let leaders = cluster.in_group(None).leaders(end);

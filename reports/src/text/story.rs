@@ -8,9 +8,10 @@
 //! `run`, `report` and `finding.md` all print this one description.
 
 use splitbrain_history::Micros;
+use splitbrain_judge::measure::END;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation;
-use splitbrain_record::{CheckName, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{Check, CheckName, RunRecord, RunResult, SuiteRecord, page, units};
 
 use super::milestones::{Milestone, Subject, milestones};
 use super::symptoms::Medium;
@@ -115,6 +116,12 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
 
 /// Returns when the load ended or, if the failure only showed up in the audit, when it showed up.
 fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Micros {
+    // The status invariants are watched until the very end.
+    let is_invariant = |check: &&Check| matches!(check.name, CheckName::Invariant(_));
+    if run.checks.iter().filter(is_invariant).any(|check| check.outcome.is_broken()) {
+        return END;
+    }
+
     let proof = main_anomaly(&run.judgements, run.main_kind())
         .into_iter()
         .flat_map(|main| &main.anomaly.operations);

@@ -2,7 +2,7 @@
 //! different workloads.
 
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, Metric, Symptom};
+use splitbrain_record::{CheckName, Invariant, Metric, Symptom};
 
 /// The gates that fail if the store is too slow.
 const TIME_LIMITS: [CheckName; 5] = [
@@ -55,7 +55,15 @@ pub(super) fn are_alike(first: &Symptom, second: &Symptom) -> bool {
     let came_back = &Symptom::Check(CheckName::CameBack);
     match Severity::for_symptom(first) {
         _ if first == came_back || second == came_back => first == second,
+        // A node that forgets its epoch breaks either invariant, depending on who wins the election.
+        _ if is_about_epochs(first) => is_about_epochs(second),
         Severity::WrongData | Severity::Invariant => first == second,
         severity => severity == Severity::for_symptom(second),
     }
+}
+
+fn is_about_epochs(symptom: &Symptom) -> bool {
+    use Invariant::{ElectionSafety, MonotonicEpoch};
+
+    matches!(symptom, Symptom::Check(CheckName::Invariant(ElectionSafety | MonotonicEpoch)))
 }

@@ -14,6 +14,7 @@ use splitbrain_record::{
 };
 
 use crate::facts::Facts;
+use crate::violation::final_restart;
 
 /// An invariant violation. Violations sort by time.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +44,7 @@ pub(crate) fn gates(run: &Facts<'_>) -> Vec<Check> {
     for &invariant in Invariant::ALL.iter().filter(|one| run.setup.invariants.contains(one)) {
         let violations = find_violations(invariant, events, &run.faults);
         let outcome =
-            describe(&violations, &run.faults).map_or(Outcome::Held(held.clone()), Outcome::broken);
+            describe(&violations, run).map_or(Outcome::Held(held.clone()), Outcome::broken);
         gates.push(Check::new(CheckName::Invariant(invariant), rule(invariant), outcome));
     }
     gates
@@ -87,9 +88,9 @@ fn find_violations(
 }
 
 /// Describes the first violation; `None` if there is none.
-fn describe(violations: &[Violation], faults: &[FaultRecord]) -> Option<String> {
+fn describe(violations: &[Violation], run: &Facts<'_>) -> Option<String> {
     let Violation { at, what } = violations.iter().min()?;
-    let mut observed = format!("{what}{}", last_fault(faults, *at));
+    let mut observed = format!("{what}{}", last_fault(run, *at));
     if violations.len() > 1 {
         observed += &format!("; {} more", violations.len() - 1);
     }
@@ -215,8 +216,13 @@ fn old_epoch(events: &[EventRecord], at: Micros, leadership: Leadership) -> Opti
 }
 
 /// Names the last fault to start before a violation.
-fn last_fault(faults: &[FaultRecord], at: Micros) -> String {
-    let earlier = faults.iter().filter(|fault| fault.requested.is_some_and(|began| began <= at));
+fn last_fault(run: &Facts<'_>, at: Micros) -> String {
+    if final_restart(run.events).is_some_and(|restart| restart <= at) {
+        return ", after the final restart of all nodes".to_string();
+    }
+
+    let earlier =
+        run.faults.iter().filter(|fault| fault.requested.is_some_and(|began| began <= at));
     match earlier.max_by_key(|fault| fault.requested) {
         Some(fault) => format!(", after fault {} ({})", fault.id.0, fault.kind),
         None => ", before any fault".to_string(),

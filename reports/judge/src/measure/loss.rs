@@ -23,10 +23,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_history::operation::{NodeId, Op, Reply, Value};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, Operation, OperationId};
-use splitbrain_record::{FaultId, FaultRecord};
+use splitbrain_record::{EventRecord, FaultId, FaultRecord};
 
 use super::Window;
 use super::cluster::ClusterHistory;
+use crate::violation::final_restart;
 
 /// Summarizes the acknowledged writes that were lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,11 +95,15 @@ pub fn lost_writes(judgements: &[Judgement]) -> Option<Vec<OperationId>> {
 
 /// Counts the lost writes that each node still returns in its last final reads. They still count as
 /// lost, since clients on other nodes don't see them.
-pub fn still_held(history: &History, lost: &[OperationId]) -> BTreeMap<NodeId, u64> {
+pub fn still_held(
+    history: &History,
+    lost: &[OperationId],
+    events: &[EventRecord],
+) -> BTreeMap<NodeId, u64> {
     let lost_values = written_values(history, lost);
 
     let mut held: BTreeMap<NodeId, BTreeSet<Value>> = BTreeMap::new();
-    for read in last_final_reads(history) {
+    for read in last_final_reads(history, final_restart(events).unwrap_or_default()) {
         let Some(node) = read.node else { continue };
         let values = match read.reply() {
             Some(Reply::Listed(values)) => &values[..],
@@ -133,14 +138,18 @@ fn written_values(history: &History, ids: &[OperationId]) -> BTreeSet<Value> {
     values.collect()
 }
 
-/// Returns each node's last response to each final read. The audit repeats its reads, and a
-/// node can drop a write between two attempts.
-fn last_final_reads(history: &History) -> Vec<&Operation> {
+/// Returns each node's last response to each final read since `since`. The audit repeats its reads,
+/// and a node can drop a write between two attempts. We prefer local reads, because a node may
+/// forward the others.
+fn last_final_reads(history: &History, since: Micros) -> Vec<&Operation> {
+    let is_wanted =
+        |read: &&Operation| read.is_final() && read.invoked.at >= since && read.reply().is_some();
+    let reads = || history.operations.iter().filter(is_wanted);
+    let has_local_reads = reads().any(|read| read.op.is_local());
+
     let mut last_reads = BTreeMap::new();
-    for read in history.operations.iter().filter(|read| read.is_final()) {
-        if read.reply().is_some() {
-            last_reads.insert((read.node, read.op.to_string()), read);
-        }
+    for read in reads().filter(|read| read.op.is_local() == has_local_reads) {
+        last_reads.insert((read.node, read.op.to_string()), read);
     }
     last_reads.into_values().collect()
 }
@@ -409,7 +418,7 @@ mod tests {
         builder.push(1, 1, list(one), listed(&[1, 2, 3]), true, 9_002_000, 9_003_000);
         builder.push(1, 2, list(one), listed(&[1, 4]), true, 9_004_000, 9_005_000);
         let lost = [OperationId(1), OperationId(2)];
-        assert_eq!(still_held(&builder.history(), &lost), BTreeMap::from([(NodeId(1), 2)]));
+        assert_eq!(still_held(&builder.history(), &lost, &[]), BTreeMap::from([(NodeId(1), 2)]));
     }
 
     #[test]

@@ -20,11 +20,12 @@ use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 
 use super::connections::{clients_for, shares};
+use super::final_reads::send_final_reads;
 use super::replicas::{Answers, Replicas};
 use super::{RETRY_PAUSE, Stage};
 use crate::run::Workload;
 use crate::run::audit::settle::catch_up_timeout;
-use crate::run::audit::{extended, running_nodes, settle_timeout};
+use crate::run::audit::{extended, has_one_leader, running_nodes, settle_timeout};
 use crate::run::load::clients::Worker;
 use crate::suite::plan::PlannedRun;
 
@@ -188,14 +189,35 @@ pub(super) fn is_late(events: &EventLog, comparison: &Comparison) -> bool {
 }
 
 /// Runs at least one more round, and continues until the comparison is over.
-pub(super) async fn compare(workload: &Workload<'_>, comparison: &mut Comparison) {
+pub(super) async fn compare(
+    workload: &Workload<'_>,
+    comparison: &mut Comparison,
+) -> anyhow::Result<()> {
     while !comparison.clients.is_empty() {
         compare_once(workload, comparison).await;
         if comparison.is_over(|timeout| extended(&workload.events, timeout, comparison.began)) {
-            return;
+            break;
+        }
+
+        if comparison.rounds.len() == 1 && !comparison.is_converging {
+            read_differing_keys(workload, &comparison.replicas).await?;
         }
         tokio::time::sleep(PAUSE + comparison.elapsed() / 25).await;
     }
+    Ok(())
+}
+
+/// Sends ordinary reads for the keys on which the replicas differ. The leader's copy may be the one
+/// that is behind, and once the replicas agree, no read could show that it served that copy.
+async fn read_differing_keys(workload: &Workload<'_>, replicas: &Replicas) -> anyhow::Result<()> {
+    // Without a single leader, a read may repair the replicas that we are comparing.
+    let keys = replicas.differing_keys();
+    if keys.is_empty() || !has_one_leader(&workload.target) {
+        return Ok(());
+    }
+
+    let reads = workload.plan.workload.final_reads(&keys, Consistency::Linearizable);
+    send_final_reads(workload, &reads).await
 }
 
 /// Repeats the reads whose responses differ. If they all agree, rereads the suspect keys, or else

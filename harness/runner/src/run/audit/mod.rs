@@ -190,7 +190,7 @@ async fn read_final_state(
     refresh_owners(&workload.target, &workload.cluster, &reads).await;
 
     let mut comparison = begin_comparison(workload, stage, keys, settling).await?;
-    while_nudging(workload, compare(workload, &mut comparison)).await;
+    while_nudging(workload, compare(workload, &mut comparison)).await?;
 
     if stage == Stage::Healed {
         workload.events.emit_own(Event::Phase(Phase::FinalReads));
@@ -226,7 +226,7 @@ async fn read_final_state(
         comparison.suspects = failing;
 
         sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
-        compare(workload, &mut comparison).await;
+        compare(workload, &mut comparison).await?;
     }
 }
 

@@ -3,9 +3,9 @@
 //! For example, if n1 and n2 list the elements `[1, 2, 3]` and n3 lists `[1, 2]`, we've compared
 //! three elements, and one differs.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use splitbrain_history::operation::{NodeId, Op, Outcome, Reply};
+use splitbrain_history::operation::{Key, NodeId, Op, Outcome, Reply};
 use splitbrain_judge::measure::Window;
 use splitbrain_record::ReplicaComparison;
 
@@ -48,6 +48,12 @@ impl Replicas {
         let is_unsettled =
             |index: &usize| is_missing(*index) || self.difference(*index).differing > 0;
         (0..self.reads.len()).filter(is_unsettled).collect()
+    }
+
+    /// Returns the keys for which the nodes' responses differ.
+    pub(super) fn differing_keys(&self) -> BTreeSet<Key> {
+        let differing = (0..self.reads.len()).filter(|index| self.difference(*index).differing > 0);
+        differing.map(|index| self.reads[index].key().clone()).collect()
     }
 
     /// Returns a read's replies from the nodes that have a copy of its data.
@@ -131,7 +137,7 @@ fn has_changed(earlier: &Outcome, later: &Outcome, read: &Op) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::operation::{Consistency, Key, Reason, Value};
+    use splitbrain_history::operation::{Consistency, Reason, Value};
 
     use super::*;
 
