@@ -225,7 +225,8 @@ async fn read_final_state(
         }
         comparison.suspects = failing;
 
-        sleep(RETRY_PAUSE.max(comparison.elapsed() / 4)).await;
+        // A new leader may only learn what is committed from its first write.
+        while_nudging(workload, sleep(RETRY_PAUSE.max(comparison.elapsed() / 4))).await;
         compare(workload, &mut comparison).await?;
     }
 }
