@@ -165,7 +165,7 @@ fn whereabouts(
 
     let mut notes = Vec::new();
     if !held.is_empty() {
-        notes.push(format!("The replicas differ{}.", wording::still_held(&held)));
+        notes.push(format!("Not every copy is gone{}.", wording::still_held(&held)));
     }
     let unread: Vec<String> = unread.iter().map(ToString::to_string).collect();
     if !unread.is_empty() {

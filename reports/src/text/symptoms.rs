@@ -184,7 +184,7 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
     Some(lines)
 }
 
-/// Says who held a lock at the same time, since that explains why the data under it went wrong.
+/// Shows two clients that held the same lock at once, if the checker found any.
 fn two_holders(run: &RunRecord) -> Vec<String> {
     let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
     let Some(anomaly) = anomalies.find(|anomaly| anomaly.kind == AnomalyKind::TwoHolders) else {

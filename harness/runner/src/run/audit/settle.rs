@@ -189,7 +189,8 @@ async fn unsettled(
             *why = format!("{why} ({})", secret::masked(&error));
         }
     }
-    never_settled(lagging, rival_leaders(&status).filter(|_| has_one_leader(target)))
+    let rivals = if has_one_leader(target) { rival_leaders(&status) } else { None };
+    never_settled(lagging, rivals)
 }
 
 /// Names the nodes that all claim to lead one group. We can't tell which of them is stuck.
@@ -230,8 +231,8 @@ fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
     groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
 }
 
-/// Builds the result from the lagging nodes and the reason for each. While there are `rivals`, we
-/// don't know whom the others should follow, so only the rivals are the reason.
+/// Builds the result from the lagging nodes and the reason for each. If several nodes claim to lead,
+/// we report that instead, because we can't tell which one the others should follow.
 fn never_settled(nodes: Vec<(NodeId, String)>, rivals: Option<String>) -> Settling {
     let reasons: Vec<String> = nodes.iter().map(|(node, why)| format!("{node} {why}")).collect();
     let why = if let Some(rivals) = rivals {
