@@ -194,7 +194,9 @@ impl Planner {
     }
 
     fn calibration(&self, log: &Log) -> Calibration {
-        Calibration::new(self.failover, log.trials.iter().filter_map(|trial| trial.latency))
+        let latencies = log.trials.iter().filter_map(|trial| trial.latency);
+        let rate_limit = log.trials.iter().filter_map(|trial| trial.standard?.rate_limit).min();
+        Calibration { rate_limit, ..Calibration::new(self.failover, latencies) }
     }
 
     /// Returns a plan to record for crash images, using the given guarantee's settings. `index` is

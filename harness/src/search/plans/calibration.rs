@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
+use splitbrain_history::operation::Reason;
 use splitbrain_record::{Convergence, FaultRecord, RunRecord, WaitResult};
 
 use super::template::Units;
@@ -59,6 +60,19 @@ pub(in crate::search) fn failover_time(record: &RunRecord, reports_leader: bool)
 pub(in crate::search) fn convergence_time(record: &RunRecord) -> Option<Time> {
     let Convergence::After { at_least, .. } = record.convergence.as_ref()? else { return None };
     Some(Time::from_millis((at_least.0 / 1000) as u32))
+}
+
+/// Returns how many operations per second we can send, if the store turned some away because of
+/// their rate in this run without faults. We leave some room, because arrivals come in bursts.
+pub(in crate::search) fn rate_limit(record: &RunRecord) -> Option<u32> {
+    let kinds = || record.workloads().flat_map(|workload| &workload.operations);
+    let reason = Reason::new(Reason::RATE_LIMITED);
+    if !record.faults.is_empty() || !kinds().any(|kind| kind.reasons.contains_key(&reason)) {
+        return None;
+    }
+
+    let served: u64 = kinds().map(|kind| kind.ok).sum();
+    Some((0.75 * served as f64 / record.load.as_secs_f64()).max(1.0) as u32)
 }
 
 /// Returns how many microseconds a fault waited for its `until` condition, if the condition was
@@ -119,14 +133,21 @@ pub(in crate::search) struct Calibration {
     /// The longest time that the replicas took to converge, if we know it.
     pub convergence: Option<Time>,
     pub latency: Micros,
+    /// The most operations per second that the store accepts, if the baseline hit such a limit.
+    pub rate_limit: Option<u32>,
     /// The factor by which we stretch this plan's times.
     pub stretch: f64,
 }
 
 impl Calibration {
     /// The calibration that we assume before the first run.
-    pub(in crate::search) const ASSUMED: Calibration =
-        Calibration { failover: None, convergence: None, latency: LATENCY_ASSUMED, stretch: 1.0 };
+    pub(in crate::search) const ASSUMED: Calibration = Calibration {
+        failover: None,
+        convergence: None,
+        latency: LATENCY_ASSUMED,
+        rate_limit: None,
+        stretch: 1.0,
+    };
 
     /// Calibrates from the runs so far. We use the 10th percentile of their latencies, because
     /// faults and other clusters inflate the rest.
@@ -138,9 +159,8 @@ impl Calibration {
         latencies.sort_unstable();
         Calibration {
             failover,
-            convergence: None,
             latency: latencies.get(latencies.len() / 10).copied().unwrap_or(LATENCY_ASSUMED),
-            stretch: 1.0,
+            ..Calibration::ASSUMED
         }
     }
 

@@ -143,7 +143,9 @@ impl Space {
 
         // We draw each value when it is first used, so reordering the steps below changes which
         // plan a seed gives.
-        let (workload, alongside) = self.draw_workloads(variant, draw)?;
+        let limit = calibration.rate_limit.unwrap_or(u32::MAX);
+        let room = (limit / RATE_PER_WORKLOAD).max(1) as usize;
+        let (workload, alongside) = self.draw_workloads(variant, room, draw)?;
 
         // Large values already reach the store's usual size limits, and might not fit under the
         // lower limits that `snapshots` sets.
@@ -161,6 +163,9 @@ impl Space {
         if let (Rate::PerSecond(rate), others @ 1..) = (&mut rate, alongside.len() as u16) {
             *rate = (*rate).max(u32::from(1 + others) * RATE_PER_WORKLOAD);
             clients = clients.max((1 + others) * (nodes + CLIENTS_PER_WORKLOAD));
+        }
+        if let Rate::PerSecond(rate) = &mut rate {
+            *rate = limit.min(*rate);
         }
         let duration = value::<Time>(draw, "duration")?.min(limits::DURATION_MAX);
 
@@ -208,10 +213,12 @@ impl Space {
         draw_list(draw, &json!(["$without-leases", "$with-leases"])).unwrap_or_default()
     }
 
-    /// Returns a plan's main workload, and the workloads that run alongside it.
+    /// Returns a plan's main workload, and the workloads that run alongside it. We only add
+    /// optional workloads while there are fewer than `room`.
     fn draw_workloads(
         &self,
         variant: &Variant,
+        room: usize,
         draw: &mut Draw<'_>,
     ) -> Result<(WorkloadSpec, Vec<WorkloadSpec>), Refusal> {
         if self.subject.given.is_suite {
@@ -238,7 +245,7 @@ impl Space {
             if let Some(same) = chosen[..required].iter().position(|own| own.name() == extra.name())
             {
                 chosen[same] = extra;
-            } else if chosen.iter().all(fits) {
+            } else if chosen.len() < room && chosen.iter().all(fits) {
                 chosen.push(extra);
             }
         }

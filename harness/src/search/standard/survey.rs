@@ -14,7 +14,7 @@ use splitbrain_workloads::WorkloadSpec;
 use super::fit::{Fitted, Store};
 use super::list::{Measurement, Resource, TESTS, Test};
 use crate::search::plans::calibration::{
-    Calibration, Cause, Failover, convergence_time, failover_time,
+    Calibration, Cause, Failover, convergence_time, failover_time, rate_limit,
 };
 use crate::search::plans::space::Space;
 use crate::search::subject::{Subject, Variant};
@@ -24,6 +24,7 @@ use crate::search::subject::{Subject, Variant};
 pub struct Outcome {
     pub(in crate::search) result: RunResult,
     pub(in crate::search) latency: Option<Micros>,
+    pub(in crate::search) rate_limit: Option<u32>,
     pub(in crate::search) failover: Option<Time>,
     pub(in crate::search) convergence: Option<Time>,
     pub(in crate::search) resources: Resources,
@@ -34,6 +35,7 @@ impl Outcome {
         Outcome {
             result: record.result,
             latency: record.latency.p50,
+            rate_limit: rate_limit(record),
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
             convergence: convergence_time(record),
             resources: record.resources.unwrap_or_default(),
@@ -45,6 +47,7 @@ impl Outcome {
         Outcome {
             result: RunResult::Pass,
             latency: None,
+            rate_limit: None,
             failover: None,
             convergence: None,
             resources: Resources::default(),
@@ -113,9 +116,13 @@ impl Survey {
             }
 
             let latency = baseline.and_then(|baseline| baseline.latency);
+            let rate_limit = baseline.and_then(|baseline| baseline.rate_limit);
             let convergence = measured.iter().filter_map(|(_, test)| test.convergence).max();
-            let calibration =
-                Calibration { convergence, ..Calibration::new(survey.failover, latency) };
+            let calibration = Calibration {
+                convergence,
+                rate_limit,
+                ..Calibration::new(survey.failover, latency)
+            };
             let store = Store { space, variant, calibration, resources: survey.scope.resources };
             for test in stage {
                 survey.add(test, &store);
@@ -175,7 +182,9 @@ impl Survey {
     /// Names the workloads that the tests run, and those that the target could run but they don't.
     fn list_workloads(&mut self, space: &Space, variant: &Variant) {
         let StandardScope { workloads, untested, .. } = &mut self.scope;
-        for ReadyTest { run, .. } in &self.tests {
+        // Under a rate limit, the baseline has workloads that meet no fault.
+        let has_faults = self.tests.len() > 1;
+        for ReadyTest { run, .. } in &self.tests[usize::from(has_faults)..] {
             for workload in std::iter::once(&run.workload).chain(&run.alongside) {
                 if !workloads.iter().any(|name| name == workload.name()) {
                     workloads.push(workload.name().to_string());

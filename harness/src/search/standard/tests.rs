@@ -63,6 +63,16 @@ fn without_a_failover_faults_follow_the_slowest_convergence() {
 }
 
 #[test]
+fn the_tests_stay_within_a_rate_limit_that_the_baseline_hit() {
+    let outcomes = [Outcome { rate_limit: Some(30), ..Outcome::assumed() }; 3];
+
+    let survey = after(small("nodes: 3"), &outcomes);
+
+    let rates = survey.tests[1..].iter().map(|test| test.run.rate.unwrap().per_second().unwrap());
+    assert_eq!(rates.max(), Some(30));
+}
+
+#[test]
 fn nothing_follows_a_baseline_that_did_not_pass() {
     for result in [RunResult::Fail, RunResult::Undecided] {
         let scope = after(small("nodes: 3"), &[Outcome { result, ..Outcome::assumed() }]).scope;

@@ -273,6 +273,10 @@ impl ResponseReader<'_> {
     /// Returns an error response's reason as a short slug, so that we can count errors by reason.
     fn reason(&self) -> Reason {
         let response = self.response;
+        if response.status == reqwest::StatusCode::TOO_MANY_REQUESTS {
+            return Reason::new(Reason::RATE_LIMITED);
+        }
+
         let field = match &self.client.description.client.reason {
             Some(at) => response.find(at),
             None => {

@@ -699,6 +699,9 @@ impl Reason {
     /// don't ask the node again, and leave it out when we compare replicas for that key.
     pub const NO_REPLICA: &str = "no-replica";
 
+    /// The store turned the request away because it gets too many, as with HTTP status 429.
+    pub const RATE_LIMITED: &str = "rate-limited";
+
     /// The request never reached a node, not even in part.
     pub const NOT_SENT: &str = "not-sent";
 
