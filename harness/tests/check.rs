@@ -64,7 +64,7 @@ fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
       linearizable  fail     1 stale read
                              counted: keys 1, operations 4, searched-keys 1
 
-    COUNTEREXAMPLE  stale read on "register": a read returned a value that was overwritten before the
+    COUNTEREXAMPLE  stale read on "register": a read missed a write that had taken effect before the
                     read began
       proven by 3 of 4 operations
               seconds           0.003 0.005 0.007

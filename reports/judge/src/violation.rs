@@ -255,10 +255,12 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
             let writes = units::counted(number, "unacknowledged write");
             return format!("{writes} read and then lost");
         }
-        // `number` may include writes that were merely read, and "60 of 57" would make no sense.
-        if acknowledged >= number {
+
+        // `number` may include writes that were merely read.
+        if let Some(&lost) = judgement.found.get(&AnomalyKind::LostWrite) {
+            let at_least = if number > lost { "at least " } else { "" };
             let writes = units::counted(acknowledged, "acknowledged write");
-            return format!("{} of {writes} lost", units::count(number));
+            return format!("{at_least}{} of {writes} lost", units::count(lost));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Renders a counterexample as a small table, for a failure's story:
 //!
 //! ```text
-//! For example, a read returned a value that was overwritten before the read began:
+//! For example, a read missed a write that had taken effect before the read began:
 //! sent      returned  client  node  request       response
 //! 57.041 s  57.058 s  c412    n1    write r0=390  ok
 //! 57.073 s  58.555 s  c17     n3    read r0       absent

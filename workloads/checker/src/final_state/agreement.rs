@@ -230,7 +230,7 @@ fn unanswered_client(history: &History) -> Option<String> {
 }
 
 /// Returns whether two successful reads show the same data.
-fn agree(read: &Operation, other: &Operation) -> bool {
+pub(super) fn agree(read: &Operation, other: &Operation) -> bool {
     let replies = read.reply().zip(other.reply());
     replies.is_some_and(|(first, second)| first.has_same_data(second, &read.op))
 }

@@ -17,6 +17,7 @@ use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
 use splitbrain_history::{History, Kind, Operation};
 
+use super::diverged::diverged_replicas;
 use crate::support::time::{begin, end};
 
 /// The final state of all keys that have a final read.
@@ -73,7 +74,8 @@ struct LastReads<'h> {
 
 impl<'h> FinalReads<'h> {
     /// Selects the reads that decide whether a write is lost. Under `eventual` and `regular`, the
-    /// write must be on some replica. Otherwise, its key's last ordinary final read must show it.
+    /// write must be on some replica. Otherwise, its key's last ordinary final read must show it,
+    /// or one of its [`diverged_replicas`].
     pub(crate) fn for_durability(history: &'h History) -> Self {
         if convergent_level(history).is_some() {
             return FinalReads::for_replicas(history);
@@ -86,6 +88,12 @@ impl<'h> FinalReads<'h> {
                 for object in ObjectId::all_of(read) {
                     keys.insert(object, Replicas { reads: vec![read], incomplete: None });
                 }
+            }
+        }
+
+        for (object, copies) in diverged_replicas(history) {
+            if let Some(replicas) = keys.get_mut(&object) {
+                replicas.reads.splice(..0, copies);
             }
         }
         FinalReads { keys, nodes: BTreeSet::new() }
@@ -144,7 +152,7 @@ pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepR
     results.get(transaction.then.iter().rposition(|step| step.key().as_str() == key)?)
 }
 
-fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
+pub(super) fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|read| read.is_final() && read.op.is_read())
 }
 

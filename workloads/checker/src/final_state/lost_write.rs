@@ -138,10 +138,17 @@ impl<'h> WriteAudit<'h> {
         WriteAudit { history, finals, tally: Tally::default(), findings: Findings::new() }
     }
 
-    /// Counts a key's acknowledged writes, and returns the read to judge them by.
-    fn admit(&mut self, object: ObjectId<'_>, writes: &[&Operation]) -> Option<&'h Operation> {
+    /// Counts a key's acknowledged writes. Returns the ordinary read to judge them by, and the
+    /// responses of any diverged replicas.
+    fn admit(
+        &mut self,
+        object: ObjectId<'_>,
+        writes: &[&Operation],
+    ) -> Option<(&'h Operation, Vec<&'h Reply>)> {
         let reads = self.tally.admit(writes, self.finals.reads_of_object(object))?;
-        reads.last().map(|read| self.history.operation(read.id))
+        let (last, copies) = reads.split_last()?;
+        let copies = copies.iter().filter_map(|read| self.history.operation(read.id).reply());
+        Some((self.history.operation(last.id), copies.collect()))
     }
 
     /// Judges the writes among a register's operations. `versions` is `None` if the versions are
@@ -157,7 +164,7 @@ impl<'h> WriteAudit<'h> {
         let operations = operations.iter().map(|id| history.operation(*id));
         let writes: Vec<&Operation> = operations.filter(|write| is_acknowledged(write)).collect();
         let object = ObjectId { key: key.as_str(), is_set: false };
-        let Some(final_read) = self.admit(object, &writes) else { return };
+        let Some((final_read, copies)) = self.admit(object, &writes) else { return };
 
         let (Some(versions), Some(Reply::Read(value))) = (versions, final_read.reply()) else {
             let why = format!("{key} has deletes, or values that were written twice");
@@ -169,11 +176,17 @@ impl<'h> WriteAudit<'h> {
             return self.tally.skip(writes.len(), why);
         };
 
-        self.classify_versions(index, versions, final_read.id, final_version);
+        let on_replicas = copies.into_iter().filter_map(|copy| match copy {
+            Reply::Read(value) => versions.version_of(*value),
+            _ => None,
+        });
+        let on_replicas = on_replicas.map(|version| FinalLineage::new(versions, version)).collect();
+        self.classify_versions(index, versions, final_read.id, final_version, on_replicas);
     }
 
     /// Classifies each acknowledged write to register `index`: observed if the final read returned
-    /// it, superseded if the final value could have overwritten it, and otherwise lost.
+    /// it, superseded if the final value or one of those `on_replicas` could have overwritten it,
+    /// and otherwise lost.
     ///
     /// Each write creates a version. A version's ancestors are the versions that led to it through
     /// compare-and-sets: after `write 1, cas 1->2, cas 2->3`, the ancestors of 3 are 2 and 1.
@@ -183,9 +196,9 @@ impl<'h> WriteAudit<'h> {
         versions: &Versions<'_>,
         final_read: OperationId,
         final_version: VersionId,
+        mut on_replicas: Vec<FinalLineage<'_, '_>>,
     ) {
-        let lineage = FinalLineage::new(versions, final_version);
-        let mut ancestry = SharedAncestry::new(versions, &lineage.path);
+        let mut lineage = FinalLineage::new(versions, final_version);
 
         // Skip the initial absence, and the writes that were never acknowledged.
         for (version, written) in versions.versions.iter().enumerate().skip(1) {
@@ -194,22 +207,20 @@ impl<'h> WriteAudit<'h> {
                 continue;
             }
 
-            let loss = Loss { key: index, lost: writer, final_read, in_place: None, final_version };
             if version == final_version {
                 self.tally.observed += 1;
-            } else if lineage.path.contains(&version) {
-                // The write is one of the final version's ancestors.
-                self.tally.superseded += 1;
-            } else if ancestry.shares_chain(version) {
-                // The write descends from the final version, or branches off from one of its ancestors.
-                // Either way it cannot have come before the final version.
-                self.record_loss(loss);
-            } else if lineage.since < written.begin {
-                // The final version or an ancestor was in place before the write was sent, so the write
-                // came later.
-                self.record_loss(Loss { in_place: lineage.in_place, ..loss });
+            } else if lineage.lacks(version)
+                && on_replicas.iter_mut().all(|copy| copy.lacks(version))
+            {
+                let in_place = lineage.in_place.filter(|_| !lineage.ancestry.shares_chain(version));
+                self.record_loss(Loss {
+                    key: index,
+                    lost: writer,
+                    final_read,
+                    in_place,
+                    final_version,
+                });
             } else {
-                // The write could have taken effect first, and then been overwritten.
                 self.tally.superseded += 1;
             }
         }
@@ -218,7 +229,7 @@ impl<'h> WriteAudit<'h> {
     /// Judges the elements in a set or list.
     fn add_collection(&mut self, object: ObjectId<'_>, elements: &[Element<'_>]) {
         let adds: Vec<&Operation> = elements.iter().map(|(_, add)| *add).collect();
-        let Some(final_read) = self.admit(object, &adds) else { return };
+        let Some((final_read, copies)) = self.admit(object, &adds) else { return };
         let ((Some(Reply::Listed(held)), _) | (_, Some(StepReply::Listed(held)))) =
             (final_read.reply(), result_for(final_read, object.key))
         else {
@@ -226,7 +237,13 @@ impl<'h> WriteAudit<'h> {
             return self.tally.skip(adds.len(), why);
         };
 
-        let held: FxHashSet<&Value> = held.iter().collect();
+        let mut held: FxHashSet<&Value> = held.iter().collect();
+        for copy in copies {
+            if let Reply::Listed(values) = copy {
+                held.extend(values.iter());
+            }
+        }
+
         for (value, add) in elements {
             if held.contains(value) {
                 self.tally.observed += 1;
@@ -264,7 +281,8 @@ impl<'h> WriteAudit<'h> {
 }
 
 /// The final version and its ancestors.
-struct FinalLineage {
+struct FinalLineage<'v, 'h> {
+    ancestry: SharedAncestry<'v, 'h>,
     path: FxHashSet<VersionId>,
     /// The earliest time by which one of these versions had certainly taken effect.
     since: LogicalTime,
@@ -272,11 +290,13 @@ struct FinalLineage {
     in_place: Option<VersionAccess>,
 }
 
-impl FinalLineage {
-    fn new(versions: &Versions<'_>, final_version: VersionId) -> Self {
-        let mut lineage = FinalLineage { path: FxHashSet::default(), since: NEVER, in_place: None };
+impl<'v, 'h> FinalLineage<'v, 'h> {
+    fn new(versions: &'v Versions<'h>, final_version: VersionId) -> Self {
+        let path = versions.ancestry(final_version).into_iter().collect();
+        let ancestry = SharedAncestry::new(versions, &path);
+
+        let mut lineage = FinalLineage { ancestry, path, since: NEVER, in_place: None };
         for version in versions.ancestry(final_version) {
-            lineage.path.insert(version);
             let at = &versions.versions[version];
             for (end, operation) in [(at.end, at.writer), at.first_read_end] {
                 if end < lineage.since {
@@ -287,6 +307,13 @@ impl FinalLineage {
             }
         }
         lineage
+    }
+
+    /// Returns whether the final version cannot have overwritten `version`. Either that version
+    /// branches off from this lineage, or the lineage was in place before its write was sent.
+    fn lacks(&mut self, version: VersionId) -> bool {
+        let sent = self.ancestry.versions.versions[version].begin;
+        !self.path.contains(&version) && (self.ancestry.shares_chain(version) || self.since < sent)
     }
 }
 

@@ -15,12 +15,15 @@
 //! counts as an operation that lasts for the whole transaction; [`crate::transactions`] checks
 //! constraints between keys.
 
+use std::cell::LazyCell;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 use splitbrain_history::names::counted;
 use splitbrain_history::operation::{Key, Op, Outcome, Reply, Step, StepReply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
+use crate::final_state::diverged::has_diverged;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, NEVER};
 use crate::support::{explanation, unjudged};
@@ -514,6 +517,11 @@ impl ListChecker<'_, '_> {
             }
         }
 
+        let history = self.history;
+        let proves_loss = LazyCell::new(|| {
+            history.shows_final_state(last_read.by)
+                && !has_diverged(history, history.operation(last_read.by))
+        });
         for (value, append) in &list.appends {
             let must_be_seen = append.is_acknowledged() && append.time.end < last_read.begin;
             if !must_be_seen || seen.contains(value) {
@@ -523,7 +531,7 @@ impl ListChecker<'_, '_> {
             let by = append.time.by;
             let span = last_read.begin - append.time.begin;
             let violation = ListViolation::Lost { by, value: *value, read: last_read.by };
-            if self.history.shows_final_state(last_read.by) {
+            if *proves_loss {
                 self.report(AnomalyKind::LostWrite, by, span, violation);
             } else {
                 self.report(AnomalyKind::StaleRead, last_read.by, span, violation);

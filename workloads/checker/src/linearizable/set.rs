@@ -22,6 +22,7 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
 use super::NAME;
+use crate::final_state::diverged::has_diverged;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};
@@ -285,7 +286,8 @@ impl<'h> SetHistory<'h> {
             begin: begin(operation),
             end: end(operation),
             values,
-            is_final: self.history.shows_final_state(operation.id),
+            is_final: self.history.shows_final_state(operation.id)
+                && !has_diverged(self.history, operation),
         });
     }
 
@@ -513,7 +515,8 @@ impl<'h> SetHistory<'h> {
         findings: &mut Findings<SetViolation>,
     ) {
         let proof = SetViolation::Skipped { first, second, list, again };
-        if again.is_none() && self.history.shows_final_state(list) {
+        let is_final = self.lists.iter().any(|read| read.id == list && read.is_final);
+        if again.is_none() && is_final {
             self.push(findings, AnomalyKind::LostWrite, first, proof);
         } else {
             self.push(findings, AnomalyKind::StaleRead, list, proof);

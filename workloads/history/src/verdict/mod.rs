@@ -79,7 +79,7 @@ macro_rules! anomalies {
 anomalies! {
     LostWrite "lost-write"
         "a write that was acknowledged or read is gone, and nothing overwrote it";
-    StaleRead "stale-read" "a read returned a value that was overwritten before the read began";
+    StaleRead "stale-read" "a read missed a write that had taken effect before the read began";
     FlipFlop "flip-flop" "reads alternate between two values, although each was written only once";
     FutureRead "future-read" "a read returned a value before its write began";
     Phantom "phantom" "a client was given a value that no client ever wrote";

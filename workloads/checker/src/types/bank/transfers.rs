@@ -54,7 +54,8 @@ pub(crate) fn check(history: &History) -> Judgement {
             check_receipt(transfer, &finals, &mut tally, &mut findings);
         }
         if findings.is_empty()
-            && let Some(loss @ Loss::Balance { expected, .. }) = wrong_balance(reads[0], &balances)
+            && let [read] = reads
+            && let Some(loss @ Loss::Balance { expected, .. }) = wrong_balance(read, &balances)
         {
             tally.lost += 1;
             tally.is_loss_inexact = true;
@@ -82,10 +83,11 @@ fn check_receipt<'h>(
         return;
     };
 
+    let has_receipt = |read: &&Operation| read.reply() == Some(&Reply::Read(Some(*value)));
     match finals.reads_of(receipt.as_str()) {
         // The receipt has no usable final read, so the transfer counts as unjudged.
         Err(why) => tally.skip(1, why),
-        Ok([read, ..]) if read.reply() != Some(&Reply::Read(Some(*value))) => {
+        Ok(reads @ [.., read]) if !reads.iter().any(has_receipt) => {
             tally.lost += 1;
             findings.add(
                 AnomalyKind::LostWrite,

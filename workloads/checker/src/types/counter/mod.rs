@@ -33,6 +33,8 @@ use splitbrain_history::operation::{Op, Outcome, Reply};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
+use crate::final_state::diverged::diverged_replicas;
+use crate::final_state::final_reads::ObjectId;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use crate::support::{explanation, unjudged};
@@ -51,10 +53,13 @@ pub fn check(history: &History) -> Judgement {
         return unknown;
     }
 
+    let diverged = diverged_replicas(history);
     let mut counters: BTreeMap<&str, CounterHistory> = BTreeMap::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
         let counter = counters.entry(operation.op.key().as_str()).or_default();
-        if let Err(why) = counter.record(operation) {
+        let is_final =
+            operation.is_final() && !diverged.contains_key(&ObjectId::for_operation(operation));
+        if let Err(why) = counter.record(operation, is_final) {
             return Judgement::unknown(NAME, why);
         }
     }
@@ -125,8 +130,8 @@ enum CounterViolation {
 impl CounterHistory {
     /// Files an operation under the sum that it returned, or as an increment with an unknown sum.
     /// Ignores failed operations, and reads with no response. Fails for anything other than reads
-    /// and increments by one.
-    fn record(&mut self, operation: &Operation) -> Result<(), String> {
+    /// and increments by one. `is_final` says whether the operation shows the final total.
+    fn record(&mut self, operation: &Operation, is_final: bool) -> Result<(), String> {
         let time = Interval::for_operation(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => return Ok(()),
@@ -152,7 +157,7 @@ impl CounterHistory {
         } else {
             self.increments += 1;
         }
-        let observation = SumObservation { time, is_read, is_final: operation.is_final() };
+        let observation = SumObservation { time, is_read, is_final };
         self.by_sum.entry(value).or_default().push(observation);
         Ok(())
     }

@@ -59,7 +59,7 @@ pub(crate) fn check(history: &History) -> Judgement {
     let mut unwatched = None;
 
     for (key, watched) in watched_keys(history) {
-        let Ok(&[read, ..]) = finals.reads_of(key.as_str()) else { continue };
+        let Ok(reads @ &[.., read]) = finals.reads_of(key.as_str()) else { continue };
         let Some(&Reply::Read(final_value)) = read.reply() else { continue };
         if !watched.can_compare(final_value) {
             unwatched.get_or_insert(key);
@@ -74,7 +74,7 @@ pub(crate) fn check(history: &History) -> Judgement {
         // A write with an unknown outcome can take effect after the final read. So the last event
         // is only lost if its write was acknowledged or watched before that read began.
         if let Some(write) = watched.latest_write(last_value)
-            && last_value != final_value
+            && reads.iter().all(|read| read.reply() != Some(&Reply::Read(last_value)))
             && end(write).min(end(watch)) < begin(read)
         {
             let proof = LostEvent { revision, watch, final_read: read };
