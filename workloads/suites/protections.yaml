@@ -242,7 +242,7 @@ tests:
     duration: 6s
     faults:
       - kill: { node: follower, at: 1s, for: 500ms }
-    expect: { fail: lost-write }
+    expect: { fail: divergence }
     control: { store: { profile: raft, restart: without-peers, set: { members-check: on } } }
 
   # 1. n3 leads and is cut off. It has entries that no other node has.

@@ -99,7 +99,7 @@ tests:
     faults:
       - partition: { halves: [n1, n2], at: 1500ms, for: 3s }
       - membership: { change: abandon, node: n3, at: 1550ms, for: 2s }
-    expect: { fail: lost-write }
+    expect: { fail: divergence }
     control: { store: { nodes: 3, set: { election: bully } } }
 
   # A restarted node applies its log twice.

@@ -134,7 +134,7 @@ pub const BUGS: [BugSpec; 35] = [
         name: "change-twice-at-once",
         meaning: "a membership change starts before the previous one is committed",
         place: "single_leader/leader/membership.rs, next_configuration",
-        anomaly: "lost-write",
+        anomaly: "divergence",
     },
     BugSpec {
         bug: Bug::ChangeBeforeOwnCommit,

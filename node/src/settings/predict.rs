@@ -391,7 +391,7 @@ mod tests {
                 }
                 if target.contains("without-peers") {
                     // Caused by operator error, which the prediction doesn't cover.
-                    predicted.insert(("lost-write", false));
+                    predicted.insert(("divergence", false));
                 }
                 let expected = expected.take().expect("a canary expects something");
                 assert!(predicted.contains(&expected), "{target}: {expected:?} is not predicted");

@@ -256,11 +256,11 @@ fn describe_lost_writes(number: u64, judgements: &[Judgement]) -> String {
             return format!("{writes} read and then lost");
         }
 
-        // `number` may include writes that were merely read.
+        // `number` may include writes that were merely read, and omits those that a resurrection hid.
         if let Some(&lost) = judgement.found.get(&AnomalyKind::LostWrite) {
-            let at_least = if number > lost { "at least " } else { "" };
+            let at_least = if number != lost { "at least " } else { "" };
             let writes = units::counted(acknowledged, "acknowledged write");
-            return format!("{at_least}{} of {writes} lost", units::count(lost));
+            return format!("{at_least}{} of {writes} lost", units::count(lost.min(number)));
         }
     }
 

@@ -19,6 +19,7 @@ use super::final_reads::{
     FinalOutcome, FinalReads, ObjectId, Replicas, UnansweredFinals, result_for,
 };
 use super::unanswered::UnansweredUpdates;
+use crate::support::diverged::agree;
 use crate::support::elements::multiset_difference;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{LogicalTime, begin, end};
@@ -227,12 +228,6 @@ fn unanswered_client(history: &History) -> Option<String> {
         unanswered.record(operation.client, read);
     }
     unanswered.doubt()
-}
-
-/// Returns whether two successful reads show the same data.
-pub(super) fn agree(read: &Operation, other: &Operation) -> bool {
-    let replies = read.reply().zip(other.reply());
-    replies.is_some_and(|(first, second)| first.has_same_data(second, &read.op))
 }
 
 /// Explains how a node's final read differs from the majority's read, which is the candidate's

@@ -17,7 +17,7 @@ use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
 use splitbrain_history::{History, Kind, Operation};
 
-use super::diverged::diverged_replicas;
+use crate::support::diverged::diverged_replicas;
 use crate::support::time::{begin, end};
 
 /// The final state of all keys that have a final read.
@@ -91,8 +91,8 @@ impl<'h> FinalReads<'h> {
             }
         }
 
-        for (object, copies) in diverged_replicas(history) {
-            if let Some(replicas) = keys.get_mut(&object) {
+        for copies in diverged_replicas(history).into_values() {
+            if let Some(replicas) = keys.get_mut(&ObjectId::for_operation(copies[0])) {
                 replicas.reads.splice(..0, copies);
             }
         }
@@ -152,7 +152,7 @@ pub(super) fn result_for<'h>(read: &'h Operation, key: &str) -> Option<&'h StepR
     results.get(transaction.then.iter().rposition(|step| step.key().as_str() == key)?)
 }
 
-pub(super) fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
+fn final_reads(history: &History) -> impl Iterator<Item = &Operation> {
     history.operations.iter().filter(|read| read.is_final() && read.op.is_read())
 }
 

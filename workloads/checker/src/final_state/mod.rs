@@ -20,7 +20,6 @@
 //! The queue and log checkers find losses themselves, and only use the tally for its counts.
 
 pub mod agreement;
-pub(crate) mod diverged;
 pub mod eventual;
 pub mod final_reads;
 pub mod lost_write;

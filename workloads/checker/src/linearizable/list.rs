@@ -23,7 +23,7 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reply, Step, StepReply, Va
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
-use crate::final_state::diverged::has_diverged;
+use crate::support::diverged::has_diverged;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, NEVER};
 use crate::support::{explanation, unjudged};

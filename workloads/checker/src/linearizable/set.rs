@@ -22,7 +22,7 @@ use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
 use super::NAME;
-use crate::final_state::diverged::has_diverged;
+use crate::support::diverged::has_diverged;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};

@@ -1,5 +1,6 @@
 //! Code that several checkers share.
 
+pub(crate) mod diverged;
 pub(crate) mod elements;
 pub(crate) mod excerpt;
 pub(crate) mod explanation;

@@ -33,8 +33,7 @@ use splitbrain_history::operation::{Op, Outcome, Reply};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
-use crate::final_state::diverged::diverged_replicas;
-use crate::final_state::final_reads::ObjectId;
+use crate::support::diverged::diverged_replicas;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
 use crate::support::{explanation, unjudged};
@@ -57,8 +56,7 @@ pub fn check(history: &History) -> Judgement {
     let mut counters: BTreeMap<&str, CounterHistory> = BTreeMap::new();
     for operation in history.operations.iter().filter(|operation| !operation.op.is_local()) {
         let counter = counters.entry(operation.op.key().as_str()).or_default();
-        let is_final =
-            operation.is_final() && !diverged.contains_key(&ObjectId::for_operation(operation));
+        let is_final = operation.is_final() && !diverged.contains_key(operation.op.key().as_str());
         if let Err(why) = counter.record(operation, is_final) {
             return Judgement::unknown(NAME, why);
         }
