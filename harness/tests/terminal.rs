@@ -168,7 +168,7 @@ fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
         "target: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
          tests: [{ name: first, workload: set }, { name: second, workload: set }]\n",
     );
-    let mut session = Session::start(directory.path(), "run suite.yaml --color never");
+    let mut session = Session::start(directory.path(), "run suite.yaml --color never -j 1");
 
     let began = Instant::now();
     let events = directory.path().join("runs/latest/first/events.jsonl");

@@ -28,12 +28,15 @@ fn unit(run: &Facts<'_>) -> ActivityUnit {
     run.activity.first().map_or(ActivityUnit::Request, |(_, activity)| activity.unit)
 }
 
+/// Returns when the load's first command started. We only see its first request slightly later.
+fn first_start(run: &Facts<'_>) -> Micros {
+    let in_load = run.executions.iter().filter(|execution| execution.kind.is_in_load());
+    in_load.map(|execution| execution.began).min().unwrap_or(END)
+}
+
 /// Counts the load's requests that were definitely sent within a period.
 fn count(run: &Facts<'_>, period: Window) -> u64 {
-    // The load starts when we see its first request, so that request was sent slightly earlier.
-    let in_load = run.executions.iter().filter(|execution| execution.kind.is_in_load());
-    let began = in_load.map(|execution| execution.began).min().unwrap_or(END);
-
+    let began = first_start(run);
     let samples = run.activity.iter().filter(|(at, activity)| {
         *at >= began && activity.since >= period.from && *at <= period.to.min(run.load().to)
     });
@@ -62,7 +65,7 @@ fn requests(run: &Facts<'_>) -> Check {
 /// Requires that something examined the store. Assertions from before the load say nothing about
 /// the store, and don't count.
 pub(super) fn assertions(run: &Facts<'_>) -> Check {
-    let load_began = run.load.map_or(END, |load| load.from);
+    let load_began = run.load.map_or(END, |load| load.from.min(first_start(run)));
     let reports = run.assertions.iter().filter(|(at, _)| *at >= load_began);
     let evaluated = reports
         .filter(|(_, report)| matches!(report.state, AssertionState::Held | AssertionState::Failed))
