@@ -1,4 +1,4 @@
-//! Tests `explore --crash-points` against `toy_store.py`.
+//! Tests `explore --crash-points` against `toy_store.py`, and `explore --write` against shell commands.
 
 use std::fs;
 use std::path::Path;
@@ -65,14 +65,69 @@ fn a_crash_can_interrupt_a_shutdown() {
 
 #[test]
 #[ignore = "long"]
-fn a_correct_store_passes_and_the_report_counts_its_classes() {
+fn a_correct_store_passes_and_the_report_counts_its_images() {
     needs!(Fuse, Namespaces);
-    let (_, report) = search(toy(), "--budget 10m", PASS);
-    assert!(report.contains("Crash images: all"), "{report}");
+    let (_, report) = search(toy(), "-n 20", PASS);
+    assert!(
+        report.contains("PASS nothing failed;") && report.contains("crash images tested"),
+        "{report}"
+    );
 }
 
 #[test]
 fn a_recording_that_is_cut_short_leaves_the_search_undecided() {
     needs!(Fuse, Namespaces);
     search(toy(), "--budget 1s", UNDECIDED);
+}
+
+/// Searches a shell command's crash images, starting from a file `value` that holds `old`.
+#[track_caller]
+fn search_program(write: &str, check: &str, code: i32) -> (tempfile::TempDir, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    command.current_dir(&directory).args(["explore", "--first", "-j2"]);
+    for (option, script) in [("--setup", "echo old >value"), ("--write", write), ("--check", check)]
+    {
+        command.arg(option).arg(format!("set -e; cd {{data}}; {script}"));
+    }
+
+    let output = command.output().unwrap();
+    let screen = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{screen}");
+    (directory, screen)
+}
+
+const IS_DURABLE: &str = "if grep -q saved; then grep new value; else grep -e old -e new value; fi";
+
+#[test]
+fn a_power_failure_can_empty_a_file_that_was_renamed_without_a_sync() {
+    needs!(Fuse, Namespaces);
+    let (directory, screen) =
+        search_program("echo new >draft; mv draft value", "test -s value", FAIL);
+    assert!(screen.contains("`value` is empty, and had 4 bytes"), "{screen}");
+
+    let page = screen.split_whitespace().find(|word| word.ends_with("finding.md")).unwrap();
+    ends(directory.path().join(page).parent().unwrap(), "replay .", FAIL, &["is empty"]);
+}
+
+#[test]
+fn a_rename_is_only_durable_once_its_directory_is_synced() {
+    needs!(Fuse, Namespaces);
+    let replace = "echo new >draft; sync draft; mv draft value";
+
+    search_program(&format!("{replace}; echo saved"), IS_DURABLE, FAIL);
+
+    let (_, screen) = search_program(&format!("{replace}; sync .; echo saved"), IS_DURABLE, PASS);
+    assert!(screen.contains("PASS  nothing failed; all "), "{screen}");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_second_crash_can_interrupt_the_recovery_from_the_first() {
+    needs!(Fuse, Namespaces);
+    let write = "if [ -e running ]; then echo repaired >value; fi; touch running; sleep 1000";
+
+    let (_, screen) = search_program(write, "test -s value", FAIL);
+
+    assert!(screen.contains("`value` is empty"), "{screen}");
 }

@@ -25,6 +25,7 @@ pub(crate) enum Requirement {
     Compose,
     Etcd,
     Fuse,
+    LoopDevices,
     Namespaces,
     Ptrace,
     Seccomp,
@@ -50,6 +51,15 @@ impl Requirement {
                 &[
                     "[ -c /dev/fuse ] && : <>/dev/fuse",
                     "{ unshare --mount true || unshare --user --mount true; }",
+                ],
+            ),
+            Self::LoopDevices => (
+                "root, loop devices, mkfs.ext4 and mkfs.xfs",
+                &[
+                    "[ $(id -u) = 0 ]",
+                    "losetup --find",
+                    "command -v mkfs.ext4",
+                    "command -v mkfs.xfs",
                 ],
             ),
             Self::Namespaces => ("user namespaces", &["unshare -r --net --mount true"]),

@@ -16,6 +16,7 @@ use fuser::{
     ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow, WriteFlags,
 };
 use rustix::fs::{readlinkat, statvfs};
+use splitbrain_disk::SyncCall;
 
 use crate::layer::{AttributeChanges, Entry, Layer, NewFile};
 
@@ -71,8 +72,8 @@ impl Adapter {
         }
     }
 
-    fn sync(&self, reply: ReplyEmpty, handle: FileHandle, caller: u32) {
-        self.reply_empty(reply, self.0.sync(handle, caller));
+    fn sync(&self, reply: ReplyEmpty, handle: FileHandle, call: SyncCall, caller: u32) {
+        self.reply_empty(reply, self.0.sync(handle, call, caller));
     }
 }
 
@@ -337,13 +338,21 @@ impl Filesystem for Adapter {
         }
     }
 
-    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+    fn fsync(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        only_data: bool,
+        reply: ReplyEmpty,
+    ) {
+        let call = if only_data { SyncCall::Fdatasync } else { SyncCall::Fsync };
         let caller = request.pid();
         if self.0.disk.holds_syncs() {
             let adapter = self.clone();
-            thread::spawn(move || adapter.sync(reply, handle, caller));
+            thread::spawn(move || adapter.sync(reply, handle, call, caller));
         } else {
-            self.sync(reply, handle, caller);
+            self.sync(reply, handle, call, caller);
         }
     }
 

@@ -11,9 +11,8 @@
 //! journal how to take that back. An fsync of the log makes the append permanent. If the power
 //! fails first, we undo the append before the store starts again.
 //!
-//! We follow ext4 and XFS where they guarantee more than POSIX: syncing any file or directory also
-//! makes all earlier directory changes durable, because their journals are written in order. A
-//! file's contents still need a sync on that file.
+//! We follow ext4 and XFS where both guarantee more than POSIX. For example, syncing a new file also
+//! makes its name and all earlier names durable, because their metadata logs are written in order.
 //!
 //! Start with [`serve`]; the harness mounts the file system. For crash images, the layer also
 //! writes a [`recording`].
@@ -120,7 +119,8 @@ fn write_back(layer: &Layer) {
     loop {
         thread::sleep(COMMIT_INTERVAL);
         let commit = || {
-            write_back.commit(&layer.disk);
+            // Ignore errors: if we can't write to the disk, the program's own calls fail too.
+            write_back.commit(|old| layer.disk.write_back(old).unwrap_or(old));
             Ok(())
         };
         layer.recorder.change(commit, |recording, ()| recording.add(Change::WriteBack)).ok();

@@ -7,15 +7,15 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use splitbrain_disk::FaultyDisk;
-
-/// The interval between journal commits (`commit` in ext4(5)).
+/// How often the kernel looks for old changes (`vm.dirty_writeback_centisecs`).
 pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`).
+/// The age at which the kernel writes back unsynced data (`vm.dirty_expire_centisecs`). XFS may
+/// take as long to commit its log (`fs.xfs.xfssyncd_centisecs`).
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 
 /// For each recent commit, oldest first, the sequence number of the first change after it.
+#[derive(Clone)]
 pub(crate) struct WriteBack(VecDeque<u64>);
 
 impl Default for WriteBack {
@@ -25,10 +25,9 @@ impl Default for WriteBack {
 }
 
 impl WriteBack {
-    /// Commits the journal, and writes back the expired data. Call this once per [`COMMIT_INTERVAL`].
-    pub(crate) fn commit(&mut self, disk: &FaultyDisk) {
+    /// Calls a disk's `write_back` for the expired changes. Call this once per [`COMMIT_INTERVAL`].
+    pub(crate) fn commit(&mut self, write_back: impl FnOnce(u64) -> u64) {
         let old = self.0.pop_front().unwrap_or(0);
-        // Ignore errors: if we can't write to the disk, the program's own calls fail too.
-        self.0.push_back(disk.write_back(old).unwrap_or(old));
+        self.0.push_back(write_back(old));
     }
 }

@@ -20,6 +20,7 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
+use super::program::ProgramArgs;
 use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
 use crate::search::campaign::Campaign;
@@ -38,6 +39,7 @@ const SHRINK_MAX: Time = Time::from_secs(600);
 Examples:
   splitbrain explore my-store.yaml --budget 8h
   splitbrain explore my-store.yaml --crash-points
+  splitbrain explore --write './my-tool add {data}/db' --check './my-tool verify {data}/db'
   splitbrain explore store --focus power-failure --focus follow-up --workload watch
   splitbrain explore store --set bug=vote-twice --first
   splitbrain explore store --stall-points --functions single_leader")]
@@ -95,6 +97,9 @@ pub(super) struct Args {
     #[command(flatten)]
     output: Output,
 
+    #[command(flatten, next_help_heading = "Any program that keeps files")]
+    program: ProgramArgs,
+
     /// Instead of searching, stall a thread at each function that runs under load
     #[arg(long, help_heading = "Stall points")]
     #[arg(conflicts_with_all = ["runs", "focus", "workload", "shapes_from", "random", "election", "waive", "crash_points", "posix"])]
@@ -113,7 +118,11 @@ fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(args.jobs.unwrap_or_else(Parallelism::workers_max), &|pool| {
-        let (mut subject, seed) = args.subject.load(args.seed, &splitbrain_targets::kinds()?)?;
+        let written = args.program.write_suite(&args.output.out)?.map(SubjectArgs::for_suite);
+        let (mut subject, seed) = written
+            .as_ref()
+            .unwrap_or(&args.subject)
+            .load(args.seed, &splitbrain_targets::kinds()?)?;
         subject.probe_driver(pool);
         let jobs = if subject.allows_parallel_runs() { args.jobs } else { args.jobs.or(Some(1)) };
         let search = Search {
@@ -151,7 +160,7 @@ impl Search<'_> {
         if args.random {
             shapes.push(RANDOM.to_string());
         }
-        if args.crash_points {
+        if args.crash_points || args.program.is_given() {
             shapes.push(CRASH_POINT.to_string());
         }
 
@@ -166,6 +175,7 @@ impl Search<'_> {
             plans: args.runs,
             budget: args.budget.duration(),
             first: args.first,
+            time_for_images: None,
         };
         let progress = |step: &ExploreStep<'_>| self.print_step(step);
         let (explorer, log) =

@@ -24,6 +24,7 @@ mod merge;
 mod output;
 mod panic;
 mod plan;
+mod program;
 mod progress;
 mod prune;
 mod replay;

@@ -392,8 +392,12 @@ fn run_standard(
     while !batch.pool.signals.is_interrupted() {
         let due = standard.due(&summary.runs, batch.origin.seed);
         if due.is_empty() {
+            let mut untested = Vec::new();
+            for test in standard.image_tests(&summary.runs) {
+                untested.extend(test.run(batch, &mut summary, &*progress)?);
+            }
             summary.plan.gaps.clear();
-            standard.conclude(&summary.runs, &args.waive, &mut summary.plan);
+            standard.conclude(&summary.runs, &untested, &args.waive, &mut summary.plan);
             break;
         }
         summary = batch.run_after(summary, &due, &mut parallelism, progress.clone())?;

@@ -41,6 +41,10 @@ pub(super) struct SubjectArgs {
 }
 
 impl SubjectArgs {
+    pub(super) fn for_suite(path: PathBuf) -> SubjectArgs {
+        SubjectArgs { target: path, only: None, commands: None, set: Vec::new(), consistency: None }
+    }
+
     /// Loads and validates the store. Also returns the seed to use: `seed` if given, then the
     /// suite's seed, and otherwise a random one.
     pub(super) fn load(

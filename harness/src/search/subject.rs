@@ -46,6 +46,7 @@ pub struct Subject {
 }
 
 /// The store, configured for one guarantee.
+#[derive(Clone)]
 pub(super) struct Variant {
     pub name: String,
     /// The fault-free plan that all plans derive from.
@@ -88,6 +89,14 @@ impl Subject {
         if !subject.given.is_suite || has_no_target {
             base.target = subject.with_settings(&base.target, &exploration.set);
             guarantees = exploration.guarantees;
+        }
+
+        // A guarantee's settings may only work for its own cluster sizes.
+        let fits = |guarantee: &Guarantee| {
+            guarantee.nodes.is_empty() || guarantee.nodes.contains(&base.target.nodes)
+        };
+        if subject.given.settings.contains("nodes") && guarantees.iter().any(fits) {
+            guarantees.retain(fits);
         }
 
         // If the user chose a consistency level, it overrides every guarantee's level. We then only
@@ -135,6 +144,12 @@ impl Subject {
         for variant in &mut self.variants {
             variant.refusal_of_keys.clone_from(&refusal);
         }
+    }
+
+    /// Returns this store with just one of its guarantees, at its usual size.
+    pub(super) fn with_only(&self, variant: &Variant) -> Subject {
+        let variant = Variant { sizes: vec![variant.sizes[0]], ..variant.clone() };
+        Subject { variants: vec![variant], given: self.given.clone(), kinds: self.kinds.clone() }
     }
 
     /// Returns whether several clusters can run at the same time.

@@ -16,6 +16,7 @@ use super::client::exchange;
 use super::description::request::{Request, Response};
 use super::names::Names;
 use super::{Question, Target, Topology, template};
+use crate::client::http::curl_words;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
 const PROXY_CLOSE_DELAY: Duration = Duration::from_millis(50);
@@ -67,6 +68,26 @@ impl Target {
 
         let address = endpoints.client;
         DirectRequest { target: self, request, names, address, key, limit }.execute().await
+    }
+
+    /// Returns a command line that sends `step` to a node, or `None` if that needs the driver.
+    pub fn step_as_command(
+        &self,
+        step: &Request,
+        topology: &Topology,
+        node: NodeId,
+    ) -> Option<Vec<String>> {
+        let names = Names { topology, node, spec: self.spec(), member: None, routes: None };
+        if let Some(command) = &step.command {
+            return names.words(command).ok();
+        }
+
+        let address = topology.nodes[&node].client;
+        let limit = self.description().timeouts().command;
+        let request =
+            DirectRequest { target: self, request: step, names, address, key: None, limit };
+        let words = curl_words(&request.build_http()?.build().ok()?, &self.description().client)?;
+        Some(words.iter().map(|word| secret::masked(word)).collect())
     }
 }
 
@@ -135,15 +156,17 @@ impl DirectRequest<'_> {
         driver.query(self.address, operation, parameters, self.limit).await
     }
 
-    async fn send_http(&self) -> Result<Response, RequestError> {
+    fn build_http(&self) -> Option<reqwest::RequestBuilder> {
         let description = self.target.description();
         let base = description.base(self.address);
         let headers = &description.client.headers;
         let values = |name: &str| self.http_value(name);
         let client = &self.target.direct_client;
-        let built = self.request.build(client, (&base, headers), &values, self.limit);
+        self.request.build(client, (&base, headers), &values, self.limit)
+    }
 
-        let answer = exchange::send(built.expect("the request has a method")).await;
+    async fn send_http(&self) -> Result<Response, RequestError> {
+        let answer = exchange::send(self.build_http().expect("the request has a method")).await;
         answer.map_err(|outcome| match outcome {
             Outcome::Fail(_) => Permanent("its URL or one of its headers is not valid".to_string()),
             _ => Transient(format!("no response within {} ms", self.limit.as_millis())),

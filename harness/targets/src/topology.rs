@@ -105,7 +105,7 @@ impl Endpoints {
     }
 
     /// Returns whether the process has logged `text` since its last start.
-    pub(super) fn logged(&self, text: &str) -> bool {
+    pub fn logged(&self, text: &str) -> bool {
         LOGS.iter().zip(self.log_offsets()).any(|(log, offset)| {
             logs::lines(&self.folder.join(log), offset).any(|line| line.contains(text))
         })

@@ -9,6 +9,7 @@ mod differential;
 mod failures;
 mod operations;
 mod power_cut;
+mod real_file_systems;
 
 use std::path::Path;
 use std::process::{Command, Output};

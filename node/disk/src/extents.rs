@@ -37,7 +37,7 @@ pub(super) fn read(
         file.read_exact_at(&mut bytes, at)?;
         range.start = at + bytes.len() as u64;
 
-        if bytes != ZEROS[..bytes.len()] {
+        if !is_zeros(&bytes) {
             extents.push(Extent { at, bytes });
         }
         if (extents.len() * ZEROS.len()) as u64 > limit {
@@ -45,4 +45,9 @@ pub(super) fn read(
         }
     }
     Ok(Some(extents))
+}
+
+/// Returns whether all bytes are zero.
+pub fn is_zeros(bytes: &[u8]) -> bool {
+    bytes.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()])
 }

@@ -8,11 +8,18 @@ use serde::{Deserialize, Serialize};
 
 /// An inode number and a creation time. The inode number alone isn't enough, because file systems
 /// reuse it as soon as the file is deleted.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct FileId {
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub struct FileId {
     inode: u64,
     /// The creation time since the Unix epoch; `None` if the file system doesn't record it.
     created: Option<Duration>,
+}
+
+impl FileId {
+    /// Returns the ID of a file in memory, whose number is never reused.
+    pub(super) fn numbered(inode: u64) -> FileId {
+        FileId { inode, created: None }
+    }
 }
 
 impl From<&Metadata> for FileId {

@@ -31,7 +31,7 @@ pub const JOURNAL_FILE: &str = "splitbrain-unsynced";
 pub const KEPT_DIRECTORY: &str = "splitbrain-unsynced.kept";
 
 const MAGIC: &[u8; 8] = b"SPLITUND";
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 const HEADER: u64 = 12;
 
 /// Once the journal reaches this size, we treat everything as written back, like a kernel with too

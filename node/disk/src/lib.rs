@@ -11,7 +11,11 @@
 //! restart, the log holds `ab`. If the harness orders a power failure before the restart, the log
 //! holds only `a`.
 //!
-//! We treat data as durable only when Linux and POSIX guarantee it:
+//! There is one model of what a crash leaves behind: `pending` knows what is durable, `loss` lists
+//! what a crash can lose, and `rollback` undoes it. [`FaultyDisk`] applies that model to real files,
+//! and [`memory`] to a recording.
+//!
+//! A [`Disk`] treats data as durable only when Linux and POSIX guarantee it:
 //!
 //! - A file's bytes are durable after `fsync` or `fdatasync` on the file.
 //! - A new name, a rename or a removal is durable after `fsync` on its directory.
@@ -32,16 +36,23 @@ mod faulty;
 mod file_id;
 mod journal;
 mod json_file;
+mod loss;
+pub mod memory;
 mod orders;
 mod pending;
 mod report;
+mod rollback;
 pub mod testing;
 #[cfg(test)]
 mod tests;
 mod undo;
 
+pub use extents::is_zeros;
 pub use faulty::FaultyDisk;
+pub use file_id::FileId;
 pub use journal::{JOURNAL_FILE, KEPT_DIRECTORY};
+pub use loss::{FileLoss, Loss};
+pub use pending::SyncCall;
 
 /// The exit code for a node whose disk failed: `EX_IOERR` in `sysexits.h`.
 pub const EXIT_DISK_FAILED: u8 = 74;

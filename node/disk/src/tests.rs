@@ -291,7 +291,7 @@ fn an_incomplete_event_is_not_undone() {
 
 /// Uses the same calls as the FUSE file system.
 #[test]
-fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is_undone() {
+fn a_sync_of_a_changed_file_makes_earlier_names_durable_and_an_unsynced_truncation_is_undone() {
     let mut machine = Machine::new();
     let start = |machine: &Machine| {
         FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer")
@@ -300,11 +300,12 @@ fn with_a_journal_any_sync_makes_all_names_durable_and_an_unsynced_truncation_is
     let dir = machine.data();
     let log = disk.create(&dir.join("log")).expect("a file");
     disk.write(&log, b"0123456789", 0).expect("written");
-    disk.sync_journal(&log, || false).expect("synced");
+    disk.sync_journal(&log, crate::SyncCall::Fsync, || false).expect("synced");
     disk.add(&dir.join("folder"), |path| fs::create_dir(path)).expect("a directory");
     let other = disk.create(&dir.join("folder/other")).expect("a file");
     disk.write(&other, b"text", 0).expect("written");
-    disk.sync_journal(&log, || false).expect("synced");
+    disk.write(&log, b"0", 0).expect("written");
+    disk.sync_journal(&log, crate::SyncCall::Fsync, || false).expect("synced");
     // From here on nothing is synced.
     disk.set_len(&log, 4).expect("shorter");
     disk.remove(&dir.join("folder/other")).expect("removed");
@@ -334,7 +335,9 @@ fn a_sync_that_stalls_ends_when_its_program_is_killed() {
     let disk = FaultyDisk::open(&machine.orders_dir(), &machine.data()).expect("a layer");
     machine.order(json!({ "stall-syncs": true }));
     let directory = fs::File::open(machine.data()).expect("it is there");
-    let error = disk.sync_journal(&directory, || true).expect_err("it must not be done");
+    let error = disk
+        .sync_journal(&directory, crate::SyncCall::Fsync, || true)
+        .expect_err("it must not be done");
     assert_eq!(error.raw_os_error(), Some(nix::errno::Errno::EINTR as i32));
 }
 

@@ -1,37 +1,26 @@
-//! Simulates a power failure by undoing all or part of the pending changes.
-//!
-//! In a torn failure, some changes have already reached the disk. Each 512-byte sector keeps a
-//! random prefix of its writes. File systems journal directory changes in order, so a prefix of
-//! those survives too. A length change either survives entirely or is lost.
-//!
-//! For example, after unsynced writes A and then B to the same sector, that sector may hold both
-//! writes, only A, or neither, but never only B. The next sector makes its own choice.
+//! Simulates a power failure on a real directory, by applying a [`Rollback`] to its files.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use rand::RngExt;
-use rand_xoshiro::Xoshiro256PlusPlus;
-use rand_xoshiro::rand_core::SeedableRng;
 use rustix::fs::{CWD, RenameFlags, XattrFlags, fremovexattr, fsetxattr, renameat_with};
 use rustix::io::Errno;
 
 use super::file_id::FileId;
 use super::if_found;
 use super::journal::Journal;
-use super::orders::PowerCut;
-use super::pending::{DirectoryChange, Event, FileChange, PageWrite, Pending};
+use super::loss::Loss;
+use super::pending::{DirectoryChange, Event, Pending};
+use super::rollback::{Contents, Rollback};
 
-/// A drive writes a sector atomically.
-const SECTOR: u64 = 512;
-
+/// What a power failure did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Loss {
+pub(super) struct Damage {
     /// The number of bytes rolled back.
     pub(super) bytes: u64,
     /// The files that lost bytes or their name.
@@ -44,16 +33,11 @@ pub(super) struct Loss {
 
 /// Simulates a power failure. If the process is killed partway through, the next process can safely
 /// run this again.
-pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<Loss> {
-    let mut rollback = Rollback {
-        rng: cut.torn.map(Xoshiro256PlusPlus::seed_from_u64),
-        only_contents: cut.only_contents,
-        settled: BTreeSet::new(),
-        loss: Loss::default(),
-    };
+pub(super) fn undo(journal: &mut Journal, data: &Path, loss: Loss) -> Result<Damage> {
+    let mut rollback = Rollback::new(journal.pending(), loss);
 
     // We undo names first, so that we visit only the surviving files, under their surviving names.
-    rollback.undo_names(journal).context("cannot undo the directory changes")?;
+    let mut damage = undo_names(&rollback, journal).context("cannot undo the directory changes")?;
 
     let mut files = BTreeMap::new();
     find_changed(data, journal.pending(), &mut files)
@@ -61,17 +45,18 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, cut: PowerCut) -> Result<
 
     // Inode numbers differ between runs, and a seed should not depend on them.
     for (path, file) in BTreeMap::from_iter(files.into_iter().map(|(file, path)| (path, file))) {
-        let lost_before = rollback.loss.bytes;
-        rollback
-            .undo_file(&path, journal.pending().changes(file))
+        let lost_before = rollback.lost_bytes;
+        let opened = fs::File::options().read(true).write(!path.is_dir()).open(&path);
+        opened
+            .and_then(|mut real| rollback.undo_file(journal.pending(), file, &mut real))
             .with_context(|| format!("cannot undo the changes of {}", path.display()))?;
-        if rollback.loss.bytes > lost_before {
-            rollback.loss.files.insert(path);
+        if rollback.lost_bytes > lost_before {
+            damage.files.insert(path);
         }
     }
 
     journal.make_all_durable().context("cannot clear the undo journal")?;
-    Ok(rollback.loss)
+    Ok(Damage { bytes: rollback.lost_bytes, kept_sectors: rollback.kept_sectors, ..damage })
 }
 
 /// Searches `path` recursively, and finds one name for each file with pending changes.
@@ -98,145 +83,53 @@ fn find_changed(
     Ok(())
 }
 
-/// A part of a file that reaches the disk atomically.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum FilePart {
-    Sector(u64),
-    /// The length and the extended attributes.
-    Inode,
+fn undo_names(rollback: &Rollback, journal: &mut Journal) -> io::Result<Damage> {
+    let mut damage = Damage::default();
+
+    // We journal each step, because repeating a step after a kill could hit a different file with
+    // the same name.
+    for change in rollback.lost_names(journal.pending()) {
+        undo_directory_change(&change, journal)?;
+        journal.write(Event::NamesReverted)?;
+
+        damage.names += 1;
+        if let DirectoryChange::Created { path } | DirectoryChange::Renamed { to: path, .. } =
+            change
+        {
+            damage.files.insert(path.into());
+        }
+    }
+    Ok(damage)
 }
 
-/// Visits the pending changes, newest first, and undoes those that do not survive.
-struct Rollback {
-    /// Selects the changes that survive; `None` if none do.
-    rng: Option<Xoshiro256PlusPlus>,
-    /// Whether all names and lengths survive.
-    only_contents: bool,
-    /// The parts of the current file where a change survived. All earlier changes to those parts
-    /// survive too.
-    settled: BTreeSet<FilePart>,
-    loss: Loss,
-}
+impl Contents for fs::File {
+    fn length(&self) -> io::Result<u64> {
+        Ok(self.metadata()?.len())
+    }
 
-impl Rollback {
-    fn undo_names(&mut self, journal: &mut Journal) -> io::Result<()> {
-        let changes = Vec::from_iter(journal.pending().names().cloned());
-        let survivors = match &mut self.rng {
-            None => 0,
-            Some(_) if self.only_contents => changes.len(),
-            Some(rng) => rng.random_range(0..=changes.len()),
+    fn resize(&mut self, length: u64) -> io::Result<()> {
+        self.set_len(length)
+    }
+
+    fn read(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
+        self.read_exact_at(buffer, at)
+    }
+
+    fn write(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
+        self.write_all_at(bytes, at)
+    }
+
+    fn set_attribute(&mut self, name: &OsStr, value: Option<&[u8]>) -> io::Result<()> {
+        let result = match value {
+            Some(value) => fsetxattr(self, name, value, XattrFlags::empty()),
+            None => fremovexattr(self, name),
         };
-
-        // We journal each step, because repeating a step after a kill could hit a different file
-        // with the same name.
-        for change in changes[survivors..].iter().rev() {
-            undo_directory_change(change, journal)?;
-            journal.write(Event::NamesReverted)?;
-
-            self.loss.names += 1;
-            if let DirectoryChange::Created { path } | DirectoryChange::Renamed { to: path, .. } =
-                change
-            {
-                self.loss.files.insert(path.into());
-            }
+        match result {
+            // The original change failed, so there is nothing to undo.
+            Err(Errno::NODATA | Errno::PERM | Errno::OPNOTSUPP) => Ok(()),
+            result => Ok(result?),
         }
-        Ok(())
     }
-
-    fn undo_file<'a>(
-        &mut self,
-        path: &Path,
-        changes: impl DoubleEndedIterator<Item = &'a FileChange>,
-    ) -> io::Result<()> {
-        let file = fs::File::options().read(true).write(!path.is_dir()).open(path)?;
-        self.settled.clear();
-
-        for change in changes.rev() {
-            match change {
-                FileChange::Write(write) => self.undo_write(&file, write)?,
-                _ if self.survives(FilePart::Inode) => {}
-                FileChange::Growth { length } => {
-                    file.set_len(file.metadata()?.len().min(*length))?
-                }
-                FileChange::Truncation { length, tail } => {
-                    self.loss.bytes += length.saturating_sub(file.metadata()?.len());
-                    file.set_len(*length)?;
-                    for extent in tail {
-                        file.write_all_at(&extent.bytes, extent.at)?;
-                    }
-                }
-                FileChange::Attribute { name, before } => {
-                    self.loss.bytes += name.len() as u64;
-                    restore_attribute(&file, name, before.as_deref())?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Decides whether a change to this part survives. Must be called once per change, newest first.
-    fn survives(&mut self, part: FilePart) -> bool {
-        if self.settled.contains(&part) || (self.only_contents && part == FilePart::Inode) {
-            return true;
-        }
-
-        let survives = self.rng.as_mut().is_some_and(|rng| rng.random_range(0..2) == 0);
-        if survives {
-            self.settled.insert(part);
-        }
-        survives
-    }
-
-    /// Restores the old bytes in each sector in which the write does not survive.
-    fn undo_write(&mut self, file: &fs::File, write: &PageWrite) -> io::Result<()> {
-        // `before` is shorter than the write if the write extended the file.
-        let index = |offset: u64| write.before.len().min((offset - write.at) as usize);
-        let end = write.at + write.bytes;
-
-        for sector in write.at / SECTOR..end.div_ceil(SECTOR) {
-            if self.settled.contains(&FilePart::Sector(sector)) {
-                continue;
-            }
-            if self.survives(FilePart::Sector(sector)) {
-                self.loss.kept_sectors += 1;
-                continue;
-            }
-
-            let from = write.at.max(sector * SECTOR);
-            let to = end.min((sector + 1) * SECTOR);
-            self.loss.bytes += put_back(file, from, to, &write.before[index(from)..index(to)])?;
-        }
-        Ok(())
-    }
-}
-
-fn restore_attribute(file: &fs::File, name: &OsString, value: Option<&[u8]>) -> io::Result<()> {
-    let result = match value {
-        Some(value) => fsetxattr(file, name, value, XattrFlags::empty()),
-        None => fremovexattr(file, name),
-    };
-    match result {
-        // The original change failed, so there is nothing to undo.
-        Err(Errno::NODATA | Errno::PERM | Errno::OPNOTSUPP) => Ok(()),
-        result => Ok(result?),
-    }
-}
-
-/// Restores the old bytes, padded with zeros. Returns how many bytes changed.
-fn put_back(file: &fs::File, from: u64, to: u64, before: &[u8]) -> io::Result<u64> {
-    let length = file.metadata()?.len();
-    // Bytes past the file's end need no undo.
-    let size = to.min(length).saturating_sub(from) as usize;
-    let mut now = vec![0; size];
-    file.read_exact_at(&mut now, from)?;
-
-    let mut old = before.to_vec();
-    old.resize(size, 0);
-    let different = now.iter().zip(&old).filter(|(now, old)| now != old).count();
-    if different > 0 {
-        file.write_all_at(&old, from)?;
-    }
-    Ok(different as u64)
 }
 
 /// Undoes a directory change, which the process may have only partly made.

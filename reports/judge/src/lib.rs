@@ -163,6 +163,10 @@ fn without_retired_nodes<'h>(events: &[EventRecord], history: &'h History) -> Co
 }
 
 fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
+    if recovery::is_lone_start(run) {
+        return built_in::no_crash(run);
+    }
+
     let mut checks = invariants::gates(run);
     checks.extend(built_in::gates(run));
     checks.extend(run.setup.gates.iter().map(|gate| gates::check(gate, run, judgements)));
@@ -178,6 +182,10 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
 fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<Check> {
     if run.setup.image.is_some() {
         return recovery::evidence(run, judgements);
+    }
+
+    if run.setup.is_recorded {
+        return Vec::new();
     }
 
     let of_plan = evidence::plan_checks(run, hits);

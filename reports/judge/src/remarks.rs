@@ -15,6 +15,11 @@ use crate::{tolerated, wording};
 
 /// Returns the remarks on a run. Each is a sentence without a final period.
 pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
+    if let Some(image) = &run.setup.image {
+        let crash = format!("the store restarted after a {image}");
+        return std::iter::once(crash).chain(image.damage.clone()).collect();
+    }
+
     let mut remarks = Vec::new();
     if run.setup.leaders.is_one() && run.setup.target.nodes > 1 {
         remarks.extend(missing_failover(run));

@@ -3,9 +3,10 @@
 //! For example, an image may simulate a power failure just before n2 renames `db.tmp` to `db`. We
 //! then start a cluster on that data, and check that it recovers.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::FaultKind;
+use crate::{FaultKind, units};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -16,7 +17,7 @@ use splitbrain_history::operation::NodeId;
 pub enum Crash {
     /// SIGKILL. The files keep every change.
     Kill,
-    /// A power failure on ext4 or XFS, which loses all unsynced data.
+    /// A power failure on ext4 or XFS, which loses unsynced names, or files' unsynced data.
     PowerFailure,
     /// A power failure that loses only some unsynced sectors.
     TornWrite,
@@ -61,12 +62,19 @@ pub struct CrashImage {
     pub at: Micros,
     /// The node that was about to change its files.
     pub node: NodeId,
-    /// The change that the node was about to make, such as `rename of db.tmp to db`.
-    pub operation: String,
+    /// The change that the node was about to make, such as `rename of db.tmp to db`. `None` if it had
+    /// made its last one.
+    pub operation: Option<String>,
     /// The node's last few file operations before the crash, oldest first.
     pub preceding: Vec<String>,
-    /// What the node had not synced, such as `412 bytes of wal/0.wal`.
-    pub unsynced: Vec<String>,
+    /// What the crash destroyed, such as "`queue/info` is empty, and had 75 bytes".
+    pub damage: Vec<String>,
+    /// What the disk must have done to leave this image, as a sentence. `None` for a kill.
+    pub assumption: Option<String>,
+    /// The crash from which the store was recovering, if any.
+    pub earlier: Option<Box<CrashImage>>,
+    /// Whether the node is a program without a server, so that its name means nothing to the user.
+    pub is_embedded: bool,
     /// Whether the node was running one of the target's tasks.
     pub is_in_task: bool,
 
@@ -76,12 +84,65 @@ pub struct CrashImage {
     pub started: Vec<NodeId>,
     /// A node that only restarts once the others have a leader, and the longest it waits for that.
     pub late: Option<(NodeId, Micros)>,
-    /// Selects the sectors that survive a torn write.
-    pub seed: u64,
+    /// What the run does with the image.
+    pub examination: Examination,
+}
+
+/// What a run does with a crash image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Examination {
+    /// Only the crashed node starts. That says nothing about lost writes.
+    LoneStart,
+    /// The whole cluster starts, and we check its data.
+    Audit,
+    /// Like `Audit`, but we record the recovery and some new writes, so that we can crash those too.
+    Recording,
 }
 
 impl fmt::Display for CrashImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} just before {}'s {}", self.crash, self.node, self.operation)
+        let whose = if self.is_embedded { "the".to_string() } else { format!("{}'s", self.node) };
+        match &self.operation {
+            Some(operation) => write!(f, "{} just before {whose} {operation}", self.crash)?,
+            None => write!(f, "{} after {whose} last file operation", self.crash)?,
+        }
+        self.earlier
+            .as_ref()
+            .map_or(Ok(()), |earlier| write!(f, ", following a restart from a {earlier}"))
+    }
+}
+
+/// How many of a search's crash images were tested.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImageCoverage {
+    /// How many runs were recorded from their first start.
+    pub recordings: usize,
+    /// How many recoveries from a crash were recorded.
+    pub recoveries: usize,
+    /// How many groups of similar images the recordings have.
+    pub classes: usize,
+    /// How many images they have, not counting those that turned out to be duplicates.
+    pub images: u64,
+    /// How many images had their data checked, or showed a failure.
+    pub tested: u64,
+    /// How many of those failed.
+    pub failed: u64,
+    /// On how many images only the crashed node was started.
+    pub lone_starts: u64,
+    /// The kinds of crash that were tried.
+    pub crashes: BTreeSet<Crash>,
+    /// What the recordings lack, such as a snapshot transfer. Each is a sentence without a final period.
+    pub gaps: BTreeSet<String>,
+}
+
+impl fmt::Display for ImageCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let images = units::counted(self.images, "crash image");
+        match self.tested {
+            tested if tested < self.images => write!(f, "{} of {images}", units::count(tested)),
+            0 | 1 => f.write_str(&images),
+            _ => write!(f, "all {images}"),
+        }
     }
 }

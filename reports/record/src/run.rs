@@ -127,6 +127,9 @@ pub struct RunRecord {
     /// What the nodes used during the load, if the run observed that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
+    /// If this run stands for a test of many crash images, how many were tested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_images: Option<crate::ImageCoverage>,
     /// The brute-force check on the reported anomaly.
     pub recheck: Option<Recheck>,
     /// The nodes' regions, if the suite has any.
@@ -191,6 +194,7 @@ impl RunRecord {
             settled_after: None,
             convergence: None,
             resources: None,
+            crash_images: None,
             recheck: None,
             regions: None,
             live_check: LiveCheckRecord::default(),

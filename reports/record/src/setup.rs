@@ -63,6 +63,9 @@ pub struct RunSetup {
     /// the crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<crate::CrashImage>,
+    /// Whether crash images are cut from this run. They are its evidence.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recorded: bool,
     /// The load's planned duration.
     #[serde(default)]
     pub duration: Micros,

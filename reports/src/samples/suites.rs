@@ -251,6 +251,7 @@ fn run(
     let levels = failed.then(|| summary::summarize_judgements(&history, &judgements)).flatten();
 
     let record = RunRecord {
+        crash_images: None,
         resources: None,
         duration: Micros(10_000_000),
         listed_faults: Vec::new(),

@@ -63,6 +63,10 @@ fn work_done(run: &RunRecord) -> u64 {
 }
 
 fn effort(run: &RunRecord) -> String {
+    if let Some(images) = &run.crash_images {
+        return images.to_string();
+    }
+
     let (faults, _) = words::faults_seen(run);
     let mut text = format!(
         "{}, {}",

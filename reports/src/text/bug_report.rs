@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    CheckName, Crash, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, page, units,
+    CheckName, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, page, units,
 };
 
 use super::symptoms::Medium;
@@ -45,11 +45,15 @@ pub struct StoreSetup {
 /// history and events.
 pub fn finding_page(finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> String {
     let target = &run.target;
-    let version = if target.version.is_empty() { "unknown" } else { &target.version };
+    let version = if target.version.is_empty() {
+        String::new()
+    } else {
+        format!("- Version: {}\n", target.version)
+    };
 
     let mut sections = vec![
         format!("# {}: {}", target.name, finding.title()),
-        format!("- Version: {version}\n- Reproduced: {}", rate(finding)),
+        format!("{version}- Reproduced: {}", rate(finding)),
     ];
     match &finding.image {
         Some(found) => sections.extend(crash_image(found, finding)),
@@ -70,31 +74,33 @@ fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
     let node = image.node;
     let mut blocks = vec![
         "## The crash".to_string(),
-        format!(
-            "This is the state after a {} just before {node}'s {}. {}",
-            image.crash,
-            image.operation,
-            found.needs()
-        ),
+        format!("This is the state after a {image}. {}", found.needs()),
     ];
 
+    if !image.damage.is_empty() {
+        blocks.push(format!("- {}", image.damage.join("\n- ")));
+    }
     if !image.preceding.is_empty() {
+        let whose = if image.is_embedded { "The".to_string() } else { format!("{node}'s") };
         blocks.push(block(
-            &format!("{node}'s last file operations before that"),
+            &format!("{whose} last file operations before that"),
             "text",
             &image.preceding,
         ));
     }
-    if image.crash != Crash::Kill && !image.unsynced.is_empty() {
-        blocks.push(block(&format!("{node} had not synced"), "text", &image.unsynced));
+    if let Some(earlier) = &image.earlier
+        && let Some(assumption) = &earlier.assumption
+    {
+        blocks.push(format!("The earlier crash lost data too. {assumption}"));
+        blocks.extend(earlier.damage.iter().map(|damage| format!("- {damage}")));
     }
 
     blocks.push("## Steps".to_string());
-    if finding.setup.commands.is_empty() {
-        blocks.push(format!(
-            "`image/nodes/{node}/data` is the data directory after the crash, and `image/scratch` is the scratch \
-             directory. Open the database there."
-        ));
+    if image.is_embedded {
+        let introduction = format!(
+            "`image/nodes/{node}/data` is the data directory after the crash. This runs the check on a copy, without Splitbrain"
+        );
+        blocks.push(block(&introduction, "sh", &["sh image/start.sh".to_string()]));
         return blocks;
     }
 

@@ -4,11 +4,11 @@
 //! says which parts were tested, and why others weren't. For example, `kill 12 (1 failed)` means
 //! that 12 plans with a kill reached a result, and one of them failed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{Crash, Dimension, Obstacle, RunResult, Waiver, page, units};
+use splitbrain_record::{Dimension, ImageCoverage, Obstacle, RunResult, Waiver, page, units};
 
 use super::finding::{self, Finding};
 use super::{Style, table, theme, verdict, warnings, words};
@@ -142,23 +142,6 @@ impl PartCoverage {
     }
 }
 
-/// Counts a search's crash images. The search tests one image per class.
-#[derive(Clone, Debug, Serialize)]
-pub struct ImageCoverage {
-    /// The number of runs that were recorded.
-    pub recordings: usize,
-    /// How many image classes the recordings contain.
-    pub classes: usize,
-    /// How many classes had an image that passed or failed.
-    pub tested: usize,
-    /// How many tested classes failed.
-    pub failed: usize,
-    /// The kinds of crash that were tried.
-    pub crashes: BTreeSet<Crash>,
-    /// Why the recordings have no images, if the workload is the reason.
-    pub why_none: Option<String>,
-}
-
 /// A run whose files are kept.
 #[derive(Clone, Debug, Serialize)]
 pub struct KeptRun {
@@ -255,29 +238,37 @@ fn other_faults(report: &ExploreReport) -> Vec<String> {
 }
 
 fn crash_images(images: &ImageCoverage) -> Vec<String> {
-    let ImageCoverage { classes, tested, failed, .. } = *images;
-    let recordings = units::counted(images.recordings as u64, "recording");
+    if images.images == 0 {
+        return table::wrapped("Images:    ", "none");
+    }
 
-    let mut text = match &images.why_none {
-        Some(why) if classes == 0 => format!("none, because {why}"),
-        _ if classes == 0 => format!("none in {recordings}"),
-        _ if tested < classes => format!("{tested} of {classes} classes tested, from {recordings}"),
-        _ if classes == 1 => format!("the only class tested, from {recordings}"),
-        _ => format!("all {classes} classes tested, from {recordings}"),
-    };
-    if failed > 0 {
-        text += &format!("; {failed} failed");
+    let mut text = format!(
+        "{} tested, from {}",
+        images,
+        units::counted(images.recordings as u64, "recording")
+    );
+    match images.recoveries {
+        0 => {}
+        1 => text += " and 1 recovery",
+        recoveries => text += &format!(" and {recoveries} recoveries"),
+    }
+    if images.failed > 0 {
+        text += &format!("; {} failed", units::count(images.failed));
     }
 
     if !images.crashes.is_empty() {
-        let crashes = Vec::from_iter(images.crashes.iter().map(|crash| format!("a {crash}")));
+        let crashes: Vec<String> =
+            images.crashes.iter().map(|crash| format!("a {crash}")).collect();
         text += &format!(
-            ". An image is the data that a crash would leave on disk, and a class is a group of similar \
-             images. We restarted the store after {}.",
+            ". An image is the data that a crash would leave on disk. We tried {}.",
             words::row(&crashes)
         );
     }
-    table::wrapped("Crash images: ", &text)
+    if images.lone_starts > 0 {
+        let starts = units::counted(images.lone_starts, "image");
+        text += &format!(" On {starts}, we only checked that the crashed node starts.");
+    }
+    table::wrapped("Images:    ", &text)
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
@@ -293,12 +284,9 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
                 .to_string(),
         );
     }
-    if report.crash_images.as_ref().is_some_and(|images| images.tested < images.classes) {
-        all.push(
-            "some crash images were not tested yet. Continue the search, or raise --budget."
-                .to_string(),
-        );
-    }
+    let gaps = report.crash_images.iter().flat_map(|images| &images.gaps);
+    all.extend(gaps.map(|gap| format!("{gap}.")));
+
     let is_open = |part: &&OfferedPart| {
         let coverage = report.coverage[&part.name];
         part.dimension == Dimension::Fault && coverage.plans > 0 && !coverage.is_covered()

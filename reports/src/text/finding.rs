@@ -7,7 +7,7 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, Crash, CrashImage, Invariant, Symptom, page, units};
+use splitbrain_record::{CheckName, CrashImage, Invariant, Symptom, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
@@ -81,15 +81,14 @@ pub struct FoundImage {
 
 impl FoundImage {
     /// Says how severe a crash is needed to trigger the bug.
-    pub(super) fn needs(&self) -> &'static str {
-        match self.image.crash {
-            Crash::Kill => "A plain kill is enough.",
-            Crash::PosixPowerFailure => {
-                "This depends on the file system. POSIX allows a crash to lose a new file name until its directory \
-                 is synced, but ext4 and XFS keep the name after any later sync."
-            }
-            _ if self.survives_kill => "The store recovers from a plain kill at the same moment.",
-            _ => "We do not know whether a plain kill is enough.",
+    pub(super) fn needs(&self) -> String {
+        let Some(assumption) = &self.image.assumption else {
+            return "A plain kill is enough.".to_string();
+        };
+        if self.survives_kill {
+            format!("{assumption} A plain kill at the same moment does no harm.")
+        } else {
+            format!("{assumption} We do not know whether a plain kill is enough.")
         }
     }
 }
@@ -125,7 +124,7 @@ impl Finding {
 
     /// Says how many plans or images found this.
     fn count(&self) -> String {
-        units::counted(self.plans as u64, if self.image.is_some() { "run" } else { "plan" })
+        units::counted(self.plans as u64, if self.image.is_some() { "image" } else { "plan" })
     }
 
     fn frequency(&self) -> String {
@@ -188,7 +187,9 @@ fn without_prefix(line: &str) -> &str {
 pub(super) fn headline(finding: &Finding) -> Vec<String> {
     let title = format!("{} ({})", finding.title(), finding.count());
     let page = format!("{}/{}", finding.directory, finding.bug_report);
-    [table::wrapped("FOUND  ", &title), page::command("       ", &page)].concat()
+    let damage = finding.image.iter().filter_map(|found| found.image.damage.first());
+    let damage = damage.flat_map(|damage| table::wrapped("       ", damage)).collect();
+    [table::wrapped("FOUND  ", &title), damage, page::command("       ", &page)].concat()
 }
 
 /// Renders a finding's lines for a report.
@@ -221,7 +222,12 @@ fn details(finding: &Finding) -> Vec<String> {
     finding.remarks.iter().for_each(|remark| add("note", remark));
     add("symptoms", &Vec::from_iter(finding.symptoms.iter().map(Symptom::to_string)).join(", "));
     match &finding.image {
-        Some(found) => add("crash", &format!("{}. {}", finding.plan, found.needs())),
+        Some(found) => {
+            add("crash", &format!("{}. {}", finding.plan, found.needs()));
+            for (index, damage) in found.image.damage.iter().enumerate() {
+                add(if index == 0 { "damage" } else { "" }, damage);
+            }
+        }
         None => add("plan", &finding.plan),
     }
     add("how often", &finding.frequency());

@@ -65,8 +65,8 @@ use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord}
 pub use brief::{deferred_line, name_width, test_line};
 pub use bug_report::{StoreSetup, finding_page};
 pub use explore::{
-    ExploreReport, ExploreStep, ImageCoverage, KeptRun, Offer, OfferedPart, PartCoverage, explore,
-    explore_brief, explore_step,
+    ExploreReport, ExploreStep, KeptRun, Offer, OfferedPart, PartCoverage, explore, explore_brief,
+    explore_step,
 };
 pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
 pub use finding::{Finding, FoundImage};

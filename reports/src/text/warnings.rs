@@ -52,6 +52,8 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
     const TESTS_MAX: usize = 3;
 
     let mut tests = Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == Purpose::Test));
+    // The remarks on a crash image only describe it.
+    tests.retain(|test| test.crash_images.is_none());
     tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
     // The standard suite's first tests show how the store fails over. Many later faults are meant
     // to be too short for that.

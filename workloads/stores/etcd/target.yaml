@@ -134,5 +134,6 @@ tasks:
     observe: stat -c "%i %w" {data}/member/snap/db
 explore:
   set: { election-timeout: 300 }
+  up-alone: is starting a new election
   guarantees:
     - except: { disk-flip: the database file has no checksums }

@@ -3,7 +3,7 @@
 set -eu
 . "${0%/*}/vars.sh"
 # Debian does not put the server programs on PATH.
-PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
+command -v postgres >/dev/null || PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
 # PostgreSQL refuses to run as root.
 if [ "$(id -u)" = 0 ]; then
     user=$(id -un postgres 2>/dev/null || echo nobody)
@@ -86,7 +86,7 @@ start)
     [ -e data/standby.signal ] || touch primary-started
     # A node that was down may have missed a promotion.
     node=
-    [ "$RETURN" = as-is ] || read -r node host port <<END || true
+    [ "$RETURN" = as-is ] || [ -z "$PEERS" ] || read -r node host port <<END || true
 $(primary)
 END
     if [ -n "$node" ]; then

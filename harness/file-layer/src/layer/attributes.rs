@@ -77,7 +77,8 @@ impl Layer {
         if atime.is_some() || mtime.is_some() {
             let times =
                 Timestamps { last_access: timespec(atime)?, last_modification: timespec(mtime)? };
-            utimensat(CWD, &path, &times, AtFlags::empty())?;
+            let set = || Ok(utimensat(CWD, &path, &times, AtFlags::empty())?);
+            self.recorder.change_file(&file, set, |file| Change::SetTimes { file })?;
         }
         self.attributes(inode)
     }
@@ -119,7 +120,10 @@ impl Layer {
             &file,
             || self.disk.change_attribute(&path, name, set),
             |file| Change::SetAttribute { file, name: name.into(), value: Some(value.into()) },
-        )
+        )?;
+
+        // An access control list also changes the permissions; see acl(5).
+        if name == "system.posix_acl_access" { self.change_owner(&file, || Ok(())) } else { Ok(()) }
     }
 
     pub(crate) fn remove_xattr(&self, inode: INodeNo, name: &OsStr) -> io::Result<()> {

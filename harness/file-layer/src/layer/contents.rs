@@ -9,12 +9,13 @@ use fuser::{FileHandle, FopenFlags, INodeNo, WriteFlags};
 use nix::libc::{O_ACCMODE, O_RDONLY, SEEK_DATA};
 use rustix::fs::{FallocateFlags, SeekFrom, seek};
 use rustix::io::Errno;
+use splitbrain_disk::SyncCall;
 
 use super::attributes::clear_set_id;
 use super::{Layer, is_killed};
 use crate::inodes::path_to;
 use crate::ioctl;
-use crate::recording::{Change, Inode};
+use crate::recording::Change;
 
 impl Layer {
     /// Opens a file or a directory. We only handle the access mode; the kernel implements all other
@@ -65,7 +66,7 @@ impl Layer {
         let is_mapped = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         self.recorder.change(
             || self.disk.write(&file, bytes, offset),
-            |recording, ()| recording.add_write(Inode::from_file(&file)?, offset, bytes, is_mapped),
+            |recording, ()| recording.add_write(&file.metadata()?, offset, bytes, is_mapped),
         )
     }
 
@@ -85,10 +86,10 @@ impl Layer {
     }
 
     /// Syncs a file or a directory on behalf of the thread `caller`.
-    pub(crate) fn sync(&self, handle: FileHandle, caller: u32) -> io::Result<()> {
+    pub(crate) fn sync(&self, handle: FileHandle, call: SyncCall, caller: u32) -> io::Result<()> {
         let file = self.opened(handle)?;
-        let sync = || self.disk.sync_journal(&file, || is_killed(caller));
-        self.recorder.change_file(&file, sync, |file| Change::Sync { file })
+        let sync = || self.disk.sync_journal(&file, call, || is_killed(caller));
+        self.recorder.change_file(&file, sync, |file| Change::Sync { file, call })
     }
 
     /// Handles `SEEK_DATA` and `SEEK_HOLE`. The kernel handles the other `whence` values.

@@ -1,9 +1,8 @@
 //! A recording lists every change that a program made to its directory, in order and including the
-//! data. From it we can rebuild the directory as any kind of crash would have left it, at any
-//! moment.
+//! data. From it we can rebuild the directory as a crash between any two changes would have left it.
 //!
 //! ```text
-//! layer --> Recorder --> file --> Reader --> replay --> the directory after a crash
+//! layer --> Recorder --> file --> Reader --> Replay --> the directory after a crash
 //! ```
 //!
 //! The method comes from ALICE (Pillai et al., OSDI 2014). We timestamp each change after making it
@@ -18,7 +17,6 @@ mod recorder;
 mod replay;
 #[cfg(test)]
 mod tests;
-mod verify;
 
 use std::ffi::OsString;
 use std::ops::Range;
@@ -26,11 +24,12 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
+use splitbrain_disk::SyncCall;
+use splitbrain_disk::memory::Owner;
 
-pub use self::file::Reader;
+pub use self::file::{Reader, write};
 pub(crate) use self::recorder::Recorder;
-pub use self::replay::{Loss, replay};
-pub use self::verify::verify;
+pub use self::replay::{Replay, State};
 
 /// Returns the current `CLOCK_MONOTONIC` time. All recordings use this clock.
 pub fn now() -> Duration {
@@ -48,6 +47,8 @@ pub struct Entry {
     pub at: Duration,
     /// The change.
     pub change: Change,
+    /// The file's modification time afterwards, since the Unix epoch.
+    pub modified: Option<Duration>,
 }
 
 /// One step in a recording. Paths are relative to the recorded directory, whose own path is empty.
@@ -78,11 +79,13 @@ pub enum Change {
     Allocate { file: Inode, mode: u32, range: Range<u64> },
     /// chown(2) or chmod(2).
     SetOwner { file: Inode, owner: Owner },
+    /// utimensat(2). The entry has the new time.
+    SetTimes { file: Inode },
     /// Sets or removes an extended attribute.
     SetAttribute { file: Inode, name: OsString, value: Option<Vec<u8>> },
 
     /// Syncs a file or a directory.
-    Sync { file: Inode },
+    Sync { file: Inode, call: SyncCall },
     /// syncfs(2) or sync(2).
     SyncAll,
     /// The kernel's periodic writeback.
@@ -91,20 +94,20 @@ pub enum Change {
     Overflow,
 }
 
-/// A file's type, permissions and owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
-    /// The `st_mode` field; see inode(7).
-    pub mode: u32,
-    /// The user ID.
-    pub user: u32,
-    /// The group ID.
-    pub group: u32,
-}
-
-impl Owner {
-    /// Returns whether the file is a directory.
-    pub fn is_directory(self) -> bool {
-        rustix::fs::FileType::from_raw_mode(self.mode).is_dir()
+impl Change {
+    /// Returns the file that this change names by its inode.
+    pub fn file(&self) -> Option<Inode> {
+        match self {
+            Change::Create { file, .. }
+            | Change::Link { file, .. }
+            | Change::Write { file, .. }
+            | Change::SetLength { file, .. }
+            | Change::Allocate { file, .. }
+            | Change::SetOwner { file, .. }
+            | Change::SetTimes { file }
+            | Change::SetAttribute { file, .. }
+            | Change::Sync { file, .. } => Some(*file),
+            _ => None,
+        }
     }
 }

@@ -1,15 +1,20 @@
 //! Appends the layer's changes to a recording.
 
 use std::collections::HashSet;
+use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
+use rustix::fs::{lgetxattr, llistxattr};
+use splitbrain_disk::is_zeros;
 
 use super::file::{HEADER, encode};
-use super::{Change, Entry, Inode, Owner, now};
+use super::{Change, Entry, Inode, now};
 use crate::belongs_to_layer;
 
 /// The size at which we stop recording.
@@ -81,23 +86,28 @@ impl Recorder {
         make: impl FnOnce() -> io::Result<()>,
         change: impl FnOnce(Inode) -> Change,
     ) -> io::Result<()> {
-        self.change(make, |output, ()| output.add(change(Inode::from_file(file)?)))
+        self.change(make, |output, ()| {
+            let metadata = file.metadata()?;
+            output.append(change(Inode(metadata.ino())), Some(&metadata), &[])
+        })
     }
 }
 
 impl Output {
     pub(crate) fn add(&mut self, change: Change) -> io::Result<()> {
-        self.append(change, &[])
+        self.append(change, None, &[])
     }
 
     pub(crate) fn add_write(
         &mut self,
-        file: Inode,
+        metadata: &Metadata,
         at: u64,
         bytes: &[u8],
         is_mapped: bool,
     ) -> io::Result<()> {
-        self.append(Change::Write { file, at, length: bytes.len() as u32, is_mapped }, bytes)
+        let file = Inode(metadata.ino());
+        let change = Change::Write { file, at, length: bytes.len() as u32, is_mapped };
+        self.append(change, Some(metadata), bytes)
     }
 
     /// Records that the file at `path` was created.
@@ -105,12 +115,9 @@ impl Output {
         let metadata = fs::symlink_metadata(path)?;
         let target = if metadata.is_symlink() { Some(fs::read_link(path)?.into()) } else { None };
         let path = Some(self.relative(path));
-        self.add(Change::Create {
-            file: Inode(metadata.ino()),
-            path,
-            owner: (&metadata).into(),
-            target,
-        })
+        let file = Inode(metadata.ino());
+        let change = Change::Create { file, path, owner: (&metadata).into(), target };
+        self.append(change, Some(&metadata), &[])
     }
 
     /// Converts a real path to the relative form that the recording uses.
@@ -128,8 +135,9 @@ impl Output {
         }
 
         self.add_new(path)?;
+        self.add_attributes(file, path)?;
         if metadata.is_file() {
-            self.add_contents(file, &File::open(path)?, metadata.len())?;
+            self.add_contents(&File::open(path)?, &metadata)?;
         } else if metadata.is_dir() {
             for entry in fs::read_dir(path)? {
                 let path = entry?.path();
@@ -141,27 +149,56 @@ impl Output {
         Ok(())
     }
 
-    fn add_contents(&mut self, file: Inode, contents: &File, length: u64) -> io::Result<()> {
-        self.add(Change::SetLength { file, length })?;
+    /// Records the extended attributes that a program can set; see xattr(7).
+    fn add_attributes(&mut self, file: Inode, path: &Path) -> io::Result<()> {
+        let mut names = vec![0_u8; llistxattr(path, &mut [0_u8; 0][..]).unwrap_or(0)];
+        llistxattr(path, &mut names[..]).ok();
+
+        for name in names.split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
+            let mut value = vec![0; lgetxattr(path, name, &mut [0_u8; 0][..])?];
+            lgetxattr(path, name, &mut value[..])?;
+            self.add(Change::SetAttribute {
+                file,
+                name: OsStr::from_bytes(name).into(),
+                value: Some(value),
+            })?;
+        }
+        Ok(())
+    }
+
+    fn add_contents(&mut self, contents: &File, metadata: &Metadata) -> io::Result<()> {
+        let length = metadata.len();
+        self.add(Change::SetLength { file: Inode(metadata.ino()), length })?;
         for at in (0..length).step_by(CHUNK) {
             let mut bytes = vec![0; CHUNK.min((length - at) as usize)];
             contents.read_exact_at(&mut bytes, at)?;
-            if bytes.iter().any(|byte| *byte != 0) {
-                self.add_write(file, at, &bytes, false)?;
+            if !is_zeros(&bytes) {
+                self.add_write(metadata, at, &bytes, false)?;
             }
         }
         Ok(())
     }
 
-    fn append(&mut self, change: Change, bytes: &[u8]) -> io::Result<()> {
+    /// Appends an entry. `metadata` describes the changed file afterwards.
+    fn append(
+        &mut self,
+        change: Change,
+        metadata: Option<&Metadata>,
+        bytes: &[u8],
+    ) -> io::Result<()> {
         if self.size > SIZE_MAX {
             return Ok(());
         }
 
-        let mut frames = encode(&Entry { at: now(), change }, bytes);
+        let modified =
+            metadata.and_then(|file| file.modified().ok()?.duration_since(UNIX_EPOCH).ok());
+        let mut frames = encode(&Entry { at: now(), change, modified }, bytes);
         self.size += frames.len() as u64;
         if self.size > SIZE_MAX {
-            frames.extend(encode(&Entry { at: now(), change: Change::Overflow }, &[]));
+            frames.extend(encode(
+                &Entry { at: now(), change: Change::Overflow, modified: None },
+                &[],
+            ));
         }
         self.file.write_all(&frames)
     }
@@ -170,11 +207,5 @@ impl Output {
 impl Inode {
     pub(crate) fn from_file(file: &File) -> io::Result<Inode> {
         Ok(Inode(file.metadata()?.ino()))
-    }
-}
-
-impl From<&Metadata> for Owner {
-    fn from(metadata: &Metadata) -> Owner {
-        Owner { mode: metadata.mode(), user: metadata.uid(), group: metadata.gid() }
     }
 }

@@ -94,7 +94,13 @@ impl<'a> Workload<'a> {
     ) -> Self {
         let recorder = recording.recorder.clone();
         let timeout = plan.timeout.duration();
-        let clients = ClientPool::new(target.clone(), cluster.clone(), recorder, timeout);
+        let clients = ClientPool::new(
+            target.clone(),
+            cluster.clone(),
+            recorder,
+            timeout,
+            plan.image().is_some(),
+        );
 
         Workload {
             plan,

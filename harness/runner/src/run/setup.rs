@@ -84,6 +84,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         rate: first_workload.rate.per_second(),
         by_hand: false,
         image: plan.image().cloned(),
+        is_recorded: plan.is_recorded(),
         duration: micros(plan.duration.duration()),
         listed_faults: plan.listed_faults(),
         timeout: micros(plan.timeout.duration()),

@@ -16,15 +16,14 @@ use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, Sui
 use splitbrain_reports::text::Offer;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_runner::run::batch::selection::Part;
-use splitbrain_runner::run::images::Cut;
 
-use super::trial::Trial;
+use super::trial::{TestedImage, Trial};
 
 /// The log's file name.
 pub(super) const FILE: &str = "campaign.jsonl";
 
 /// The log's format version.
-const VERSION: u32 = 6;
+const VERSION: u32 = 7;
 
 /// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
 /// run has started yet, and the second applies later on.
@@ -67,6 +66,8 @@ pub struct Header {
     pub command: Option<String>,
     /// What `explore` can and cannot try on this target.
     pub offer: Offer,
+    /// How many crash images were skipped, because an identical one had been tested.
+    pub duplicate_images: u64,
 }
 
 impl Header {
@@ -87,6 +88,7 @@ impl Header {
             part: (1, 1),
             command: None,
             offer: Offer::default(),
+            duplicate_images: 0,
         }
     }
 
@@ -211,7 +213,9 @@ impl Log {
     }
 
     /// Returns the runs on crash images.
-    pub(in crate::search) fn images(&self) -> impl Iterator<Item = (&Trial, &Cut)> + Clone {
+    pub(in crate::search) fn images(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (&Trial, &TestedImage)> + Clone {
         self.trials.iter().filter_map(|trial| Some((trial, trial.cut.as_ref()?)))
     }
 

@@ -78,6 +78,8 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
     for part in parts {
         whole.add(part)?;
     }
+    whole.log.header.duplicate_images =
+        parts.iter().map(|part| part.log.header.duplicate_images).sum();
     whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
     let plans = Vec::from_iter(parts.iter().map(Results::plan_with_new_names));

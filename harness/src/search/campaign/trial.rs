@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    AssertionCoverage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord, RunResult, Symptom,
+    AssertionCoverage, CrashImage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord,
+    RunResult, Symptom,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
-use splitbrain_runner::run::images::{Cut, FileOperation};
+use splitbrain_runner::run::images::FileOperation;
 
 use crate::search::standard::survey::Outcome;
 
@@ -70,7 +71,7 @@ pub struct Trial {
     pub recording: Option<Recording>,
     /// The crash image that the run started from, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cut: Option<Cut>,
+    pub cut: Option<TestedImage>,
     /// What went wrong, apart from known bugs.
     pub failure: Option<Failure>,
     /// The run's plan as a suite, if we may need to repeat it.
@@ -95,8 +96,23 @@ pub struct Recording {
     pub classes: BTreeSet<u64>,
     /// The operations that the nodes repeated under load.
     pub operations: BTreeSet<FileOperation>,
-    /// Why there are no classes, if the workload is the reason.
-    pub why_empty: Option<String>,
+    /// How many crash images the recording offers, including duplicates.
+    pub images: u64,
+    /// What the recording lacks, such as a snapshot transfer.
+    pub gaps: Vec<String>,
+}
+
+/// The crash image that a run started from.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TestedImage {
+    /// The image's description.
+    pub image: CrashImage,
+    /// A hash of the image's files and acknowledgements, and of the store's settings.
+    pub digest: u64,
+    /// A hash that similar images share.
+    pub class: u64,
+    /// Whether this run is the image's turn among all images. A lone start is not, for example.
+    pub is_counted: bool,
 }
 
 /// A log line's hash, ignoring numbers and paths.

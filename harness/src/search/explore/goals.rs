@@ -11,7 +11,7 @@ use super::opening::test_of;
 use super::{images, is_recording};
 use crate::search::campaign::log::Log;
 use crate::search::campaign::trial::Trial;
-use crate::search::plans::catalog::Dimension;
+use crate::search::plans::catalog::{Dimension, size_name};
 
 /// Returns the goals for the search in `log`, as a suite plan for the judge.
 pub(super) fn plan(log: &Log) -> SuitePlan {
@@ -37,12 +37,12 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
     // A single undecided image could be the one that the store can't recover from. The same goes
     // for an image that the budget cut short after it had already run longer than any decided
     // image.
-    let decided = images::decided_classes(log);
+    let decided = images::decided_images(log);
     let slowest =
         log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(trial, _)| trial.took).max();
-    for (trial, cut) in log.images() {
+    for (trial, cut) in log.images().filter(|(trial, _)| !images::is_lone_start(trial)) {
         let had_enough_time = !trial.is_cut_short || Some(trial.took) > slowest;
-        if had_enough_time && !decided.contains(&cut.class()) {
+        if had_enough_time && !decided.contains(trial.plan.as_str()) {
             plan.add_goal(goal(format!("the recovery from a {}", cut.image), [trial]));
         }
     }
@@ -77,8 +77,9 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
 
 /// Returns whether `trial` started to test something that no conclusive run has covered yet.
 pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
-    if let Some(cut) = &trial.cut {
-        return !images::decided_classes(log).contains(&cut.class());
+    if trial.cut.is_some() {
+        return !images::is_lone_start(trial)
+            && !log.runs_of(&trial.plan).any(Trial::is_conclusive);
     }
 
     let offer = &log.header.offer;
@@ -106,7 +107,16 @@ fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
 /// only goal is recovery from its recording.
 fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
     if is_recording(trial) {
-        return vec![format!("the recovery from {}", trial.plan)];
+        // Not every store can run as a single node.
+        let is_optional = |part: &OfferedPart| part.name == size_name(1) && !part.is_guaranteed;
+        let was_an_experiment = trial.result == RunResult::Environment
+            && trial.has_part(&size_name(1))
+            && offer.parts.iter().any(is_optional);
+        return if was_an_experiment {
+            Vec::new()
+        } else {
+            vec![format!("the recovery from {}", trial.plan)]
+        };
     }
 
     let mut goals = Vec::new();
@@ -146,10 +156,12 @@ fn describe(part: &OfferedPart) -> String {
     format!("the {noun} `{}`", part.name)
 }
 
-/// Returns whether a run only prepares for other runs: it makes a recording, or measures the
-/// failover for a search with `--focus`.
+/// Returns whether a run only prepares for other runs: it makes a recording, starts a lone node,
+/// or measures the failover for a search with `--focus`.
 fn is_preparation(trial: &Trial, offer: &Offer) -> bool {
-    is_recording(trial) || (trial.standard.is_some() && offer.standard_tests.is_empty())
+    is_recording(trial)
+        || images::is_lone_start(trial)
+        || (trial.standard.is_some() && offer.standard_tests.is_empty())
 }
 
 fn standard_goal(test: &str) -> String {
@@ -161,7 +173,7 @@ fn why_nothing_was_tested(log: &Log) -> String {
         _ if log.trials.is_empty() => "no plan was possible".to_string(),
         Some(coverage) if coverage.classes == 0 => {
             let why =
-                coverage.why_none.as_deref().unwrap_or("the nodes changed no file in `{data}`");
+                coverage.gaps.first().map_or("the nodes changed no file in `{data}`", String::as_str);
             format!("no crash image was tested, because {why}")
         }
         _ => "no fault was tested yet, apart from the initial measurements and recordings; raise --budget"

@@ -36,7 +36,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Obstacle, RunResult, Waiver};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer};
 
-use self::images::ImageSearch;
+use self::images::{ImageSearch, is_recording};
 use self::opening::STANDARD;
 use self::planner::Planner;
 use super::standard::check_skips;
@@ -61,14 +61,17 @@ use crate::search::plans::space::Space;
 const REPETITIONS_MAX: usize = 2;
 
 /// How much time must be left for us to make the first recording and test some of its images.
-const TIME_FOR_FIRST_LIFE: Duration = Duration::from_secs(100);
+const TIME_FOR_FIRST_RECORDING: Duration = Duration::from_secs(60);
 
 /// Making another recording and testing its images takes about this many times as long as the
 /// recording alone.
-const TIME_IN_LIVES: u32 = 5;
+const TIME_IN_RECORDINGS: u32 = 3;
 
 /// We print a progress line for one in this many crash images, and for each new failure.
-const IMAGES_PER_LINE: usize = 50;
+const IMAGES_PER_LINE: usize = 200;
+
+/// How many of the latest images tell us how long the next one will take.
+const RECENT_IMAGES: usize = 200;
 
 /// The user's options for a search.
 #[derive(Clone, Debug, Default)]
@@ -94,6 +97,8 @@ pub struct Options {
     pub budget: Duration,
     /// Whether to stop at the first finding.
     pub first: bool,
+    /// If set, the search makes one short recording, and then tests its images for this long.
+    pub time_for_images: Option<Duration>,
 }
 
 /// A search that is ready to start or to resume.
@@ -178,6 +183,7 @@ impl<'a> Explorer<'a> {
     fn save_offer(&self, campaign: &mut Campaign<'_>) -> anyhow::Result<()> {
         campaign.log.header.offer =
             Offer { waived: self.options.waived.clone(), ..self.planner.offer() };
+        campaign.log.header.duplicate_images = self.images.duplicates;
         campaign.log.write(campaign.batch.directory.path())
     }
 
@@ -239,7 +245,7 @@ impl<'a> Explorer<'a> {
             self.new_plan(campaign).or_else(|| self.new_image(campaign))
         }?;
 
-        if !proposal.plan.is_recorded() {
+        if proposal.plan.imaging != Some(Imaging::Record) {
             self.started += 1;
         }
         Some(proposal)
@@ -259,12 +265,18 @@ impl<'a> Explorer<'a> {
     /// Returns a plan to record, or a run on a crash image.
     fn new_image(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let log = &campaign.log;
-        if self.is_too_late(log.images().map(|(trial, _)| trial), campaign) {
+        if self
+            .is_too_late(log.images().rev().take(RECENT_IMAGES).map(|(trial, _)| trial), campaign)
+        {
             return None;
         }
 
         if self.may_record(campaign)
-            && let Some(recorded) = self.images.next_recording(&mut self.planner, campaign)
+            && let Some(recorded) = self.images.next_recording(
+                &mut self.planner,
+                campaign,
+                self.options.time_for_images.is_some(),
+            )
         {
             return Some(recorded);
         }
@@ -280,7 +292,7 @@ impl<'a> Explorer<'a> {
         let recordings = campaign.log.trials.iter().filter(|trial| is_recording(trial));
         let longest = recordings.map(|trial| Duration::from_micros(trial.took.0)).max();
         let has_time = self.time_left(campaign)
-            > longest.map_or(TIME_FOR_FIRST_LIFE, |recorded| recorded * TIME_IN_LIVES);
+            > longest.map_or(TIME_FOR_FIRST_RECORDING, |recorded| recorded * TIME_IN_RECORDINGS);
 
         if is_asked_for { is_first || has_time } else { has_time && self.options.plans.is_none() }
     }
@@ -296,10 +308,7 @@ impl<'a> Explorer<'a> {
             && log.images().count().is_multiple_of(IMAGES_PER_LINE)
             && let Some(coverage) = images::coverage(log)
         {
-            let plan = format!(
-                "{} ({} of {} classes tested)",
-                trial.sentence, coverage.tested, coverage.classes
-            );
+            let plan = format!("{} ({} images tested)", trial.sentence, coverage.tested);
             (self.progress)(&ExploreStep { plan: &plan, ..trial.to_step() });
         }
     }
@@ -314,8 +323,8 @@ impl Strategy for Explorer<'_> {
     }
 
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files {
-        match run.plan.imaging {
-            Some(Imaging::Recover(..)) => self.images.assess_image(&mut run.trial),
+        match &run.plan.imaging {
+            Some(Imaging::Recover(image, _)) => self.images.assess_image(&mut run.trial, image),
             Some(Imaging::Record) => {}
             None if run.trial.has_part(STANDARD) => {
                 // The judge already requires a standard test to do what its plan says.
@@ -331,12 +340,18 @@ impl Strategy for Explorer<'_> {
         let files = if is_needed { Files::Keep } else { Files::Remove };
 
         if run.plan.is_recorded() {
-            self.images.assess_recording(run, &self.planner.space, log, files);
-        } else if is_needed && run.trial.cut.is_some() && run.trial.failure.is_some() {
-            self.images.try_milder_crashes(&run.trial);
+            self.images.assess_recording(run, &self.planner.space, files);
+        }
+        if let Some(image) = run.plan.image().filter(|_| is_needed && run.trial.failure.is_some()) {
+            self.images.try_kill(&run.trial, image);
         }
 
-        let is_settled = run.trial.result == RunResult::Pass && run.trial.is_complete;
+        // A bug can fail thousands of images, and we only repeat those that a finding shows.
+        let is_settled = match run.trial.result {
+            RunResult::Pass => run.trial.is_complete,
+            RunResult::Fail => run.trial.cut.is_some() && !is_needed,
+            _ => false,
+        };
         if !is_settled && !run.trial.is_repetition() {
             run.trial.suite = Some(to_yaml(&run.plan));
             self.repeatable
@@ -356,6 +371,9 @@ impl Strategy for Explorer<'_> {
 
         if let Some(recording) = &trial.recording {
             self.planner.space.file_operations.extend(recording.operations.clone());
+            if let Some(time) = self.options.time_for_images {
+                self.options.budget = self.options.budget.min(campaign.elapsed() + time);
+            }
         }
         if !trial.is_repetition() && trial.cut.is_none() {
             self.planner.coverage.finish(trial);
@@ -395,11 +413,6 @@ fn inconclusive_plans(log: &Log) -> Vec<&str> {
             && goals::has_open_goal(trial, log)
     };
     log.trials.iter().filter(is_due).map(|trial| trial.plan.as_str()).collect()
-}
-
-/// Returns whether a run was recorded for crash images.
-fn is_recording(trial: &Trial) -> bool {
-    trial.has_part(CRASH_POINT)
 }
 
 /// Checks that each guarantee's settings give a valid plan.

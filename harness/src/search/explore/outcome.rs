@@ -14,7 +14,7 @@ use crate::search::findings;
 use crate::search::standard::list::TESTS;
 
 /// The version of `findings.json`.
-const VERSION: u32 = 5;
+const VERSION: u32 = 6;
 
 /// Writes the report files for the search in `log`, whose result is in `summary`.
 pub fn save(
@@ -37,13 +37,18 @@ pub fn save(
 fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> ExploreReport {
     let findings = findings::from_log(log, directory);
     let offer = goals::offer_with_observed_obstacles(log);
-    let reason = match summary.result {
+    let crash_images = images::coverage(log);
+    let mut reason = match summary.result {
         RunResult::Pass if log.trials.iter().all(|trial| trial.known.is_empty()) => {
-            "no plan violated a guarantee".to_string()
+            let has_plans = log.plans().any(|trial| !is_recording(trial));
+            if has_plans { "no plan violated a guarantee" } else { "nothing failed" }.to_string()
         }
         RunResult::Pass => "only known bugs were found".to_string(),
         _ => findings::last_line(&findings, summary),
     };
+    if let Some(images) = crash_images.as_ref().filter(|images| images.images > 0) {
+        reason += &format!("; {images} tested");
+    }
 
     let plans = log.plans().filter(|trial| !is_recording(trial));
     let finished = plans.clone().filter(|trial| !trial.is_cut_short);
@@ -74,7 +79,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         coverage: names.map(|name| (name.clone(), coverage(log, name))).collect(),
         offer,
         findings,
-        crash_images: images::coverage(log),
+        crash_images,
         workloads: count_each(plans.clone().flat_map(|trial| &trial.workloads)),
         faults: count_each(plans.flat_map(|trial| &trial.faults)),
         known: count_each(first_runs.clone().flat_map(|trial| &trial.known)),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use glob::Pattern;
 use rand::RngExt as _;
+use serde_json::json;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::{Seed, Stream};
@@ -25,7 +26,7 @@ use super::survey;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
 use crate::search::plans::calibration::{Calibration, Failover};
-use crate::search::plans::catalog::{CRASH_POINT, Dimension, Part};
+use crate::search::plans::catalog::{CRASH_POINT, Dimension, Part, size_name};
 use crate::search::plans::space::Space;
 use crate::search::plans::template::Refusal;
 
@@ -199,18 +200,36 @@ impl Planner {
         Calibration { rate_limit, ..Calibration::new(self.failover, latencies) }
     }
 
-    /// Returns a plan to record for crash images, using the given guarantee's settings. `index` is
-    /// how many recordings the guarantee has had so far; the second recording uses large values.
-    /// Returns `None` if recording is impossible or not selected.
+    /// Returns a plan to record for crash images, for the guarantee with this index. `earlier` is how
+    /// many recordings the guarantee has had so far. Returns `None` if recording is impossible or not
+    /// selected.
+    ///
+    /// The first recording has a single node if possible, because no peer can repair what that node
+    /// loses. The following ones have the usual size, and the second of those has large values.
     pub(super) fn next_recording(
         &mut self,
-        guarantee: &str,
-        index: usize,
+        variant: usize,
+        earlier: usize,
+        is_brief: bool,
         log: &Log,
     ) -> Option<Proposal> {
+        let variant = &self.space.subject.variants[variant];
+        let guarantee = self.selected_part(&variant.name)?;
+        let can_shrink = !is_brief && variant.sizes[1..].contains(&1);
+        let single_node = self.selected_part(&size_name(1)).filter(|_| can_shrink);
+        let index = earlier.saturating_sub(single_node.is_some().into());
+        let size = single_node
+            .filter(|_| earlier == 0)
+            .or(self.selected_part(&size_name(variant.sizes[0])))?;
+
         let mut shape = self.selected_part(CRASH_POINT)?.clone();
-        shape.choose.insert("large-values".to_string(), vec![(index == 1).into()]);
-        let guarantee = self.selected_part(guarantee)?;
+        let mut choices = vec![("large-values", json!(index == 1)), ("outages", json!(!is_brief))];
+        if variant.description.runs_commands() {
+            choices.extend([("duration", json!(variant.base.duration)), ("stop", json!("at-end"))]);
+        }
+        shape
+            .choose
+            .extend(choices.into_iter().map(|(name, value)| (name.to_string(), vec![value])));
 
         let parts = self.selectable();
         let calibration = self.calibration(log);
@@ -221,8 +240,8 @@ impl Planner {
         };
         let mut loads = preferred.iter().filter_map(|name| self.selected_part(name));
         let recorded = loads
-            .find_map(|load| self.compose(&[&shape, guarantee, load], &parts, calibration))
-            .or_else(|| self.compose(&[&shape, guarantee], &parts, calibration))?;
+            .find_map(|load| self.compose(&[&shape, guarantee, load, size], &parts, calibration))
+            .or_else(|| self.compose(&[&shape, guarantee, size], &parts, calibration))?;
         Some(self.start(recorded))
     }
 

@@ -113,10 +113,9 @@ fn a_search_opens_with_the_standard_suite_and_cannot_pass_without_it() {
 fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
     let recorded = |kind| {
         let mut search = Search::opened(kind, 1, with_election(400));
-        let guarantee = search.planner.space.subject.variants[0].name.clone();
         search
             .planner
-            .next_recording(&guarantee, 1, &search.log)
+            .next_recording(0, 2, false, &search.log)
             .map(|recorded| to_yaml(&recorded.plan))
     };
 

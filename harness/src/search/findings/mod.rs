@@ -61,16 +61,19 @@ fn has_new_case(log: &Log, trial: &Trial) -> bool {
 }
 
 /// Returns whether a run without a failure has a new reason for its result. We only keep the first
-/// few reasons.
+/// few reasons, one plan that passed, and one crash image that did.
 fn has_new_reason(log: &Log, trial: &Trial) -> bool {
-    let alike = log
+    let is_image = |trial: &Trial| trial.cut.as_ref().is_some_and(|cut| cut.is_counted);
+    let mut alike = log
         .trials
         .iter()
         .filter(|other| other.result == trial.result && other.known == trial.known);
-    let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(other.reason())).collect();
+    if trial.result == RunResult::Pass {
+        return !alike.any(|other| is_image(other) == is_image(trial));
+    }
 
-    let limit = if trial.result == RunResult::Pass { 1 } else { UNDECIDED_KEPT };
-    reasons.len() < limit && !reasons.contains(&log_lines::pattern(trial.reason()))
+    let reasons: BTreeSet<_> = alike.map(|other| log_lines::pattern(other.reason())).collect();
+    reasons.len() < UNDECIDED_KEPT && !reasons.contains(&log_lines::pattern(trial.reason()))
 }
 
 /// Returns the plans that should run again, so that we learn whether their findings recur.
@@ -197,8 +200,10 @@ fn describe(
 }
 
 fn found_image(image: &CrashImage, log: &Log) -> FoundImage {
-    let killed = CrashImage { crash: Crash::Kill, ..image.clone() };
-    let mut kills = log.images().filter(|(_, cut)| cut.image == killed);
+    let moment = |image: &CrashImage| (image.at, image.node, image.examination);
+    let mut kills = log
+        .images()
+        .filter(|(_, cut)| cut.image.crash == Crash::Kill && moment(&cut.image) == moment(image));
     FoundImage {
         image: image.clone(),
         survives_kill: kills.any(|(trial, _)| trial.result == RunResult::Pass),

@@ -6,10 +6,12 @@ use splitbrain_config::units::Time;
 use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, Feature, Selector};
 use splitbrain_history::seed::Stream;
+use splitbrain_record::CommandKind;
 use splitbrain_record::{Crash, Restart};
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::template;
 use splitbrain_targets::disk;
 use splitbrain_testbed::host::local::intercept;
 use splitbrain_testbed::linux::sandbox;
@@ -76,7 +78,8 @@ impl<'a> FaultContext<'a> {
         let description = &self.variant.description;
         if parts[0].name == CRASH_POINT {
             self.check_images()?;
-            let steps = steps::walk(description, self.nodes, draw.rng);
+            let has_outages = value(draw, "outages")? && self.nodes > 1;
+            let steps = steps::walk(description, has_outages, draw.rng);
             self.add_steps(&mut faults, &steps, json!({ "at": "2s" }), "1E + 500ms..1500ms", draw)?;
         }
         if value(draw, "follow-up")? {
@@ -119,7 +122,7 @@ impl<'a> FaultContext<'a> {
     }
 
     /// Checks that we can record this store, and start it on crash images.
-    fn check_images(&self) -> Result<(), Refusal> {
+    pub(super) fn check_images(&self) -> Result<(), Refusal> {
         let description = &self.variant.description;
         if !description.has_own_processes() || !self.variant.base.hosts.is_empty() {
             return Err("crash images need nodes that Splitbrain starts on this machine"
@@ -130,6 +133,16 @@ impl<'a> FaultContext<'a> {
             || description.service_names().next().is_some()
         {
             return Err("the files of sidecars and services cannot be recorded".to_string().into());
+        }
+        if let WorkloadSpec::Commands(spec) = &self.variant.base.workload
+            && !template::commands(spec)
+                .iter()
+                .flatten()
+                .any(|command| command.kind == CommandKind::Eventually)
+        {
+            return Err("a crash image needs an `eventually_` command that checks it"
+                .to_string()
+                .into());
         }
         if self.crashes().is_empty() {
             return Err("the store does not claim to survive a kill of all nodes"

@@ -27,8 +27,8 @@ parts:
     # A run that we record, to cut crash images from it. Its faults are a random walk; see steps.rs.
     - name: crash-point
       weight: 0
-      only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size] }
-      choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], timeout: [1s], duration: [4m] }
+      only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size, 1-node] }
+      choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], outages: [true], timeout: [1s], duration: [4m] }
 
     # Many transactions wait for each other and for the replicas, while we pause the leader's processes at random.
     # That reorders steps which usually follow each other within microseconds.

@@ -274,6 +274,11 @@ impl Space {
         Ok(false)
     }
 
+    /// Checks that we can record a guarantee's store, and start it on crash images.
+    pub(in crate::search) fn check_images(&self, variant: &Variant) -> Result<(), Refusal> {
+        FaultContext::for_plan(&variant.base, variant).check_images()
+    }
+
     /// Returns the whole-cluster crashes that a recorded run's store claims to survive, mildest
     /// first.
     pub(in crate::search) fn crashes(

@@ -15,6 +15,9 @@ use splitbrain_targets::description::Description;
 
 use super::template::literal;
 
+/// The fewest writes that a node misses in an outage.
+const MISSED_MIN: u32 = 50;
+
 /// One step. A plan leaves out any step that the store doesn't support or guarantee. Nodes are
 /// named by selectors.
 pub(super) enum Step<'a> {
@@ -26,10 +29,11 @@ pub(super) enum Step<'a> {
     Stop(&'a str),
     /// All syncs are slow for a while.
     SlowDisks,
-    /// A node stays down until it needs a snapshot. Some stores only send one if the other nodes
-    /// restart in the meantime, which `others_restart` asks for.
+    /// A node stays down until it has missed so many `writes` that it needs a snapshot. Some stores
+    /// only send one if the other nodes then restart, which `others_restart` asks for.
     Outage {
         node: &'a str,
+        writes: u32,
         others_restart: bool,
     },
     /// The victim becomes the leader. This needs three nodes and automatic failover, and must come last.
@@ -44,23 +48,28 @@ pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Step<'
     steps
 }
 
-/// Returns the steps in a random walk.
+/// Returns the steps in a random walk. Outages need several nodes, and take the most time.
 pub(super) fn walk<'a>(
     description: &'a Description,
-    nodes: u16,
+    has_outages: bool,
     rng: &mut Stream,
 ) -> Vec<Step<'a>> {
+    // The user's writer may run only once. Its recoveries are recorded on crash images instead.
+    if description.runs_commands() {
+        return Vec::new();
+    }
+
     let mut steps = tasks(description, "random");
     steps.extend([Step::Stop("random"), Step::Kill("random"), Step::Kill("all"), Step::SlowDisks]);
 
-    let others_restart =
-        description.launch.snapshots.as_ref().is_some_and(|snapshots| snapshots.restart_others);
-    let absent: &[&str] = match nodes {
-        1 => &[],
-        _ if description.reports_leader() => &["leader", "follower"],
-        _ => &["random"],
-    };
-    steps.extend(absent.iter().map(|node| Step::Outage { node, others_restart }));
+    if has_outages {
+        let snapshots = description.launch.snapshots.as_ref();
+        let others_restart = snapshots.is_some_and(|snapshots| snapshots.restart_others);
+        let writes = snapshots.map_or(0, |snapshots| snapshots.behind()).max(MISSED_MIN);
+        let absent: &[&str] =
+            if description.reports_leader() { &["leader", "follower"] } else { &["random"] };
+        steps.extend(absent.iter().map(|node| Step::Outage { node, writes, others_restart }));
+    }
 
     steps.shuffle(rng);
     steps
@@ -76,6 +85,9 @@ impl Step<'_> {
     /// schedule keys in `start`.
     pub(super) fn faults(&self, label: &str, start: &Json) -> Json {
         let second = format!("{label}-b");
+        let third = format!("{label}-c");
+        // Without a failover, no write succeeds until the leader is back.
+        let patience = |writes: u32| format!("4E + {}s", (writes / 10).min(60));
         let active =
             |delay: &str| json!({ "event": "fault-active", "label": label, "delay": delay });
 
@@ -94,15 +106,26 @@ impl Step<'_> {
                 { "disk-slow": { "node": "all", "by": "120ms", "label": label, "...": start, "for": "1500ms" } },
             ]),
 
-            Step::Outage { node, others_restart: false } => json!([
-                { "kill": { "node": node, "label": label, "...": start, "for": "$lag + 4E" } },
-            ]),
-            Step::Outage { node, others_restart: true } => json!([
+            Step::Outage { node, writes, others_restart: false } => json!([
                 { "kill": {
                     "node": node, "label": label, "...": start,
-                    "until": { "trigger": { "event": "fault-healed", "label": second, "delay": "3E" } },
+                    "until": { "acknowledged": writes }, "at-most": patience(*writes),
                 } },
-                { "kill": { "node": "majority", "label": second, "trigger": active("$lag + 4E"), "for": "50ms" } },
+            ]),
+            // Only a fault's end can wait for writes, so an unnoticeable delay counts them.
+            Step::Outage { node, writes, others_restart: true } => json!([
+                { "kill": {
+                    "node": node, "label": label, "...": start,
+                    "until": { "trigger": { "event": "fault-healed", "label": third, "delay": "3E" } },
+                } },
+                { "delay": {
+                    "node": "majority", "scope": "clients", "by": "1ms", "label": second, "trigger": active("0s"),
+                    "until": { "acknowledged": writes }, "at-most": patience(*writes),
+                } },
+                { "kill": {
+                    "node": "majority", "label": third, "for": "50ms",
+                    "trigger": { "event": "fault-healed", "label": second },
+                } },
             ]),
 
             // The other follower misses some writes, so only the victim can succeed the leader.

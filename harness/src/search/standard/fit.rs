@@ -27,7 +27,8 @@ pub(super) struct Store<'a> {
     pub resources: Resources,
 }
 
-/// What remains of a test. If both fields are `None`, the test is for another kind of store.
+/// What remains of a test. If both fields are `None`, the test is for another kind of store, or
+/// consists of crash images.
 #[derive(Default)]
 pub(super) struct Fitted {
     pub run: Option<Run>,
@@ -39,6 +40,11 @@ impl Store<'_> {
     pub(super) fn fit(&self, test: &Test) -> Fitted {
         if let Some(obstacle) = self.obstacle_to(test) {
             return Fitted { run: None, obstacle: Some(obstacle) };
+        }
+
+        if test.images.is_some() {
+            let refusal = self.space.check_images(self.variant).err();
+            return Fitted { run: None, obstacle: refusal.map(|refusal| obstacle(refusal, test)) };
         }
 
         let mut shape = Part::shape(&test.name, test.choose.clone());
@@ -134,11 +140,7 @@ impl Store<'_> {
 
         // The standard tests make no random choices, so any seed will do.
         let drafted = self.space.draft(&parts, self.calibration, &mut Seed(0).stream("standard"));
-        let mut run = drafted.map_err(|refusal| match refusal {
-            Refusal::Machine(why) => Obstacle::Machine(why),
-            Refusal::Unsupported(why) => Obstacle::Target(why),
-            Refusal::Malformed(why) => panic!("the standard test {} is invalid: {why}", test.name),
-        })?;
+        let mut run = drafted.map_err(|refusal| obstacle(refusal, test))?;
         run.seed = None;
         require_faults(&mut run, test);
 
@@ -147,6 +149,14 @@ impl Store<'_> {
             Some(why) => Err(Obstacle::Target(why)),
             None => Ok(run),
         }
+    }
+}
+
+fn obstacle(refusal: Refusal, test: &Test) -> Obstacle {
+    match refusal {
+        Refusal::Machine(why) => Obstacle::Machine(why),
+        Refusal::Unsupported(why) => Obstacle::Target(why),
+        Refusal::Malformed(why) => panic!("the standard test {} is invalid: {why}", test.name),
     }
 }
 

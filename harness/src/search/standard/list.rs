@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
+use splitbrain_config::units::Time;
 use splitbrain_record::{FaultKind, Resources, Use};
 
 use crate::search::plans::calibration::Cause;
@@ -42,6 +43,7 @@ pub(in crate::search) struct Test {
     pub(super) any_of: Option<FaultKind>,
     pub(super) choose: Choices,
     pub(super) steps: Vec<Step>,
+    pub(super) images: Option<Time>,
     pub(super) otherwise: Option<Vec<Json>>,
 }
 

@@ -10,6 +10,7 @@
 //! are due. [`StandardSuite`] hands them to `splitbrain run`. A search opens with the same tests.
 
 mod fit;
+mod images;
 pub(super) mod list;
 pub(super) mod survey;
 #[cfg(test)]
@@ -21,11 +22,12 @@ use glob::Pattern;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, Diagnostic, RunRecord, SuitePlan, Waiver};
+use splitbrain_record::{Cause, Diagnostic, RunRecord, SuitePlan, Untested, Waiver};
 use splitbrain_runner::run::batch::selection::numbered_names;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
+pub use self::images::ImageTest;
 use self::list::{Measurement, TESTS};
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
@@ -131,15 +133,45 @@ impl StandardSuite {
         plans
     }
 
+    /// Returns the tests of crash images, which follow once nothing else is due.
+    pub fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
+        let subject = &self.space.subject;
+        let mut tests = Vec::new();
+        for (variant, survey) in
+            subject.variants.iter().zip(self.surveys(&self.outcomes(finished), None))
+        {
+            let Some(template) = survey.images else { continue };
+            let name = test_name(subject, variant, template);
+            for name in self.run_names(&name).into_iter().filter(|_| self.only.matches(&name)) {
+                tests.push(ImageTest {
+                    name,
+                    subject: subject.with_only(variant),
+                    time: template.images,
+                });
+            }
+        }
+        tests
+    }
+
     /// Records in `plan` what the `finished` runs covered. Anything that this machine or a missing
-    /// failover ruled out prevents a pass, unless it is `waived`.
-    pub fn conclude(&self, finished: &[RunRecord], waived: &[Waiver], plan: &mut SuitePlan) {
+    /// failover ruled out prevents a pass, unless it is `waived`. `without_images` lists the image
+    /// tests that found nothing to test.
+    pub fn conclude(
+        &self,
+        finished: &[RunRecord],
+        without_images: &[Untested],
+        waived: &[Waiver],
+        plan: &mut SuitePlan,
+    ) {
         for Survey { mut scope, .. } in self.surveys(&self.outcomes(finished), None) {
             let prefix =
                 scope.guarantee.as_ref().map(|name| format!("{name}.")).unwrap_or_default();
             scope
                 .untested
                 .retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
+            scope.untested.extend(
+                without_images.iter().filter(|test| test.name.starts_with(&prefix)).cloned(),
+            );
 
             let needed = scope.untested.iter().filter_map(|untested| untested.obstacle.waiver());
             for waiver in needed.filter(|waiver| !waived.contains(waiver)) {
@@ -200,7 +232,9 @@ impl ReadyTest {
 pub(super) fn check_skips(space: &Space) -> anyhow::Result<()> {
     let is_known = |name: &String| {
         space.catalog.find(name).is_some()
-            || TESTS.iter().any(|test| test.name == *name && !test.steps.is_empty())
+            || TESTS
+                .iter()
+                .any(|test| test.name == *name && test.measures != Some(Measurement::Baseline))
     };
     let mut names = space.subject.variants.iter().flat_map(|variant| variant.guarantee.skip.keys());
     let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };

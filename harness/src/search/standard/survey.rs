@@ -72,6 +72,8 @@ pub(in crate::search) struct Survey {
     /// `None` while some tests still wait for a measurement.
     pub failover: Option<Failover>,
     pub scope: StandardScope,
+    /// The test of crash images, once it is due.
+    pub images: Option<&'static Test>,
 }
 
 impl Survey {
@@ -92,7 +94,7 @@ impl Survey {
             stopped_by: None,
             untested: Vec::new(),
         };
-        let mut survey = Survey { tests: Vec::new(), failover: None, scope };
+        let mut survey = Survey { tests: Vec::new(), failover: None, scope, images: None };
 
         for stage in TESTS.chunk_by(|test, next| test.stage() == next.stage()) {
             let Some(measured) = survey.measurements(outcomes) else { break };
@@ -164,6 +166,10 @@ impl Survey {
 
     fn add(&mut self, template: &'static Test, store: &Store<'_>) {
         let Fitted { run, obstacle } = store.fit(template);
+        if template.images.is_some() && obstacle.is_none() {
+            self.images = Some(template);
+            self.scope.tests.push(test_name(&store.space.subject, store.variant, template));
+        }
         if let Some(obstacle) = obstacle {
             self.scope.untested.push(Untested {
                 name: template.name.clone(),

@@ -9,6 +9,7 @@
 #   uses        a resource without which the faults can't affect a store
 #   any-of      a kind of fault that only has to take effect once, because it may find nothing to act on
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
+#   images      how long to test crash images, instead of running any steps
 #   needs       what the store must have for a step to make sense
 #
 #   $leader, $follower    those roles, or n1 and n2 if the store reports no leader
@@ -187,3 +188,8 @@ tests:
       - faults:
           - clock-jump: { node: $every-node, by: 3E + 10s, to: back, for: 2E + 2s }
           - kill: { node: $leader, at: 200ms, for: 1.5E }
+
+  # One short run is recorded, and the store then recovers from its crash images for this long.
+  - name: crash-images
+    is: [crash-point]
+    images: 20s

@@ -339,7 +339,7 @@ async fn send(built: RequestBuilder, request: &Request, op: &Op) -> Result<Respo
 
 /// Returns the arguments for a `curl` command that sends this request; `None` if a header is not
 /// text.
-fn curl_words(request: &reqwest::Request, spec: &ClientSpec) -> Option<Vec<String>> {
+pub(crate) fn curl_words(request: &reqwest::Request, spec: &ClientSpec) -> Option<Vec<String>> {
     let mut words = vec!["curl".to_string()];
     if spec.tls {
         words.push("--insecure".to_string());

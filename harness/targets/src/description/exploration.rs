@@ -21,6 +21,10 @@ pub struct Exploration {
     /// guarantee. Without this key, only wall clocks are skewed.
     #[serde(rename = "max-drift")]
     pub max_drift: Option<Percent>,
+    /// Text that a node logs once it has loaded its data, even if all other nodes are down. Many crash
+    /// images are then first tried on just one node, which is faster.
+    #[serde(rename = "up-alone")]
+    pub up_alone: Option<String>,
     /// The known bugs, which the search adds to each plan's `known`.
     pub known: Vec<KnownBug>,
 }

@@ -269,6 +269,11 @@ impl Cluster {
         self.host.balancer()
     }
 
+    /// Asks all nodes for their status, without waiting for the next poll.
+    pub fn poll_now(&self) {
+        self.poller.poll_now();
+    }
+
     /// Stops polling, kills all processes and closes the proxies. When this returns, every exit has
     /// been recorded as an event.
     ///

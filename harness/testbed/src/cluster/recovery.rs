@@ -1,17 +1,15 @@
 //! Starts a cluster from a crash image.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::GroupId;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::Cluster;
-use super::preview::shell_line;
+use crate::host::POLL_INTERVAL;
 use crate::interface::{NodeChange, Testbed as _};
-use crate::linux::sandbox;
 
 impl Cluster {
     /// Starts all nodes in a newly created cluster, and waits until each is ready. Nodes that
@@ -63,37 +61,20 @@ impl Cluster {
         self.links().nodes_started()
     }
 
-    /// Returns a shell script that starts these nodes on a copy of the crash image. The script must
-    /// be saved next to the image.
-    pub fn start_script(&self, nodes: &[NodeId]) -> anyhow::Result<String> {
-        let root = sandbox::ROOT;
-        let mut script = format!(
-            r#"#!/bin/sh
-# Starts the store on a copy of this crash image. Press Ctrl-C to stop it.
-# The data may contain the path {root} and the nodes' loopback addresses, so we use the same ones.
-set -e
-copy=$(mktemp -d)
-cp -a "$(dirname "$0")/." "$copy"
-chmod 755 "$copy"
-ln -sfnT "$copy" {root}
-set +e
-trap 'kill $pids 2>/dev/null; wait; rm -rf "$copy" {root}' EXIT
-trap exit INT TERM
-"#
-        );
+    /// Starts just one node in a newly created cluster. Returns whether it logs `text` before it exits
+    /// or runs out of time.
+    pub async fn recover_alone(&self, node: NodeId, text: &str) -> anyhow::Result<bool> {
+        self.topology.restored.lock().extend([node]);
+        self.start_node(node).await?;
 
-        for node in nodes {
-            let environment = self.target.environment(*node, &self.topology);
-            let variables = environment.into_iter().map(|(name, value)| format!("{name}={value}"));
-            let command = self.target.command(*node, &self.topology, false)?;
-            let words =
-                Vec::from_iter(["env".to_string()].into_iter().chain(variables).chain(command));
-            write!(
-                script,
-                "\ncd {root}/nodes/{node}\n{} &\npids=\"$pids $!\"\n",
-                shell_line(&words)?
-            )?;
+        let logs = async {
+            while !self.topology.nodes[&node].logged(text) {
+                sleep(2 * POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            logged = timeout(self.timeouts().start, logs) => Ok(logged.is_ok()),
+            _ = self.unexpected_exit() => Ok(false),
         }
-        Ok(script + "\nwait\n")
     }
 }

@@ -68,6 +68,23 @@ pub fn enter(directory: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Covers an empty directory with a tmpfs that ends with this sandbox. Does nothing before Linux 6.6,
+/// whose tmpfs lacks `O_DIRECT` and extended attributes.
+pub fn move_to_memory(directory: &Path) -> Result<()> {
+    assert!(is_entered(), "the mount must be private");
+    if procfs::KernelVersion::current()? < procfs::KernelVersion::new(6, 6, 0) {
+        return Ok(());
+    }
+    mount(
+        Some("tmpfs"),
+        directory,
+        Some("tmpfs"),
+        MsFlags::MS_NOSUID | MsFlags::MS_NODEV,
+        None::<&str>,
+    )
+    .with_context(|| format!("cannot mount over {}", directory.display()))
+}
+
 /// Returns whether this process is in a sandbox.
 pub(crate) fn is_entered() -> bool {
     OUTER_ROOT.get().is_some()

@@ -124,10 +124,15 @@ impl StatusPoller {
         self.status.subscribe()
     }
 
+    /// Polls all nodes without waiting for their next turn.
+    pub(crate) fn poll_now(&self) {
+        self.refresh.send_replace(());
+    }
+
     /// Polls all nodes at once, and returns a status in which no sample is older than this call.
     pub(crate) async fn fresh(&self) -> ClusterStatus {
         let now = Instant::now();
-        self.refresh.send_replace(());
+        self.poll_now();
 
         let is_fresh =
             |status: &ClusterStatus| status.samples.values().all(|sample| sample.asked >= now);

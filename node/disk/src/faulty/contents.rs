@@ -17,7 +17,7 @@ use crate::extents::{self, Extent};
 use crate::file_id::FileId;
 use crate::journal::{Journal, SIZE_MAX};
 use crate::orders::Fail;
-use crate::pending::Event;
+use crate::pending::{Event, PAGE};
 
 /// The maximum size of an extended attribute's value; see xattr(7).
 const ATTRIBUTE_MAX: usize = 64 << 10;
@@ -36,9 +36,17 @@ impl FaultyDisk {
             return Err(Errno::IO.into());
         }
 
+        let allocates = allocates(real, at..end, length);
         let mut before = vec![0; end.min(length).saturating_sub(at) as usize];
         real.read_exact_at(&mut before, at)?;
-        state.journal.write(Event::Writes { file, at, bytes: end - at, length, before })?;
+        state.journal.write(Event::Writes {
+            file,
+            at,
+            bytes: end - at,
+            length,
+            before,
+            allocates,
+        })?;
         real.write_all_at(bytes, at)
     }
 
@@ -53,7 +61,7 @@ impl FaultyDisk {
         } else if to < length {
             state.preallocated.remove(&file);
             if let Some(tail) = read_for_undo(&mut state.journal, real, to..length)? {
-                state.journal.write(Event::Truncates { file, length, tail })?;
+                state.journal.write(Event::Resizes { file, length, to, tail })?;
             }
         }
         real.set_len(to)
@@ -80,7 +88,14 @@ impl FaultyDisk {
                 read_for_undo(&mut state.journal, real, range.start..range.end.min(length))?;
             for Extent { at, bytes: before } in erased.unwrap_or_default() {
                 let bytes = before.len() as u64;
-                state.journal.write(Event::Writes { file, at, bytes, length, before })?;
+                state.journal.write(Event::Writes {
+                    file,
+                    at,
+                    bytes,
+                    length,
+                    before,
+                    allocates: true,
+                })?;
             }
         }
 
@@ -126,7 +141,18 @@ fn identify(real: &File) -> io::Result<(FileId, u64)> {
 }
 
 fn growth(file: FileId, length: u64, to: u64) -> Event {
-    Event::Writes { file, at: to, bytes: 0, length, before: Vec::new() }
+    Event::Resizes { file, length, to, tail: Vec::new() }
+}
+
+/// Returns whether writing to `range` needs a new block in a file of this length.
+fn allocates(real: &File, range: Range<u64>, length: u64) -> bool {
+    // lseek(2) reports preallocated space as data once it is cached, so a page of zeros counts as new.
+    let is_hole = |offset: u64| {
+        let page = offset / PAGE * PAGE;
+        let mut bytes = vec![0; PAGE.min(length.saturating_sub(page)) as usize];
+        real.read_exact_at(&mut bytes, page).is_ok() && extents::is_zeros(&bytes)
+    };
+    !range.is_empty() && (is_hole(range.end - 1) || is_hole(range.start))
 }
 
 /// Returns the data that a change is about to destroy. If the journal has no room for that data,

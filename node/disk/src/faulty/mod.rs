@@ -22,8 +22,9 @@ use tracing::warn;
 
 use super::file_id::FileId;
 use super::journal::{Journal, SIZE_MAX};
+use super::loss::Loss;
 use super::orders::{DiskControl, Fail, NoSpaceMode, PowerCut};
-use super::pending::Event;
+use super::pending::{Event, SyncCall};
 use super::report::Report;
 use super::undo::undo;
 
@@ -124,44 +125,20 @@ impl FaultyDisk {
         self.state.lock().journal.write(Event::NamesSynced { dir, upto })
     }
 
-    /// Simulates syncing a file or directory on a journaling file system, where a sync also makes
-    /// all earlier directory changes and truncations durable. No real sync takes place.
+    /// Simulates syncing a file or directory on ext4 or XFS, where a sync may also make other files'
+    /// names and truncations durable. No real sync takes place.
     ///
     /// Fails if the orders say so, or with `EINTR` if the sync is stalled and `is_over` returns
     /// true.
-    pub fn sync_journal(&self, real: &fs::File, is_over: impl Fn() -> bool) -> io::Result<()> {
+    pub fn sync_journal(
+        &self,
+        real: &fs::File,
+        call: SyncCall,
+        is_over: impl Fn() -> bool,
+    ) -> io::Result<()> {
         let file = FileId::from(&real.metadata()?);
         let upto = self.before_sync(Some(Event::SyncFailed { file }), is_over)?;
-
-        let mut state = self.state.lock();
-        state.journal.write(Event::Synced { file, upto })?;
-        if state.journal.pending().is_empty() {
-            return Ok(());
-        }
-        state.journal.write(Event::JournalSynced { upto })
-    }
-
-    /// Simulates a sync that does only what POSIX requires. For a file, the contents become
-    /// durable; for the directory `path`, the entries do. No real sync takes place.
-    pub fn sync_only(&self, real: &fs::File, path: &Path) -> io::Result<()> {
-        let metadata = real.metadata()?;
-        let mut state = self.state.lock();
-        let upto = state.journal.next();
-
-        state.journal.write(Event::Synced { file: FileId::from(&metadata), upto })?;
-        if metadata.is_dir() {
-            state
-                .journal
-                .write(Event::NamesSynced { dir: std::path::absolute(path)?.into(), upto })?;
-        }
-        Ok(())
-    }
-
-    /// Simulates a power failure: the directory `data` loses all unsynced changes. If `torn` holds
-    /// a seed, a random subset of the changes survives.
-    pub fn cut_power(self, data: &Path, torn: Option<u64>) -> Result<()> {
-        let cut = PowerCut { number: 1, torn, only_contents: false };
-        undo(&mut self.state.into_inner().journal, data, cut).map(drop)
+        self.state.lock().journal.write(Event::Committed { file, upto, call })
     }
 
     /// Simulates syncfs(2), which makes all earlier changes durable. Fails like [`Self::sync_journal`].
@@ -170,15 +147,14 @@ impl FaultyDisk {
         self.state.lock().journal.write(Event::WrittenBack { upto })
     }
 
-    /// Simulates the kernel's periodic writeback, which flushes all directory changes and the bytes
-    /// written before event `old`. Returns the next event's number.
+    /// Simulates the kernel's periodic writeback, which flushes the changes before event `old`.
+    /// Returns the next event's number.
     pub fn write_back(&self, old: u64) -> io::Result<u64> {
         let is_busy = self.read_orders()?.stall_syncs;
         let mut state = self.state.lock();
         let upto = state.journal.next();
         if !is_busy && !state.journal.pending().is_empty() {
             state.journal.write(Event::WrittenBack { upto: old })?;
-            state.journal.write(Event::JournalSynced { upto })?;
         }
         Ok(upto)
     }
@@ -258,7 +234,8 @@ impl DiskState {
 
     /// Undoes the changes that are not durable, and adds the loss to the report.
     fn simulate_power_cut(&mut self, cut: PowerCut, data: &Path) -> Result<()> {
-        let loss = undo(&mut self.journal, data, cut)?;
+        let torn = cut.torn.map(|seed| Loss::Torn { seed, only_contents: cut.only_contents });
+        let loss = undo(&mut self.journal, data, torn.unwrap_or(Loss::Everything))?;
 
         let report = &mut self.report;
         report.power_cuts = cut.number;

@@ -22,7 +22,15 @@ impl FaultyDisk {
     /// Calls `make` to create a new file of any type at `path`, and journals the creation.
     pub fn add<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let created = self.link(path, make)?;
-        self.state.lock().note_new_file(&fs::symlink_metadata(path)?)?;
+
+        let metadata = fs::symlink_metadata(path)?;
+        let mut state = self.state.lock();
+        state.note_new_file(&metadata)?;
+        state.journal.write(Event::Linked {
+            directories: Vec::new(),
+            file: (&metadata).into(),
+            is_new: true,
+        })?;
         Ok(created)
     }
 
@@ -111,11 +119,11 @@ impl DiskState {
         change: DirectoryChange,
         make: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
-        self.journal.write(Event::Names(change))?;
+        self.journal.write(Event::Names(change.clone()))?;
         let result = make();
-        if result.is_err() {
-            self.journal.write(Event::NamesReverted)?;
-        }
+
+        let outcome = if result.is_ok() { linked(&change)? } else { Event::NamesReverted };
+        self.journal.write(outcome)?;
         result
     }
 
@@ -136,4 +144,9 @@ impl DiskState {
         self.preallocated.remove(&file);
         self.journal.forget_file(file)
     }
+}
+
+/// Returns the event that names the files in a directory change that was just made.
+fn linked(change: &DirectoryChange) -> io::Result<Event> {
+    change.linked(|path| Ok(FileId::from(&fs::symlink_metadata(path)?)))
 }

@@ -11,7 +11,7 @@ use crate::violation;
 /// Returns each checker's judgement. Checkers that rely on the final reads stay undecided if the
 /// replicas lacked the time or the network to reach their final state.
 pub(crate) fn judgements(run: &Facts<'_>) -> Vec<Judgement> {
-    if !run.has_history() {
+    if !run.has_history() || super::recovery::is_lone_start(run) {
         return Vec::new();
     }
 

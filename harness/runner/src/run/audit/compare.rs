@@ -19,14 +19,13 @@ use splitbrain_testbed::clock::{Clock, micros};
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 
-use super::connections::{clients_for, shares};
 use super::final_reads::send_final_reads;
 use super::replicas::{Answers, Replicas};
 use super::{RETRY_PAUSE, Stage};
 use crate::run::Workload;
 use crate::run::audit::settle::catch_up_timeout;
 use crate::run::audit::{extended, has_one_leader, running_nodes, settle_timeout};
-use crate::run::load::clients::Worker;
+use crate::run::load::clients::{Auditor, Worker};
 use crate::suite::plan::PlannedRun;
 
 /// The base pause between rounds. We add 4 % of the time elapsed so far.
@@ -63,7 +62,7 @@ pub(in crate::run) fn convergence_timeout(
 pub(super) struct Comparison {
     /// The clients, grouped in node order with the same number per node. Empty if the target or
     /// workload has no local reads.
-    clients: Vec<Worker>,
+    clients: Vec<Auditor>,
     replicas: Replicas,
     rounds: Vec<ReplicaComparison>,
     /// The keys to reread once the replicas agree. If empty, we reread all keys.
@@ -139,8 +138,9 @@ pub(super) async fn begin_comparison(
     let reads = workload.plan.workload.final_reads(keys, Consistency::Local);
     let mut clients = Vec::new();
     if workload.target.reads_locally() && !reads.is_empty() {
-        for node in
-            nodes.iter().flat_map(|node| std::iter::repeat_n(node, clients_for(reads.len())))
+        for node in nodes
+            .iter()
+            .flat_map(|node| std::iter::repeat_n(node, workload.clients.auditors_for(reads.len())))
         {
             clients.push(workload.clients.auditor(*node).await?);
         }
@@ -235,10 +235,10 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
     }
 
     let from = workload.clock.now();
-    let per_node = clients_for(replicas.reads.len());
+    let per_node = workload.clients.auditors_for(replicas.reads.len());
     let reading = clients
         .chunks_mut(per_node)
-        .map(|of_node| read_node(&workload.cluster, of_node, &replicas.reads, &asked));
+        .map(|of_node| read_node(workload, of_node, &replicas.reads, &asked));
     let answers = join_all(reading).await;
     let known = replicas.responses();
     let round = replicas.update(answers, asked.len(), Window { from, to: workload.clock.now() });
@@ -255,13 +255,14 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
 
 /// Divides the reads among one node's clients.
 async fn read_node(
-    cluster: &Cluster,
-    clients: &mut [Worker],
+    workload: &Workload<'_>,
+    clients: &mut [Auditor],
     reads: &[Op],
     asked: &[usize],
 ) -> Answers {
-    let work = clients.iter_mut().zip(shares(asked));
-    let answers = join_all(work.map(|(client, share)| read_locally(cluster, client, reads, share)));
+    let work = clients.iter_mut().zip(workload.clients.shares(asked));
+    let answers =
+        join_all(work.map(|(client, share)| read_locally(&workload.cluster, client, reads, share)));
     answers.await.into_iter().flatten().collect()
 }
 

@@ -8,11 +8,11 @@ use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::sync::watch;
 
-use crate::run::load::clients::{ClientPool, Worker};
+use crate::run::load::clients::{Auditor, ClientPool, Worker};
 
 /// One audit client's connections, one per node.
 pub(super) struct Connections {
-    workers: BTreeMap<NodeId, Worker>,
+    workers: BTreeMap<NodeId, Auditor>,
     status: watch::Receiver<ClusterStatus>,
     last_used: Option<NodeId>,
 }
@@ -28,17 +28,6 @@ pub(super) async fn connect(
         workers.insert(*node, clients.auditor(*node).await?);
     }
     Ok(Connections { workers, status: cluster.status(), last_used: None })
-}
-
-/// Returns how many clients should share this many requests. Each client costs a connection, so we
-/// use fewer for short lists.
-pub(super) fn clients_for(requests: usize) -> usize {
-    (requests / 8).clamp(4, 12)
-}
-
-/// Divides requests among the audit's clients.
-pub(super) fn shares<T>(requests: &[T]) -> impl Iterator<Item = &[T]> {
-    requests.chunks(requests.len().div_ceil(clients_for(requests.len())).max(1))
 }
 
 impl Connections {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::RETRY_PAUSE;
 use super::compare::is_answer;
-use super::connections::{Connections, shares};
+use super::connections::Connections;
 use super::watches::send_final_watches;
 use crate::run::Workload;
 use crate::run::audit::connections::connect;
@@ -40,7 +40,9 @@ pub(super) async fn read_at_any(
     nodes: &[NodeId],
     reads: &[Op],
 ) -> anyhow::Result<()> {
-    try_join_all(shares(reads).map(|share| read_share(workload, nodes, share))).await.map(drop)
+    try_join_all(workload.clients.shares(reads).map(|share| read_share(workload, nodes, share)))
+        .await
+        .map(drop)
 }
 
 /// Sends the reads from one client. Gives up if no read succeeds for as long as the `serving` gate

@@ -24,7 +24,7 @@ use splitbrain_workloads::rewrite::{self, LastWrite};
 use splitbrain_workloads::written_keys;
 use tokio::time::sleep;
 
-use super::connections::{Connections, shares};
+use super::connections::Connections;
 use super::watches::patient;
 use super::{RETRY_PAUSE, Stage};
 use crate::run::Workload;
@@ -120,7 +120,9 @@ pub(super) async fn rewrite_keys(
     }
 
     let nodes = running_nodes(workload.plan, &workload.target, &workload.cluster).await;
-    let round = i64::from(stage == Stage::RewrittenAfterRestart);
+    // A recorded recovery has had an audit of its own.
+    let was_audited = workload.plan.image().is_some_and(|image| image.earlier.is_some());
+    let round = 2 * i64::from(was_audited) + i64::from(stage == Stage::RewrittenAfterRestart);
     let values = AtomicI64::new(rewrite::FIRST_VALUE + round * VALUES_PER_ROUND);
 
     // The load wouldn't notice if open watches stopped getting events, because its next watch picks
@@ -133,8 +135,13 @@ pub(super) async fn rewrite_keys(
         if !watches.is_empty() {
             sleep(WATCH_HEAD_START).await;
         }
-        try_join_all(shares(&writes).map(|share| rewrite_share(workload, &nodes, share, &values)))
-            .await
+        try_join_all(
+            workload
+                .clients
+                .shares(&writes)
+                .map(|share| rewrite_share(workload, &nodes, share, &values)),
+        )
+        .await
     };
     tokio::try_join!(watching, writing)?;
 

@@ -125,11 +125,17 @@ async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterSt
     let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
     // After a heal or a restart, a returning node may still disrupt a cluster that looks ready.
-    // Rewrites disturb nothing, so one fresh status is enough after those.
+    // Rewrites disturb nothing, so one fresh status is enough after those. On a crash image, the
+    // last node is already back.
     let period = match stage {
+        _ if workload.plan.image().is_some() => Duration::ZERO,
         Stage::Healed | Stage::Restarted => STABLE_FOR,
         Stage::Rewritten | Stage::RewrittenAfterRestart => Duration::ZERO,
     };
+
+    if period.is_zero() {
+        workload.cluster.poll_now();
+    }
 
     // Ignore a timeout, since the judge reports any replica that never comes back.
     let mut status = workload.cluster.status();

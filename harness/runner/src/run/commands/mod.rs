@@ -20,6 +20,7 @@ mod junit;
 mod schedule;
 pub(super) mod steps;
 
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ use futures_util::future::try_join_all;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{CommandKind, Diagnostic, Event, ExecutionEnd};
+use splitbrain_testbed::linux::sandbox;
+use splitbrain_testbed::process::Invocation;
 use splitbrain_workloads::CommandsSpec;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -36,7 +39,7 @@ use self::executor::Executor;
 use self::schedule::{Drivers, Rotation, Schedule};
 use crate::run::Workload;
 use crate::suite::limits;
-use crate::suite::template::TestCommand;
+use crate::suite::template::{self, TestCommand};
 
 /// The default for `timeout`.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,6 +52,10 @@ const GRACE: Duration = Duration::from_secs(2);
 
 /// If the commands send no requests for this long, we assume that they've stopped making progress.
 const SILENCE: Duration = Duration::from_secs(5);
+
+/// A recorded recovery ends this long after the drivers' first request, or after this many more.
+const RECOVERY: Duration = Duration::from_millis(500);
+const RECOVERY_REQUESTS: u64 = 100;
 
 /// The user's workload in one run.
 pub(super) struct CommandLoad {
@@ -64,6 +71,8 @@ pub(super) struct CommandLoad {
     interval: Duration,
     duration: Duration,
     timeout: Duration,
+    /// Whether crash images will be cut from this run.
+    is_recorded: bool,
 }
 
 /// The current stage for the drivers and `anytime_` commands.
@@ -88,6 +97,7 @@ impl CommandLoad {
             schedule: OnceLock::new(),
             stage: watch::Sender::new(Stage::Waiting),
             seed: plan.seed,
+            is_recorded: plan.is_recorded(),
             clients: plan.clients,
             interval: plan.rate.per_second().map_or(Duration::ZERO, interval),
             duration: plan.duration.duration(),
@@ -106,12 +116,39 @@ impl CommandLoad {
         Ok(self.execute_to_end(first).await? == ExecutionEnd::Exited(0))
     }
 
-    /// Like [`CommandLoad::prepare`], but for recovery from a crash, where only the `eventually_`
-    /// commands run.
-    pub(super) async fn prepare_checks(&self, workload: &Workload<'_>) -> anyhow::Result<()> {
-        let mut commands = schedule::find(&self.spec, workload).await?;
-        commands.retain(|command| command.kind == CommandKind::Eventually);
-        self.adopt(&commands, workload).map(drop)
+    /// Like [`CommandLoad::prepare`], but on a crash image. If the recovery is recorded, the drivers
+    /// run briefly. Otherwise, only the `eventually_` commands will.
+    pub(super) async fn resume_after_crash(&self, workload: &Workload<'_>) -> anyhow::Result<()> {
+        self.adopt(&self.after_crash()?, workload)?;
+        if self.is_recorded {
+            self.stage.send_replace(Stage::Running);
+            timeout(SILENCE, self.await_requests(1)).await.ok();
+            timeout(RECOVERY, self.await_requests(RECOVERY_REQUESTS)).await.ok();
+            self.end().await;
+        }
+        Ok(())
+    }
+
+    fn after_crash(&self) -> anyhow::Result<Vec<TestCommand>> {
+        let mut commands = template::commands(&self.spec)?;
+        commands.retain(|command| {
+            command.kind == CommandKind::Eventually
+                || (self.is_recorded
+                    && command.kind.is_in_load()
+                    && command.kind != CommandKind::Anytime)
+        });
+        Ok(commands)
+    }
+
+    /// Describes how to run the commands on a crash image without Splitbrain.
+    pub(super) fn steps_after_crash(&self) -> anyhow::Result<Vec<(CommandKind, Invocation)>> {
+        let invoke = |command: &TestCommand| {
+            (
+                command.kind,
+                self.executor.environment.invocation(command, 0, Path::new(sandbox::ROOT)),
+            )
+        };
+        Ok(self.after_crash()?.iter().map(invoke).collect())
     }
 
     fn adopt(
@@ -279,6 +316,9 @@ impl CommandLoad {
     /// block a command indefinitely, so its timeout only starts when the load ends.
     async fn overdue(&self, command: &TestCommand) -> ExecutionEnd {
         self.reaches(Stage::Ending).await;
+        if self.is_recorded && command.kind.is_only_driver() {
+            return ExecutionEnd::Stopped;
+        }
         let silence = || self.executor.activity.silence();
 
         if command.kind == CommandKind::Line {
@@ -336,7 +376,7 @@ impl CommandLoad {
     /// Waits for `count` more requests. Returns early if no more can arrive, or if a failed command
     /// already rules out a pass.
     pub(super) async fn await_requests(&self, count: u64) {
-        let enough = self.executor.activity.total() + count;
+        let enough = self.executor.activity.total().saturating_add(count);
         loop {
             let progress = self.executor.progress();
             if self.executor.activity.total() >= enough

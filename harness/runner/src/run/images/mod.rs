@@ -2,7 +2,7 @@
 //! possible crash.
 //!
 //! ```text
-//! recording: an ordinary run on a recording file layer --> verify --> cuts, one for each class
+//! recording: an ordinary run on a recording file layer --> replay and verify --> cuts
 //! an image:  cut --> restore the nodes' data and the history --> recovery --> the ordinary audit and judge
 //! ```
 //!
@@ -15,16 +15,22 @@
 //! paths. The method comes from ALICE (Pillai et al., OSDI 2014) and PACE (Alagappan et al., OSDI
 //! 2016).
 
-mod classes;
-mod directory_model;
+mod cuts;
+mod damage;
 mod file_names;
+mod operations;
 mod recorded;
 pub(super) mod recovery;
 mod restore;
 pub mod sandbox;
+mod start_script;
+#[cfg(test)]
+mod tests;
+mod timeline;
 
-pub(super) use self::recorded::save_clock;
-pub use self::recorded::{Cut, FileOperation, RecordedRun};
+pub use self::cuts::{Cut, Cuts, FileOperation};
+pub use self::recorded::RecordedRun;
 pub use self::restore::saved_image;
 pub(super) use self::restore::{keep_image, restore};
-pub use crate::suite::plan::{Imaging, Source};
+pub(super) use self::timeline::save_clock;
+pub use crate::suite::plan::{ImageData, Imaging, Source};

@@ -1,304 +1,276 @@
-//! Turns a finished run's recordings into the cuts that are worth testing.
+//! A run whose file operations we saved, and from which we can build crash images.
 //!
-//! A recorded run is an ordinary run whose file operations we saved, and a cut is a moment at which we
-//! simulate a crash, such as "a power failure just before n2 syncs its log". We first verify that
-//! the recordings reproduce the real data directories. Then we work out when it's safe to cut, and
-//! pick one cut per class.
+//! Opening it replays the recordings once. That lists the cuts, such as "a power failure just before
+//! n2 syncs its log", and verifies that the recordings reproduce the real data directories.
 
-use std::collections::{BTreeSet, HashMap};
-use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use splitbrain_file_layer::recording::{self, Change, Reader};
-use splitbrain_history::Micros;
+use anyhow::{Context as _, bail};
+use rand::RngExt as _;
+use rand::seq::IndexedRandom as _;
+use splitbrain_disk::Loss;
+use splitbrain_disk::memory::MemoryDisk;
 use splitbrain_history::operation::NodeId;
-use splitbrain_judge::measure::serving::time_of;
-use splitbrain_record::{CommandKind, CrashImage, Event, EventRecord, Phase};
-use splitbrain_results::directory::{RunDirectory, write};
-use splitbrain_targets::{Target, disk};
-use splitbrain_testbed::FileCall;
-use splitbrain_testbed::clock::{Clock, micros};
-use splitbrain_testbed::linux::sandbox::with_outer_paths;
+use splitbrain_history::seed::Seed;
+use splitbrain_history::{History, Micros};
+use splitbrain_record::{Crash, CrashImage, Event, EventRecord, Examination, ExecutionEnd};
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::description::Description;
 
-use super::classes::{self, Timeline};
+use super::cuts::{Cut, Cuts, Cutter, Moment, Track, hash};
+use super::damage;
+use super::operations::Operation;
+use super::timeline::{Timeline, executions};
 use crate::run::evaluate::{read_events, read_history};
-use crate::suite::plan::PlannedRun;
+use crate::suite::plan::{CrashedDirectory, ImageData, PlannedRun};
 
-/// How long the last node to restart may wait, in addition to the time that the cluster's first
-/// start took.
-const HEAD_START: Duration = Duration::from_secs(2);
+/// The most preceding operations that an image lists. The same limit applies to damaged files.
+const LISTED_MAX: usize = 6;
 
-/// The page size, and the longest gap between two pieces of one `write`.
-const PAGE: u64 = 4096;
-const SPLIT_WRITE_MAX: Micros = Micros(200_000);
-
-/// What a search can use from a recorded run.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// A recorded run that has been replayed and verified.
 pub struct RecordedRun {
-    /// One cut per class, covering all kinds of crash.
-    pub cuts: Vec<Cut>,
-    /// The file operations that the nodes repeat under load.
-    pub operations: BTreeSet<FileOperation>,
-    /// Why there are no cuts, if the workload is the reason.
-    pub why_no_cuts: Option<String>,
-}
-
-/// A moment in a recorded run at which we can crash the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cut {
-    /// The resulting crash image.
-    pub image: CrashImage,
-    /// Three hashes that describe the moment, from coarsest to finest. The last one is its *class*.
-    pub traits: [u64; 3],
-    /// Whether we know what a kill would leave on disk. We don't while a node has memory-mapped
-    /// changes.
-    pub can_kill: bool,
-}
-
-impl Cut {
-    /// Returns the cut's class. We expect the store to recover from all images in a class in the
-    /// same way.
-    pub fn class(&self) -> u64 {
-        self.traits[2]
-    }
-}
-
-/// A system call family applied to files that match a pattern, such as syncs on `wal/*.wal`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct FileOperation {
-    /// The system call family.
-    pub call: FileCall,
-    /// The glob pattern, relative to the data directory.
-    pub pattern: String,
-}
-
-/// The moment when a recorded run began, on two other clocks.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Zero {
-    /// Time zero on the clock that the recordings use.
-    monotonic: Duration,
-    /// Time zero on the clock that file timestamps use.
-    wall: SystemTime,
-}
-
-impl Zero {
-    pub(super) fn read(recorded: &RunDirectory) -> anyhow::Result<Zero> {
-        read_json(&clock_file(recorded))
-    }
-
-    pub(super) fn to_monotonic(self, at: Micros) -> Duration {
-        self.monotonic + Duration::from_micros(at.0)
-    }
-
-    pub(super) fn to_wall(self, at: Micros) -> SystemTime {
-        self.wall + Duration::from_micros(at.0)
-    }
-
-    /// Converts a change's timestamp to the run's clock. A cut at the returned time comes before
-    /// the change.
-    pub(super) fn to_run(self, time: Duration) -> Micros {
-        micros(time.saturating_sub(self.monotonic))
-    }
-}
-
-/// Prepares a recorded run's directory, and saves how the run's clock maps to the recordings' clock.
-pub(in crate::run) fn save_clock(directory: &RunDirectory, clock: Clock) -> anyhow::Result<()> {
-    // If we read the two clocks too far apart, an image could lack a write that its history shows
-    // as acknowledged.
-    let zero = loop {
-        let before = clock.now();
-        let monotonic = recording::now();
-        if clock.now() - before <= Micros(2) {
-            let elapsed = Duration::from_micros(before.0);
-            break Zero { monotonic: monotonic - elapsed, wall: SystemTime::now() - elapsed };
-        }
-    };
-
-    directory.recordings().create(0)?;
-    write(&clock_file(directory), serde_json::to_vec(&zero)?)
+    /// Whether the user's only writer ended without being stopped. Such a command may not expect to
+    /// run a second time.
+    pub has_finished_writing: bool,
+    directory: RunDirectory,
+    nodes: BTreeMap<NodeId, Track>,
+    scratch: Option<Track>,
+    history: Arc<History>,
+    timeline: Timeline,
+    moments: Vec<Moment>,
+    /// The image that the run started from, if it shows a recovery.
+    earlier: Option<CrashImage>,
+    is_embedded: bool,
 }
 
 impl RecordedRun {
-    /// Reads the saved analysis for a finished run. The error says why its recordings can't be
-    /// used.
-    pub fn read(directory: &RunDirectory) -> Result<RecordedRun, String> {
-        read_json(&cuts_file(directory))
-            .unwrap_or_else(|_| Err("the run did not finish".to_string()))
-    }
-
-    /// Analyzes the recordings when the run ends, and saves the result for [`RecordedRun::read`].
-    pub(super) fn save(
+    /// Opens a finished run, and lists its cuts for these kinds of crash.
+    ///
+    /// # Errors
+    ///
+    /// If the run did not finish, or its recordings are incomplete.
+    pub fn open(
         plan: &PlannedRun,
-        target: &Target,
+        description: &Description,
         directory: &RunDirectory,
-    ) -> anyhow::Result<()> {
-        let recorded = RecordedRun::examine(plan, target, directory)
-            .map_err(|error| with_outer_paths(format!("{error:#}")));
-        write(&cuts_file(directory), serde_json::to_vec(&recorded)?)
-    }
-
-    fn examine(
-        plan: &PlannedRun,
-        target: &Target,
-        directory: &RunDirectory,
-    ) -> anyhow::Result<RecordedRun> {
+        crashes: &[Crash],
+    ) -> anyhow::Result<(RecordedRun, Cuts)> {
         let events = read_events(&directory.events())?;
-        for record in &events {
-            match &record.event {
-                Event::Interrupted => bail!("the run was interrupted"),
-                Event::Aborted(why) | Event::InstrumentFailed { why, .. } => bail!("{why}"),
-                Event::KeysOutsideData { file } => {
-                    bail!("the store keeps data in {file}, outside `{{data}}`")
-                }
-                Event::Commands(commands)
-                    if commands.iter().all(|(_, kind)| *kind != CommandKind::Eventually) =>
-                {
-                    let why = "an image needs an `eventually_` command that checks it";
-                    return Ok(RecordedRun {
-                        why_no_cuts: Some(why.to_string()),
-                        ..RecordedRun::default()
-                    });
-                }
-                _ => {}
+        check_usable(&events)?;
+        let history = read_history(&directory.history())?;
+        let timeline = Timeline::read(plan, description, directory, &events, &history)?;
+
+        // What a `first_` command prepared stands for files that have long been on disk.
+        let is_embedded = description.runs_commands();
+        let setup_ended = if is_embedded {
+            timeline.zero.to_monotonic(timeline.period.start)
+        } else {
+            Duration::ZERO
+        };
+        let mut nodes = BTreeMap::new();
+        for node in NodeId::first(plan.target.nodes) {
+            let track = Track::open(&directory.recording_of(node), setup_ended);
+            nodes.insert(node, track.with_context(|| format!("cannot read {node}'s recording"))?);
+        }
+
+        let cutter =
+            Cutter::new(&timeline, crashes, plan.image().is_some(), plan.seed.child(&plan.name));
+        let (moments, cuts) = cutter.cut(&mut nodes)?;
+        for (node, track) in &mut nodes {
+            track.replay.verify(&directory.data(*node))?;
+        }
+
+        let mut scratch = None;
+        if plan.workload.is_commands() {
+            let track =
+                scratch.insert(Track::open(&directory.recording_of_scratch(), Duration::MAX)?);
+            track.replay.verify(&directory.scratch())?;
+        }
+
+        let has_finished_writing = executions(&events).any(|writer| {
+            writer.kind.is_only_driver() && matches!(writer.end, ExecutionEnd::Exited(_))
+        });
+        let recorded = RecordedRun {
+            has_finished_writing,
+            directory: directory.clone(),
+            nodes,
+            scratch,
+            history: Arc::new(history),
+            timeline,
+            moments,
+            earlier: plan.image().cloned(),
+            is_embedded,
+        };
+        Ok((recorded, cuts))
+    }
+
+    /// Returns whether a node wrote through a shared mapping.
+    pub fn has_mapped_writes(&self) -> bool {
+        self.nodes.values().any(|track| !track.outline.mapped.is_empty())
+    }
+
+    /// Returns a plain kill at the same moment as `cut`, if we know what that would leave.
+    pub fn kill_at(&self, cut: Cut) -> Option<Cut> {
+        self.moments[cut.moment].can_kill.then_some(Cut {
+            loss: Loss::Nothing,
+            crash: Crash::Kill,
+            ..cut
+        })
+    }
+
+    /// Builds a cut's image, unless `is_wanted` rejects its digest. Fails if a recording can no
+    /// longer be read.
+    pub fn image(
+        &self,
+        cut: Cut,
+        examination: Examination,
+        is_wanted: impl FnOnce(u64) -> bool,
+    ) -> io::Result<Option<(CrashImage, ImageData)>> {
+        let moment = &self.moments[cut.moment];
+        let at = self.timeline.zero.to_run(moment.time);
+        let is_alone = examination == Examination::LoneStart;
+        let started = if is_alone { vec![moment.node] } else { self.started_nodes(moment.time) };
+
+        let mut disks = Vec::new();
+        let mut directories = Vec::new();
+        let tracks = started.iter().map(|node| (Some(*node), &self.nodes[node]));
+        for (node, track) in
+            tracks.chain(self.scratch.iter().filter(|_| !is_alone).map(|track| (None, track)))
+        {
+            let disk =
+                track.replay.disk_at(moment.time.max(track.outline.started.unwrap_or_default()))?;
+            let tree = disk.crash(loss_at(node, moment, cut))?;
+            directories.push(CrashedDirectory {
+                node,
+                tree,
+                recording: track.replay.path().into(),
+            });
+            disks.push(disk);
+        }
+
+        // The commands' acknowledgements are in the scratch directory.
+        let has_history = !is_alone && self.scratch.is_none();
+        let acknowledged = has_history.then(|| self.timeline.acknowledged(at));
+        let trees: Vec<_> =
+            directories.iter().map(|crashed| (crashed.node, crashed.tree.digest())).collect();
+        let digest = hash((trees, acknowledged));
+        if !is_wanted(digest) {
+            return Ok(None);
+        }
+
+        let image = CrashImage {
+            crash: cut.crash,
+            at,
+            node: moment.node,
+            operation: moment.operation.as_ref().map(Operation::text),
+            preceding: self.preceding(cut),
+            damage: self.damage(cut, &disks, &directories)?,
+            assumption: (cut.crash != Crash::Kill)
+                .then(|| damage::assumption(cut.loss).to_string()),
+            earlier: self.earlier.clone().map(Box::new),
+            is_embedded: self.is_embedded,
+            is_in_task: examination == Examination::Audit
+                && self.timeline.is_in_task(moment.node, at),
+            load_began: self.timeline.load_began.min(at),
+            late: self
+                .late_node(moment, &started)
+                .filter(|_| !is_alone && at > self.timeline.load_began),
+            started,
+            examination,
+        };
+        let data = ImageData {
+            digest,
+            directories,
+            recorded: self.directory.path().into(),
+            history: self.history.clone(),
+            crashed: self.timeline.zero.to_wall(at),
+        };
+        Ok(Some((image, data)))
+    }
+
+    fn started_nodes(&self, time: Duration) -> Vec<NodeId> {
+        let had_started = |node| self.earlier.iter().any(|earlier| earlier.started.contains(node));
+        let started = self
+            .nodes
+            .iter()
+            .filter(|(node, track)| track.outline.started < Some(time) || had_started(*node));
+        started.map(|(node, _)| *node).collect()
+    }
+
+    /// A node that restarts late must catch up from the others, and they must manage without its data.
+    fn late_node(&self, moment: &Moment, started: &[NodeId]) -> Option<(NodeId, Micros)> {
+        let mut rng = Seed(hash(moment.time)).stream("late");
+        let late = if rng.random_ratio(1, 4) { moment.node } else { *started.choose(&mut rng)? };
+        Some((late, self.timeline.head_start?))
+    }
+
+    /// Returns the node's last operations before a cut, oldest first.
+    fn preceding(&self, cut: Cut) -> Vec<String> {
+        let node = self.moments[cut.moment].node;
+        let own = self.moments[..cut.moment].iter().rev().filter(|moment| moment.node == node);
+
+        let mut listed: Vec<Operation> = Vec::new();
+        for earlier in own.filter_map(|moment| moment.operation.as_ref()).take(2 * LISTED_MAX) {
+            if !listed.last_mut().is_some_and(|later| later.absorb(earlier)) {
+                listed.push(earlier.clone());
             }
         }
+        listed.iter().take(LISTED_MAX).rev().map(Operation::text).collect()
+    }
 
-        let nodes = Vec::from_iter(target.initial_nodes());
-        for node in &nodes {
-            verify(&directory.recording_of(*node), &directory.data(*node))?;
-        }
-        if plan.workload.is_commands() {
-            verify(&directory.recording_of_scratch(), &directory.scratch())?;
+    /// Lists what the nodes lost, starting with the one that was about to change its files.
+    fn damage(
+        &self,
+        cut: Cut,
+        disks: &[MemoryDisk],
+        directories: &[CrashedDirectory],
+    ) -> io::Result<Vec<String>> {
+        let moment = &self.moments[cut.moment];
+        let mut all = Vec::new();
+        for (disk, crashed) in disks.iter().zip(directories) {
+            let loss = loss_at(crashed.node, moment, cut);
+            let Some(node) =
+                crashed.node.filter(|node| *node == moment.node || loss != Loss::Nothing)
+            else {
+                continue;
+            };
+
+            let whose = if self.nodes.len() > 1 { format!("{node}'s ") } else { String::new() };
+            let own = damage::describe(disk, loss, &crashed.tree)?
+                .into_iter()
+                .map(|text| format!("{whose}{text}"));
+            let place = if node == moment.node { 0 } else { all.len() };
+            all.splice(place..place, own);
         }
 
-        let timeline = timeline(plan, target, directory, &events)?;
-        classes::find(directory, &nodes, &timeline, plan.seed)
+        if all.len() > LISTED_MAX + 1 {
+            let more = all.split_off(LISTED_MAX).len();
+            all.push(format!("{more} more files differ"));
+        }
+        Ok(all)
     }
 }
 
-/// Checks that a recording reproduces the `real` directory.
-fn verify(recording: &Path, real: &Path) -> anyhow::Result<()> {
-    ensure!(recording.exists(), "no file layer has recorded {}", real.display());
-    disk::settle(real)?;
-    recording::verify(recording, real, &recording.with_extension("replayed"))
+/// Returns what a node, or the scratch directory, loses at a cut.
+fn loss_at(node: Option<NodeId>, moment: &Moment, cut: Cut) -> Loss {
+    let is_spared =
+        node.is_none() || (matches!(cut.loss, Loss::File(..)) && node != Some(moment.node));
+    if is_spared { Loss::Nothing } else { cut.loss }
 }
 
-/// Collects everything that happened apart from the nodes' file operations.
-fn timeline(
-    plan: &PlannedRun,
-    target: &Target,
-    directory: &RunDirectory,
-    events: &[EventRecord],
-) -> anyhow::Result<Timeline> {
-    let zero = Zero::read(directory)?;
-    let load_began = time_of(events, Phase::Load).context("the load never began")?;
-    let load_ended = time_of(events, Phase::CloseClients).context("the load never ended")?;
-
-    // Don't cut during setup. We can't tell how much of a setup step took effect, so we could
-    // neither repeat nor skip it.
-    let description = target.description();
-    let launch = &description.launch;
-    let has_setup =
-        plan.workload.is_commands() || !launch.after.is_empty() || !launch.after_each.is_empty();
-    let first_cut = if has_setup { load_began } else { Micros(0) };
-
-    // Restarting a node late is only interesting if the others can elect a leader without it.
-    let leaders = events.iter().filter_map(|record| match &record.event {
-        Event::Led(leadership) => Some(leadership.node),
-        _ => None,
-    });
-    let may_be_late = BTreeSet::from_iter(leaders).len() > 1
-        && description.general.leaders.is_one()
-        && !description.is_sharded()
-        && !launch.one_by_one.at_restarts();
-    let first_start = time_of(events, Phase::Ready).unwrap_or_default();
-
-    Ok(Timeline {
-        zero,
-        period: first_cut..load_ended,
-        load_began,
-        acknowledgements: acknowledgements(plan, directory, zero)?,
-        half_written: if plan.workload.is_commands() {
-            half_written(directory, zero)?
-        } else {
-            Vec::new()
-        },
-        tasks: events.iter().filter_map(task).collect(),
-        head_start: may_be_late.then_some(first_start + micros(HEAD_START)),
-    })
-}
-
-fn task(record: &EventRecord) -> Option<(NodeId, Range<Micros>)> {
-    let Event::FaultEnded(fault) = &record.event else { return None };
-    let period = fault.requested?..fault.heal_requested?;
-    fault.is_task().then_some((*fault.victims.first()?, period))
-}
-
-/// Returns the times at which writes were acknowledged. The user's commands record theirs in the
-/// scratch directory.
-fn acknowledgements(
-    plan: &PlannedRun,
-    directory: &RunDirectory,
-    zero: Zero,
-) -> anyhow::Result<BTreeSet<Micros>> {
-    if !plan.workload.is_commands() {
-        let history = read_history(&directory.history())?;
-        let writes = history
-            .operations
-            .iter()
-            .filter(|write| write.op.is_acknowledged_write(&write.outcome));
-        return Ok(writes.filter_map(|write| Some(write.completed?.at)).collect());
-    }
-
-    let mut times = BTreeSet::new();
-    let mut scratch = Reader::open(&directory.recording_of_scratch())?;
-    while let Some(entry) = scratch.next_entry()? {
-        if matches!(
-            entry.change,
-            Change::Create { .. } | Change::Write { .. } | Change::Rename { .. }
-        ) {
-            times.insert(zero.to_run(entry.at));
+fn check_usable(events: &[EventRecord]) -> anyhow::Result<()> {
+    for record in events {
+        match &record.event {
+            Event::Interrupted => bail!("the run was interrupted"),
+            Event::Aborted(why) | Event::InstrumentFailed { why, .. } => bail!("{why}"),
+            Event::KeysOutsideData { file } => {
+                bail!("the store keeps data in {file}, outside `{{data}}`")
+            }
+            _ => {}
         }
     }
-    Ok(times)
-}
-
-/// Returns the periods in which the scratch directory may have held a partial `write`. The kernel
-/// splits writes at page boundaries, and the user's check would mistake half a line for a lost
-/// write.
-fn half_written(directory: &RunDirectory, zero: Zero) -> anyhow::Result<Vec<Range<Micros>>> {
-    let mut periods = Vec::new();
-    let mut last_writes = HashMap::new();
-
-    let mut scratch = Reader::open(&directory.recording_of_scratch())?;
-    while let Some(entry) = scratch.next_entry()? {
-        let Change::Write { file, at: offset, length, .. } = entry.change else { continue };
-        let now = zero.to_run(entry.at);
-
-        if let Some((end, then)) = last_writes.insert(file, (offset + u64::from(length), now))
-            && end == offset
-            && end.is_multiple_of(PAGE)
-            && now - then < SPLIT_WRITE_MAX
-        {
-            periods.push(then..now + Micros(1));
-        }
-    }
-    Ok(periods)
-}
-
-fn clock_file(recorded: &RunDirectory) -> PathBuf {
-    recorded.recordings().path().join("clock.json")
-}
-
-fn cuts_file(recorded: &RunDirectory) -> PathBuf {
-    recorded.recordings().path().join("cuts.json")
-}
-
-pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let read = || anyhow::Ok(serde_json::from_slice(&std::fs::read(path)?)?);
-    read().with_context(|| format!("cannot read {}", path.display()))
+    Ok(())
 }

@@ -3,21 +3,20 @@
 //! To the judge, this looks like a run whose load ended with all nodes crashing. So the ordinary
 //! checks decide whether the nodes come back, and whether they still have every acknowledged write.
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use splitbrain_history::operation::{Op, OpKind, Outcome};
+use anyhow::Context as _;
+use splitbrain_history::operation::{Key, Op, OpKind, Outcome};
 use splitbrain_history::{Micros, Origin};
 use splitbrain_judge::ongoing;
 use splitbrain_record::{
-    Crash, CrashImage, Effect, Event, FaultClass, FaultId, FaultRecord, Phase, TargetFailure,
+    Crash, CrashImage, Effect, Event, Examination, FaultClass, FaultId, FaultRecord, Phase,
+    TargetFailure,
 };
-use splitbrain_results::directory::{RunDirectory, write};
-use splitbrain_targets::Target;
-use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::timeout;
 
+use super::start_script;
 use crate::run::audit::audit;
 use crate::run::checks::run_checks;
 use crate::run::injection::{heal, inject, pending_faults, record_ended_faults};
@@ -33,9 +32,15 @@ pub(in crate::run) async fn recover_from(
     image: &CrashImage,
     unfinished: &mut CleanupState,
 ) -> anyhow::Result<()> {
-    save_start_script(&run.target, &run.cluster, &run.directory, image)?;
+    let workload = run.main_workload();
+    let deleted = keys_to_delete(workload);
+    start_script::save(workload, image, &deleted)?;
+
     run.cluster.assertions().begin_load();
     run.events.emit(Event::Phase(Phase::Heal));
+    if image.examination == Examination::LoneStart {
+        return restart_alone(run, image).await;
+    }
     restart_nodes(run, image).await?;
 
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
@@ -44,32 +49,17 @@ pub(in crate::run) async fn recover_from(
         return Ok(());
     }
 
-    if let Some(commands) = &run.main_workload().commands {
-        commands.prepare_checks(run.main_workload()).await?;
+    if let Some(commands) = &workload.commands {
+        commands.resume_after_crash(workload).await?;
     }
     if !run.plan.faults.is_empty() {
+        delete_keys(workload, deleted).await?;
         repeat_tasks(run, unfinished).await?;
     }
 
     let load = Duration::from_micros((image.at - image.load_began).0);
     audit(run, &ClusterStatus::default(), load).await?;
-    run_checks(run.main_workload()).await
-}
-
-fn save_start_script(
-    target: &Target,
-    cluster: &Cluster,
-    directory: &RunDirectory,
-    image: &CrashImage,
-) -> anyhow::Result<()> {
-    // An embedded database has no server to start.
-    if target.description().runs_commands() {
-        return Ok(());
-    }
-
-    let path = directory.image().path().join("start.sh");
-    write(&path, cluster.start_script(&image.started)?)?;
-    Ok(std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?)
+    run_checks(workload).await
 }
 
 /// Starts the nodes, and records the crash as a fault that is healed when they are back.
@@ -84,6 +74,7 @@ async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
         Ok(()) => {
             // A timeout isn't an error here. The audit reports it when it waits for the cluster to
             // settle.
+            run.cluster.poll_now();
             let limit = run.target.description().timeouts().start;
             timeout(limit, run.cluster.status().wait_for(ClusterStatus::is_ready)).await.ok();
             fault.healed = Some(run.clock.now());
@@ -98,14 +89,22 @@ async fn restart_nodes(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Reruns the plan's tasks after a crash interrupted one. An interrupted task's leftovers are only
-/// read when it runs again, and only cause trouble if they're outdated by then, so we delete some
-/// keys first.
-async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
-    if run.plan.workload.kinds().contains(&OpKind::Delete) {
-        delete_some_keys(run.main_workload()).await?;
-    }
+/// Starts only the node that crashed. The crash is healed if that node comes up.
+async fn restart_alone(run: &Run<'_>, image: &CrashImage) -> anyhow::Result<()> {
+    let text = run.target.description().general.explore.up_alone.as_deref();
+    let text = text.context("this image needs `explore.up-alone` in the target")?;
 
+    let mut fault =
+        FaultRecord { heal_requested: Some(run.clock.now()), ..crash_as_fault(image, FaultId(1)) };
+    if run.cluster.recover_alone(image.node, text).await? {
+        fault.healed = Some(run.clock.now());
+    }
+    record_ended_faults(&run.events, vec![fault]);
+    Ok(())
+}
+
+/// Reruns the plan's tasks, because an interrupted task's leftovers are only read when it runs again.
+async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::Result<()> {
     let injection = unfinished.injection.insert(inject(run));
     injection.ended().await;
     heal(&run.events, injection).await?;
@@ -113,13 +112,22 @@ async fn repeat_tasks(run: &Run<'_>, unfinished: &mut CleanupState) -> anyhow::R
     Ok(())
 }
 
-async fn delete_some_keys(workload: &Workload<'_>) -> anyhow::Result<()> {
+/// An interrupted task's leftovers only cause trouble if they are outdated when it runs again.
+fn keys_to_delete(workload: &Workload<'_>) -> Vec<Key> {
+    if workload.plan.faults.is_empty() || !workload.plan.workload.kinds().contains(&OpKind::Delete)
+    {
+        return Vec::new();
+    }
+    workload.clients.recorder.written_keys().into_iter().step_by(DELETED_ONE_IN).collect()
+}
+
+async fn delete_keys(workload: &Workload<'_>, keys: Vec<Key>) -> anyhow::Result<()> {
     let mut clients = Vec::new();
     for node in workload.target.client_nodes() {
         clients.push(workload.clients.auditor(node).await?);
     }
 
-    for key in workload.clients.recorder.written_keys().into_iter().step_by(DELETED_ONE_IN) {
+    for key in keys {
         let delete = Op::Delete { key };
         for client in &mut clients {
             if matches!(client.call(&delete, Origin::Load(Micros(0))).await, Outcome::Ok(_)) {
@@ -133,7 +141,7 @@ async fn delete_some_keys(workload: &Workload<'_>) -> anyhow::Result<()> {
 fn crash_as_fault(image: &CrashImage, id: FaultId) -> FaultRecord {
     let power_failure = (image.crash != Crash::Kill).then_some(FaultClass::PowerFailure);
     FaultRecord {
-        description: format!("all, just before {}'s {}", image.node, image.operation),
+        description: "all".to_string(),
         classes: [FaultClass::Restart].into_iter().chain(power_failure).collect(),
         victims: image.started.clone(),
         may_restart: true,

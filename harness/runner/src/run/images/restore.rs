@@ -8,29 +8,46 @@
 //!       scratch/        only if the run did not pass
 //! ```
 
+use std::fs::{self, File};
 use std::io::BufWriter;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use splitbrain_file_layer::recording::{Loss, replay};
-use splitbrain_history::operation::{Outcome, Reason};
-use splitbrain_history::{History, Micros, Operations, Timestamp, jsonl};
-use splitbrain_record::{Crash, CrashImage};
+use splitbrain_history::operation::{Op, Outcome, Reason};
+use splitbrain_history::{History, Micros, Operation, OperationId, Origin, Timestamp, jsonl};
+use splitbrain_record::{CrashImage, Examination};
 use splitbrain_results::directory::{RunDirectory, write};
 use splitbrain_results::sparse::{Links, copy};
+use splitbrain_testbed::linux::sandbox;
 
-use super::recorded::{Zero, read_json};
+use super::timeline::read_json;
 use super::{Imaging, Source};
 use crate::run::evaluate::read_history;
+use crate::suite::plan::CrashedDirectory;
 
-/// Restores an image's node data into a new run's directory, and saves the history up to the crash.
+/// We keep the reads from this long before a crash, because they may have seen a write that was not
+/// acknowledged yet. The recorded run has judged the older ones.
+const RECENT: Micros = Micros(2_000_000);
+
+/// A store recovers in memory if it has this many files, and at most this many bytes. Otherwise a disk
+/// is cheaper, because preallocated space costs nothing there.
+const MANY_FILES: usize = 100;
+const IN_MEMORY_MAX: u64 = 256 << 20;
+
+/// Prepares a new run's directory for an image: the history up to the crash, and the nodes' files.
+/// Recorded directories follow later, because the sandbox writes them.
 pub(in crate::run) fn restore(
     image: &CrashImage,
     source: &Source,
     run: &RunDirectory,
 ) -> anyhow::Result<()> {
-    let (Source::Recorded(origin) | Source::Saved(origin)) = source;
-    let history = until(read_history(&RunDirectory::at(origin).history())?, image.at);
+    let history = match source {
+        Source::Recorded(data) if image.examination == Examination::LoneStart => {
+            until(&data.history, Micros(0))
+        }
+        Source::Recorded(data) => until(&data.history, image.at),
+        Source::Saved(saved) => read_history(&RunDirectory::at(saved).history())?,
+    };
 
     run.image().create(0)?;
     write(&description(&run.image()), serde_json::to_vec_pretty(image)?)?;
@@ -38,7 +55,7 @@ pub(in crate::run) fn restore(
         &run.image().history(),
         jsonl::write(&history, BufWriter::new(Vec::new()))?.into_inner()?,
     )?;
-    write_data(image, source, run).context("cannot write the crash image")
+    copy_files(image, source, run).context("cannot write the crash image")
 }
 
 /// Writes a second copy of the nodes' data for the user to inspect, since recovery modified the
@@ -48,8 +65,12 @@ pub(in crate::run) fn keep_image(
     source: &Source,
     run: &RunDirectory,
 ) -> anyhow::Result<()> {
-    write_data(image, source, &run.image()).context("cannot keep the crash image")?;
-    run.image().shrink_data().ok();
+    copy_files(image, source, &run.image()).context("cannot keep the crash image")?;
+    if let Source::Recorded(data) = source {
+        for crashed in &data.directories {
+            write_directory(crashed, &File::open(&crashed.recording)?, &run.image(), false)?;
+        }
+    }
     Ok(run.erase_secrets()?)
 }
 
@@ -73,45 +94,65 @@ fn description(image: &RunDirectory) -> PathBuf {
     image.path().join("image.json")
 }
 
-fn write_data(image: &CrashImage, source: &Source, to: &RunDirectory) -> anyhow::Result<()> {
+fn copy_files(image: &CrashImage, source: &Source, to: &RunDirectory) -> anyhow::Result<()> {
     match source {
-        Source::Recorded(recorded) => cut(image, &RunDirectory::at(recorded), to),
+        Source::Recorded(data) => {
+            to.create(image.started.last().map_or(0, |node| node.0))?;
+            for &node in &image.started {
+                RunDirectory::at(&data.recorded).copy_configuration(node, data.crashed, to)?;
+            }
+        }
         Source::Saved(saved) => {
             for name in ["nodes", "scratch"].into_iter().filter(|name| saved.join(name).exists()) {
                 copy(&saved.join(name), &to.path().join(name), Links::Keep)?;
             }
-            Ok(())
         }
-    }
-}
-
-fn cut(image: &CrashImage, recorded: &RunDirectory, to: &RunDirectory) -> anyhow::Result<()> {
-    let zero = Zero::read(recorded)?;
-    let time = zero.to_monotonic(image.at);
-    let loss = match image.crash {
-        Crash::Kill => Loss::Nothing,
-        Crash::PowerFailure => Loss::Unsynced,
-        Crash::TornWrite => Loss::Torn(image.seed),
-        Crash::PosixPowerFailure => Loss::UnsyncedByPosix,
-    };
-
-    to.create(image.started.last().map_or(0, |node| node.0))?;
-    for &node in &image.started {
-        recorded.copy_configuration(node, zero.to_wall(image.at), to)?;
-        replay(&recorded.recording_of(node), time, loss, &to.data(node))?;
-    }
-
-    if recorded.recording_of_scratch().exists() {
-        replay(&recorded.recording_of_scratch(), time, Loss::Nothing, &to.scratch())?;
     }
     Ok(())
 }
 
+/// Writes one of an image's directories into `run`. If it `is_temporary`, it may only exist inside
+/// this sandbox. Creating a thousand files on a disk takes longer than most recoveries.
+pub(super) fn write_directory(
+    crashed: &CrashedDirectory,
+    recording: &File,
+    run: &RunDirectory,
+    is_temporary: bool,
+) -> anyhow::Result<()> {
+    let path = crashed.node.map_or_else(|| run.scratch(), |node| run.data(node));
+    if is_temporary
+        && crashed.node.is_some()
+        && crashed.tree.paths() >= MANY_FILES
+        && crashed.tree.size() <= IN_MEMORY_MAX
+    {
+        fs::create_dir(&path)?;
+        sandbox::move_to_memory(&path)?;
+    }
+    crashed
+        .tree
+        .save(recording, &path)
+        .with_context(|| format!("cannot write the crash image to {}", path.display()))
+}
+
 /// Returns the history as the clients would have recorded it after a crash: in-flight operations
 /// end without a response.
-fn until(history: History, crash: Micros) -> History {
-    let mut operations = history.operations.into_vec();
-    operations.retain(|operation| operation.invoked.at <= crash);
+fn until(history: &History, crash: Micros) -> History {
+    let is_needed = |operation: &&Operation| {
+        let is_read =
+            matches!(operation.op, Op::Read { .. } | Op::List { .. } | Op::ReadList { .. });
+        !operation.is_final() && (!is_read || operation.invoked.at + RECENT > crash)
+    };
+    let sent = history.operations.iter().take_while(|operation| operation.invoked.at <= crash);
+
+    // An earlier audit's writes are now part of the load.
+    let mut operations = Vec::new();
+    for (id, operation) in (0..).zip(sent.filter(is_needed)) {
+        operations.push(Operation {
+            id: OperationId(id),
+            origin: Origin::LOAD,
+            ..operation.clone()
+        });
+    }
 
     let stamps = operations
         .iter()
@@ -126,5 +167,8 @@ fn until(history: History, crash: Micros) -> History {
         operation.completed = Some(Timestamp { seq, at: crash });
         operation.outcome = Outcome::Info(Reason::new("the cluster crashed"));
     }
-    History { operations: Operations::in_order(operations), ..history }
+
+    // Close the gaps in the sequence numbers.
+    let kept = history.translated(history.header.kind.clone(), operations).into_truncated();
+    History { complete: true, ..kept }
 }

@@ -1,9 +1,10 @@
 //! Executes a run in a child process that enters a [`sandbox`].
 //!
-//! The parent writes the `Request` to the child's standard input as one line. Any byte after that
-//! interrupts the run: on Ctrl-C, for example, the parent writes `!`. At end of input, the child
+//! The parent writes the `Request` to the child's standard input as one line, followed by the
+//! image's directories. Any byte after that interrupts the run: on Ctrl-C, for example, the parent writes `!`. At end of input, the child
 //! exits immediately, so it never outlives its parent.
 
+use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -14,15 +15,17 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::seed::Seed;
 use splitbrain_record::RunSetup;
 use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::disk;
 use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use super::{Imaging, RecordedRun};
+use super::restore::write_directory;
+use super::{Imaging, Source};
 use crate::run::pool::Pool;
 use crate::run::{self, RunContext};
 use crate::suite;
-use crate::suite::plan::{self, PlannedRun};
+use crate::suite::plan::{self, CrashedDirectory, PlannedRun};
 
 /// The hidden subcommand that runs the child.
 pub const COMMAND: &str = "__sandbox";
@@ -31,8 +34,9 @@ pub const COMMAND: &str = "__sandbox";
 struct Request {
     /// The run's directory, which contains its plan.
     directory: PathBuf,
-    imaging: Imaging,
     setup: RunSetup,
+    /// The length of the encoded directories, in bytes.
+    length: usize,
 }
 
 /// Like [`run::execute`], but in a sandbox. The plan must have been saved in `directory`.
@@ -47,9 +51,16 @@ pub(in crate::run) async fn execute(
     // Use a separate process group, so that signals from the terminal only reach us.
     let mut child = command.process_group(0).spawn().context("cannot start a sandbox")?;
 
-    let request = Request { directory: directory.path().into(), imaging, setup };
+    let directories = postcard::to_allocvec(match &imaging {
+        Imaging::Recover(_, Source::Recorded(data)) => &data.directories[..],
+        _ => &[],
+    })?;
+    let request = Request { directory: directory.path().into(), setup, length: directories.len() };
+    let message = [&serde_json::to_vec(&request)?[..], b"\n", &directories].concat();
+
     let mut input = child.stdin.take().expect("it is piped");
-    writeln!(input, "{}", serde_json::to_string(&request)?).context("the sandbox has exited")?;
+    let sent = spawn_blocking(move || input.write_all(&message).map(|()| input));
+    let mut input = sent.await?.context("the sandbox has exited")?;
 
     let mut ended = spawn_blocking(|| child.wait_with_output());
     let output = tokio::select! {
@@ -78,10 +89,15 @@ pub fn main() -> ExitCode {
 fn serve() -> anyhow::Result<()> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
-    let Request { directory, imaging, setup } = serde_json::from_str(&line)?;
+    let Request { directory, setup, length } = serde_json::from_str(&line)?;
+    let directory = enter(&directory, length, !setup.is_recorded)?;
 
-    sandbox::enter(&directory)?;
-    let directory = RunDirectory::at(Path::new(sandbox::ROOT));
+    let imaging = match setup.image.clone() {
+        Some(image) => {
+            Imaging::Recover(Box::new(image), Source::Saved(directory.image().path().into()))
+        }
+        None => Imaging::Record,
+    };
     let plan = PlannedRun { imaging: Some(imaging), ..read_plan(&directory)? };
     let target = splitbrain_targets::open(&plan.target)?;
 
@@ -96,11 +112,31 @@ fn serve() -> anyhow::Result<()> {
     };
     pool.block_on(run::execute(&plan, setup, context))??;
 
-    // The file layers may still be writing, so do this before the reaper kills them.
+    // The file layers may still be writing, so wait for them before the reaper kills them.
     if plan.is_recorded() {
-        RecordedRun::save(&plan, &target, &directory)?;
+        target.initial_nodes().try_for_each(|node| disk::settle(&directory.data(node)))?;
+        disk::settle(&directory.scratch())?;
     }
     pool.shutdown()
+}
+
+/// Enters the sandbox, and writes the directories that follow the request. Returns the run's
+/// directory inside the sandbox.
+fn enter(outer: &Path, length: usize, is_temporary: bool) -> anyhow::Result<RunDirectory> {
+    let mut encoded = vec![0; length];
+    io::stdin().read_exact(&mut encoded)?;
+    let directories: Vec<CrashedDirectory> = postcard::from_bytes(&encoded)?;
+
+    // The sandbox may hide the recordings' paths.
+    let recordings: Vec<_> =
+        directories.iter().map(|crashed| File::open(&crashed.recording)).collect();
+    sandbox::enter(outer)?;
+
+    let run = RunDirectory::at(Path::new(sandbox::ROOT));
+    for (crashed, recording) in directories.iter().zip(recordings) {
+        write_directory(crashed, &recording?, &run, is_temporary)?;
+    }
+    Ok(run)
 }
 
 fn read_plan(directory: &RunDirectory) -> anyhow::Result<PlannedRun> {

@@ -8,6 +8,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -49,6 +50,35 @@ pub(crate) struct ClientPool {
     proxies: Mutex<Vec<ClientProxy>>,
     /// The nodes where an operation succeeded even though no bytes passed through its proxy.
     bypassed: Mutex<BTreeSet<NodeId>>,
+    /// Whether the audit uses as few connections as it can. On a crash image, new connections would
+    /// cost the store more than its recovery.
+    is_frugal: bool,
+    idle: Mutex<Vec<Worker>>,
+}
+
+/// One of the audit's clients. A frugal pool takes it back when it is dropped.
+pub(crate) struct Auditor(Option<Worker>);
+
+impl Deref for Auditor {
+    type Target = Worker;
+
+    fn deref(&self) -> &Worker {
+        self.0.as_ref().expect("only `drop` takes it")
+    }
+}
+
+impl DerefMut for Auditor {
+    fn deref_mut(&mut self) -> &mut Worker {
+        self.0.as_mut().expect("only `drop` takes it")
+    }
+}
+
+impl Drop for Auditor {
+    fn drop(&mut self) {
+        if let Some(worker) = self.0.take().filter(|worker| worker.pool.is_frugal) {
+            worker.pool.clone().idle.lock().push(worker);
+        }
+    }
 }
 
 impl ClientPool {
@@ -57,6 +87,7 @@ impl ClientPool {
         cluster: Arc<Cluster>,
         recorder: Arc<Recorder>,
         timeout: Duration,
+        is_frugal: bool,
     ) -> ClientPool {
         let owners = cluster.status().borrow().owners();
         ClientPool {
@@ -70,6 +101,8 @@ impl ClientPool {
             timeout,
             proxies: Mutex::default(),
             bypassed: Mutex::default(),
+            is_frugal,
+            idle: Mutex::default(),
         }
     }
 
@@ -81,6 +114,7 @@ impl ClientPool {
 
     /// Resets all client connections, so that a delayed request can't arrive later.
     pub(crate) async fn close_connections(&self) -> anyhow::Result<()> {
+        self.idle.lock().clear();
         let proxies = self.proxies.lock().clone();
         for proxy in proxies {
             proxy.abandon().await?;
@@ -99,9 +133,25 @@ impl ClientPool {
         self.worker_with(node, self.timeout).await
     }
 
-    /// Creates a client for the final audit.
-    pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
-        self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await
+    /// Returns a client for the final audit.
+    pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Auditor> {
+        let idle = self.idle.lock().extract_if(.., |worker| worker.node == node).next();
+        let worker = match idle {
+            Some(worker) => worker,
+            None => self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await?,
+        };
+        Ok(Auditor(Some(worker)))
+    }
+
+    /// Returns how many auditors should share this many requests. Each costs a connection, so we use
+    /// fewer for short lists.
+    pub(crate) fn auditors_for(&self, requests: usize) -> usize {
+        if self.is_frugal { (requests / 100).clamp(1, 12) } else { (requests / 8).clamp(4, 12) }
+    }
+
+    /// Divides requests among the auditors.
+    pub(crate) fn shares<'r, T>(&self, requests: &'r [T]) -> std::slice::Chunks<'r, T> {
+        requests.chunks(requests.len().div_ceil(self.auditors_for(requests.len())).max(1))
     }
 
     /// Creates a client for `node`. If the target uses redirects, the client also gets proxies to

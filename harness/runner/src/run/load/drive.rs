@@ -136,6 +136,7 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
     tokio::select! {
         () = tokio::time::sleep(run.plan.duration.duration()) => {}
         () = outcome_is_certain(run, injection.ended(), injection.failed()), if stops_after_faults => {}
+        () = writer_ends(run.main_workload()), if run.plan.is_recorded() => {}
         over = await_failover(run.observed()), if run.plan.stop == Stop::AfterFailover => over?,
     }
 
@@ -152,6 +153,14 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
         try_join_all(run.workloads().map(|workload| await_evidence(workload, count))).await?;
     }
     Ok(())
+}
+
+/// Waits until the user's commands can send no more requests, which leaves nothing to record.
+async fn writer_ends(workload: &Workload<'_>) {
+    match &workload.commands {
+        Some(commands) => commands.await_requests(u64::MAX).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Connects new clients for the workload.

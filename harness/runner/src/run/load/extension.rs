@@ -86,6 +86,9 @@ pub(super) async fn await_evidence(
     workloads: usize,
 ) -> anyhow::Result<()> {
     if let Some(commands) = &workload.commands {
+        if workload.plan.is_recorded() {
+            return Ok(());
+        }
         let missing = AFTER_HEAL.saturating_sub(requests_since_heal(&workload.events.records()));
         tokio::time::timeout(settle_timeout(&workload.target), commands.await_requests(missing))
             .await

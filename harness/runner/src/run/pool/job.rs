@@ -90,7 +90,7 @@ impl Job {
             // Crash images need the files next to a recorded run's data, and read its history many times.
             let keep_data = keep_data || plan.is_recorded();
             clean_up_data(&judged, &mut record, keep_data)?;
-            if !keep_data {
+            if !keep_data && plan.image().is_none() {
                 compress_histories(&judged, &record)?;
             }
             Ok(record)

@@ -24,7 +24,7 @@ use splitbrain_config::units::{Rate, Time};
 use splitbrain_history::level::Level;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
+    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
 };
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{COMMANDS, KnownTargets};
@@ -35,7 +35,8 @@ use splitbrain_testbed::status::Polling;
 use splitbrain_workloads::WorkloadSpec;
 use thiserror::Error;
 
-pub use self::imaging::{Imaging, Source};
+pub(crate) use self::imaging::CrashedDirectory;
+pub use self::imaging::{ImageData, Imaging, Source};
 use super::checks::Checks;
 use super::fault::FaultSpec;
 use super::gates::Gates;
@@ -148,6 +149,7 @@ impl PlannedRun {
     /// Returns whether crash images will be cut from this run.
     pub fn is_recorded(&self) -> bool {
         self.imaging == Some(Imaging::Record)
+            || self.image().is_some_and(|image| image.examination == Examination::Recording)
     }
 
     /// Returns the crash image from which this run starts.

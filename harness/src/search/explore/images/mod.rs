@@ -1,58 +1,102 @@
 //! The crash image search, which decides which runs to record and which of their images to test
 //! next.
 //!
-//! For example, we record a run in which nodes restart and compact their files. Its thousands of
-//! file operations fall into far fewer classes, such as "power failure just before renaming the
-//! snapshot". We queue one image per class and restart the store on each. When the queue runs low,
-//! we record another run.
+//! For example, we record a run in which nodes restart and compact their files, and queue all its
+//! cuts. When an image has passed, we may start from it again and record the recovery, whose cuts we
+//! queue too. Once most classes have had a turn, we record another run.
 //!
 //! The runner does the recording, cuts the images and recovers from them; see
 //! [`splitbrain_runner::run::images`].
 
+mod coverage;
+mod origin;
 mod queue;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
-use std::fs;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
-use anyhow::Context as _;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Crash, CrashImage, RunResult};
-use splitbrain_reports::text::ImageCoverage;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::sparse::{Links, copy};
-use splitbrain_runner::run::images::{Cut, Imaging, RecordedRun, Source};
+use splitbrain_record::{Crash, CrashImage, Examination, RunResult};
+use splitbrain_runner::run::images::{Cuts, ImageData, Imaging, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_targets::loading::VALUE_SIZE;
 
-use self::queue::Queue;
+pub(super) use self::coverage::{
+    coverage, decided_images, is_lone_start, is_recording, time_spent,
+};
+use self::origin::Origin;
+pub(super) use self::origin::remove_recordings;
+use self::queue::{Queue, Waiting};
 use super::planner::Planner;
 use crate::search::campaign::log::Log;
-use crate::search::campaign::trial::{Recording, Trial};
+use crate::search::campaign::trial::{TestedImage, Trial};
 use crate::search::campaign::{Campaign, Files, FinishedRun, Proposal};
 use crate::search::plans::space::Space;
 
-/// How many recordings we start right away for each guarantee, and the most that we make per
-/// guarantee in one session.
-const FIRST_LIVES: usize = 2;
-const LIVES_MAX: usize = 9;
+/// How many recordings we make for each guarantee even if they show nothing new, and the most that
+/// we make in one session.
+const RECORDINGS_MIN: usize = 4;
+const RECORDINGS_MAX: usize = 9;
 
-/// We start another recording when fewer images than this are waiting.
-const WAITING_MIN: usize = 100;
+/// We start another recording when fewer classes than this are untried.
+const UNTRIED_MIN: usize = 100;
 
-/// The subdirectory where a search keeps its recordings while it runs.
-const LIVES: &str = "recordings";
+/// We stop recording once the recordings take up this many bytes, or there are this many.
+const SIZE_MAX: u64 = 4 << 30;
+const ORIGINS_MAX: usize = 500;
 
-const ONLY_POWER_FAILURES: &str = "the store writes through a shared mapping, so we can test only power \
-                                   failures, which it does not claim to survive";
+/// The kinds of work that share the search's time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    /// Starts only the crashed node, once for each context.
+    LoneStarts,
+    /// Audits the images of an ordinary run.
+    Images,
+    /// Records the recovery from an image that passed, once for each context.
+    Recoveries,
+    /// Audits the images of those recoveries.
+    ImagesOfRecoveries,
+}
 
-/// A recorded run whose images we can test.
-struct Origin {
-    plan: PlannedRun,
-    /// The index of the guarantee that the run tested.
-    variant: usize,
-    directory: PathBuf,
+impl Lane {
+    const ALL: [Lane; 4] =
+        [Lane::LoneStarts, Lane::Images, Lane::Recoveries, Lane::ImagesOfRecoveries];
+
+    /// Returns the lane's share of the time.
+    fn weight(self) -> f64 {
+        match self {
+            Lane::LoneStarts => 2.0,
+            Lane::Images => 4.0,
+            Lane::Recoveries => 1.5,
+            Lane::ImagesOfRecoveries => 3.0,
+        }
+    }
+
+    fn examination(self) -> Examination {
+        match self {
+            Lane::LoneStarts => Examination::LoneStart,
+            Lane::Images | Lane::ImagesOfRecoveries => Examination::Audit,
+            Lane::Recoveries => Examination::Recording,
+        }
+    }
+}
+
+/// A lane's waiting cuts, and what it has used so far.
+#[derive(Default)]
+struct Work {
+    queue: Queue<Waiting>,
+    /// The contexts that were ever queued, if the lane takes each only once.
+    contexts: HashSet<u64>,
+    started: u32,
+    finished: u32,
+    seconds: f64,
+}
+
+impl Work {
+    /// Estimates the time spent once another run has started, including the runs in progress.
+    fn cost(&self) -> f64 {
+        let average = (self.seconds + 1.0) / f64::from(self.finished + 1);
+        average * f64::from(self.started + 1)
+    }
 }
 
 /// One guarantee's recordings in this session.
@@ -63,70 +107,98 @@ struct Progress {
     is_exhausted: bool,
 }
 
+/// An image that we have handed to the campaign.
+#[derive(Clone, Copy)]
+struct Proposed {
+    waiting: Waiting,
+    digest: u64,
+    /// `None` if the image follows up on another run's result.
+    lane: Option<Lane>,
+}
+
+#[derive(Default)]
 pub(super) struct ImageSearch {
+    /// How many images we have skipped, because an identical one was tested.
+    pub duplicates: u64,
     /// Whether to test power failures under strict POSIX rules.
     is_posix: bool,
     /// Recording progress, indexed by guarantee.
     progress: Vec<Progress>,
     origins: Vec<Origin>,
-    queue: Queue,
-    /// Cuts to test first: milder crashes at the same points as new findings.
-    urgent: Vec<(Cut, usize)>,
-    /// The cut and recording index for each plan that we proposed.
-    proposed: HashMap<String, (Cut, usize)>,
+    classes: HashSet<u64>,
+    lanes: [Work; Lane::ALL.len()],
+    follow_ups: Vec<(Waiting, Examination)>,
+    digests: HashSet<u64>,
+    proposed: HashMap<String, Proposed>,
     /// The next image's number.
     next: u64,
 }
 
 impl ImageSearch {
     /// Prepares to start or continue the search in `log`. Recordings from earlier sessions are
-    /// gone, so a resumed search makes new ones and skips the classes that are already decided.
+    /// gone, so a resumed search makes new ones, and begins with the classes that had the fewest turns.
     pub(super) fn new(space: &Space, log: &Log, is_posix: bool) -> ImageSearch {
-        let mut queue = Queue::default();
-        for (_, cut) in log.images().filter(|(trial, _)| trial.is_conclusive()) {
-            queue.mark_tried(cut);
-        }
-
         let (first, step) = log.header.part;
         let numbers = log
             .images()
             .filter_map(|(trial, _)| trial.plan.rsplit_once('-')?.1.parse::<u64>().ok());
-        ImageSearch {
+        let mut search = ImageSearch {
+            duplicates: log.header.duplicate_images,
             is_posix,
             progress: vec![Progress::default(); space.subject.variants.len()],
-            origins: Vec::new(),
-            queue,
-            urgent: Vec::new(),
-            proposed: HashMap::new(),
             next: numbers.max().map_or(first, |last| last + step),
+            ..ImageSearch::default()
+        };
+        for work in &mut search.lanes {
+            work.queue.seed = Seed(log.header.seed).child(&format!("part-{first}")).0;
         }
+
+        for (_, cut) in log.images().filter(|(trial, cut)| trial.is_conclusive() && cut.is_counted)
+        {
+            search.digests.insert(cut.digest);
+            search.work(Lane::Images).queue.count_earlier_turn(cut.class);
+        }
+        search
     }
 
-    /// Returns a plan to record, if the search needs one.
+    fn work(&mut self, lane: Lane) -> &mut Work {
+        &mut self.lanes[lane as usize]
+    }
+
+    fn has_room(&self) -> bool {
+        self.origins.len() < ORIGINS_MAX
+            && self.origins.iter().map(|origin| origin.size).sum::<u64>() < SIZE_MAX
+    }
+
+    /// Returns a plan to record, if the search needs one. If it `is_brief`, one short recording must do.
     pub(super) fn next_recording(
         &mut self,
         planner: &mut Planner,
         campaign: &Campaign<'_>,
+        is_brief: bool,
     ) -> Option<Proposal> {
-        let recording = campaign.running().filter(|run| run.plan.is_recorded()).count();
+        let is_recording = campaign.running().any(|run| run.plan.imaging == Some(Imaging::Record));
+        let is_running_low =
+            self.work(Lane::Images).queue.untried_classes() < UNTRIED_MIN && self.has_room();
         let is_needed = |progress: &Progress| match progress.started {
             _ if progress.is_exhausted => false,
             0 => true,
-            1..FIRST_LIVES => self.queue.len() < WAITING_MIN || recording == 0,
-            started => started < LIVES_MAX && self.queue.len() < WAITING_MIN && recording == 0,
+            1 => is_running_low || !is_recording,
+            started => started < RECORDINGS_MAX && is_running_low && !is_recording,
         };
-        let mut needed = Vec::from_iter(
-            (0..self.progress.len()).filter(|index| is_needed(&self.progress[*index])),
-        );
-        needed.sort_by_key(|index| self.progress[*index].started);
+
+        let mut needed: Vec<usize> =
+            (0..self.progress.len()).filter(|index| is_needed(&self.progress[*index])).collect();
+        needed.sort_by_key(|index| {
+            (self.progress[*index].started, planner.space.subject.variants[*index].sizes[0])
+        });
 
         needed.into_iter().find_map(|index| {
             let progress = &mut self.progress[index];
-            let guarantee = planner.space.subject.variants[index].name.clone();
-            let recorded = planner.next_recording(&guarantee, progress.started, &campaign.log);
+            let recorded = planner.next_recording(index, progress.started, is_brief, &campaign.log);
 
             progress.started += 1;
-            progress.is_exhausted = recorded.is_none();
+            progress.is_exhausted = recorded.is_none() || is_brief;
             recorded.map(|recorded| Proposal {
                 plan: PlannedRun { imaging: Some(Imaging::Record), ..recorded.plan },
                 ..recorded
@@ -134,187 +206,180 @@ impl ImageSearch {
         })
     }
 
-    /// Returns a run on the most novel image.
+    /// Returns a run on an image, from the lane that is furthest behind its share of the time.
     pub(super) fn next_image(&mut self, space: &Space, log: &Log) -> Option<Proposal> {
-        let (cut, index) = self.urgent.pop().or_else(|| self.queue.pop())?;
-        let recorded = &self.origins[index];
-        let variant = &space.subject.variants[recorded.variant];
+        let mut lanes = Lane::ALL.to_vec();
+        let cost = |lane: &Lane| self.lanes[*lane as usize].cost() / lane.weight();
+        lanes.sort_by(|a, b| cost(a).total_cmp(&cost(b)));
+        lanes.retain(|lane| *lane != Lane::Recoveries || self.has_room());
 
-        let mut plan = PlannedRun { faults: Vec::new(), ..recorded.plan.clone() };
-        if cut.image.is_in_task {
-            plan = space
-                .with_tasks(&recorded.plan, variant, cut.image.node)
-                .expect("the recorded run had the same tasks");
-        }
-        plan.name = format!("image-{:04}", self.next);
-        plan.imaging = Some(Imaging::Recover(
-            Box::new(cut.image.clone()),
-            Source::Recorded(recorded.directory.clone()),
-        ));
-
-        self.next += log.header.part.1;
-        self.proposed.insert(plan.name.clone(), (cut, index));
-        Some(Proposal { plan, parts: vec![variant.name.clone()] })
-    }
-
-    /// Fills in the trial for a run on a crash image.
-    pub(super) fn assess_image(&self, trial: &mut Trial) {
-        let (cut, _) = &self.proposed[&trial.plan];
-        trial.sentence = format!("a {}", cut.image);
-        trial.cut = Some(cut.clone());
-        trial.is_complete = true;
-        trial.latency = None;
-    }
-
-    /// Queues milder crashes at the same point as a new finding, so that its report can say what it
-    /// takes to trigger the bug. For example, if a power failure loses data, we also try a plain
-    /// kill.
-    pub(super) fn try_milder_crashes(&mut self, trial: &Trial) {
-        let (cut, recorded) = &self.proposed[&trial.plan];
-        let milder = [Crash::PowerFailure].into_iter().chain(cut.can_kill.then_some(Crash::Kill));
-
-        for crash in milder.filter(|crash| *crash < cut.image.crash) {
-            let cut = Cut { image: CrashImage { crash, ..cut.image.clone() }, ..cut.clone() };
-            let mut known = self.urgent.iter().chain(self.proposed.values());
-            if !known.any(|(other, _)| *other == cut) {
-                self.urgent.push((cut, *recorded));
+        while let Some((waiting, examination)) = self.follow_ups.pop() {
+            if let Some(built) = self.build(waiting, examination, false) {
+                return Some(self.propose(waiting, None, built, space, log));
             }
         }
+        for lane in lanes {
+            while let Some(waiting) = self.work(lane).queue.pop() {
+                if let Some(built) =
+                    self.build(waiting, lane.examination(), lane != Lane::Recoveries)
+                {
+                    self.work(lane).started += 1;
+                    return Some(self.propose(waiting, Some(lane), built, space, log));
+                }
+            }
+        }
+        None
+    }
+
+    /// Builds a cut's image, unless it `must_be_new` and is not. An image that we cannot build stays
+    /// untested.
+    fn build(
+        &mut self,
+        waiting: Waiting,
+        examination: Examination,
+        must_be_new: bool,
+    ) -> Option<(CrashImage, ImageData)> {
+        let origin = &self.origins[waiting.origin];
+        let is_wanted = |digest| !must_be_new || self.digests.insert(origin.salted(digest));
+        let built = origin.run.image(waiting.cut, examination, is_wanted);
+        let built = built
+            .inspect_err(|error| tracing::error!("cannot read {}: {error}", origin.plan.name))
+            .ok()?;
+
+        self.duplicates += u64::from(built.is_none() && examination == Examination::Audit);
+        built
+    }
+
+    fn propose(
+        &mut self,
+        waiting: Waiting,
+        lane: Option<Lane>,
+        (image, data): (CrashImage, ImageData),
+        space: &Space,
+        log: &Log,
+    ) -> Proposal {
+        let origin = &self.origins[waiting.origin];
+        let variant = &space.subject.variants[origin.variant];
+        let name = format!("image-{:04}", self.next);
+        self.next += log.header.part.1;
+        self.proposed
+            .insert(name.clone(), Proposed { waiting, digest: origin.salted(data.digest), lane });
+
+        let plan = if image.is_in_task {
+            space
+                .with_tasks(&origin.plan, variant, image.node)
+                .expect("the recorded run had the same tasks")
+        } else {
+            PlannedRun { faults: Vec::new(), ..origin.plan.clone() }
+        };
+        let imaging = Some(Imaging::Recover(Box::new(image), Source::Recorded(Arc::new(data))));
+        Proposal { plan: PlannedRun { name, imaging, ..plan }, parts: vec![variant.name.clone()] }
+    }
+
+    /// Fills in the trial for a run on a crash image, and queues what follows from its result.
+    pub(super) fn assess_image(&mut self, trial: &mut Trial, image: &CrashImage) {
+        let Proposed { waiting, digest, lane } = self.proposed[&trial.plan];
+        let origin = &self.origins[waiting.origin];
+        let is_counted = lane.is_some() && image.examination == Examination::Audit;
+
+        trial.sentence = format!("a {image}");
+        trial.cut = Some(TestedImage {
+            image: image.clone(),
+            digest,
+            class: origin.salted(waiting.cut.class),
+            is_counted,
+        });
+        trial.is_complete = true;
+        trial.latency = None;
+        // They only describe the image.
+        trial.remarks.clear();
+
+        let Some(lane) = lane.filter(|_| !trial.is_repetition()) else { return };
+        let has_passed = trial.result == RunResult::Pass && trial.known.is_empty();
+        match lane {
+            Lane::Images if has_passed && !origin.run.has_finished_writing => {
+                self.queue_once(Lane::Recoveries, waiting)
+            }
+            // Only the whole cluster can tell whether the node is stuck, or waits for its peers.
+            Lane::LoneStarts if !trial.is_conclusive() => {
+                self.follow_ups.push((waiting, Examination::Audit))
+            }
+            _ => {}
+        }
+        self.work(lane).finished += 1;
+        self.work(lane).seconds += trial.took.as_secs_f64();
+    }
+
+    /// Queues a plain kill at the same moment as a new finding, so that its report can say what it
+    /// takes to trigger the bug.
+    pub(super) fn try_kill(&mut self, trial: &Trial, image: &CrashImage) {
+        let Waiting { cut, origin } = self.proposed[&trial.plan].waiting;
+        let kill = self.origins[origin].run.kill_at(cut).filter(|_| cut.crash != Crash::Kill);
+        self.follow_ups.extend(kill.map(|cut| (Waiting { cut, origin }, image.examination)));
     }
 
     /// Fills in a recorded run's trial, and queues its images. `files` says whether we must keep
     /// its directory.
-    pub(super) fn assess_recording(
-        &mut self,
-        run: &mut FinishedRun,
-        space: &Space,
-        log: &Log,
-        files: Files,
-    ) {
-        let recording = self.add_recording(run, space, log, files);
+    pub(super) fn assess_recording(&mut self, run: &mut FinishedRun, space: &Space, files: Files) {
+        // Most images of a failed recovery would just show that failure again.
+        if run.plan.image().is_some() && run.trial.result != RunResult::Pass {
+            return;
+        }
 
         // The faults only serve to produce file operations, so the run is complete even if one of
         // them didn't start.
-        run.trial.is_complete = recording.is_ok();
-        run.trial.why_incomplete =
-            recording.as_ref().err().map(|why| format!("the recording is unusable: {why}"));
-        run.trial.recording = recording.ok();
-    }
-
-    fn add_recording(
-        &mut self,
-        run: &FinishedRun,
-        space: &Space,
-        log: &Log,
-        files: Files,
-    ) -> Result<Recording, String> {
-        let recorded = RecordedRun::read(&run.directory)?;
-        let directory = set_aside(&run.directory, files).map_err(|error| format!("{error:#}"))?;
-
-        let variants = &space.subject.variants;
-        let index = variants
-            .iter()
-            .position(|variant| run.trial.has_part(&variant.name))
-            .expect("it has a guarantee");
-        let mut crashes = space.crashes(&run.plan, &variants[index]);
-
-        // If a store has its own disk layer, that layer follows POSIX rules in live faults too, so
-        // we keep these crashes.
-        if !self.is_posix && variants[index].description.launch.disk.is_none() {
-            crashes.retain(|crash| *crash != Crash::PosixPowerFailure);
-        }
-
-        let (mut cuts, excluded): (Vec<Cut>, Vec<Cut>) =
-            recorded.cuts.into_iter().partition(|cut| crashes.contains(&cut.image.crash));
-        let why_empty = if cuts.is_empty() && !excluded.is_empty() {
-            Some(ONLY_POWER_FAILURES.to_string())
-        } else {
-            recorded.why_no_cuts
+        let opened = Origin::open(run, space, self.is_posix, files);
+        run.trial.is_complete = opened.is_ok();
+        let (origin, cuts, recording) = match opened {
+            Ok(opened) => opened,
+            Err(error) => {
+                run.trial.why_incomplete = Some(format!("the recording is unusable: {error:#}"));
+                return;
+            }
         };
 
-        // Each guarantee has its own settings, and so its own classes.
-        for cut in &mut cuts {
-            cut.traits = cut.traits.map(|value| Seed(value).child(&variants[index].name).0);
+        if run.plan.image().is_none() {
+            let has_news = recording.classes.iter().any(|class| !self.classes.contains(class));
+            let progress = &mut self.progress[origin.variant];
+            let is_varied = !space.subject.given.is_suite && progress.started < RECORDINGS_MIN;
+            progress.is_exhausted |= cuts.count == 0 || !(has_news || is_varied);
+            self.classes.extend(&recording.classes);
         }
 
-        let progress = &mut self.progress[index];
-        let has_news = cuts.iter().any(|cut| !self.queue.knows_operation(cut));
-        progress.is_exhausted |= cuts.is_empty() || (progress.started > FIRST_LIVES && !has_news);
+        run.trial.recording = Some(recording);
+        self.origins.push(origin);
+        self.queue_cuts(cuts, space);
+    }
 
-        let has_large_values =
-            run.plan.target.all_settings().get(VALUE_SIZE).is_some_and(|size| !size.is_empty());
-        let classes = cuts.iter().map(Cut::class).collect();
-        for cut in cuts.into_iter().filter(|cut| is_in_share(cut.class(), log)) {
-            // An image with small values is much cheaper to write.
-            if !has_large_values {
-                self.queue.replace(&cut, self.origins.len());
+    /// Queues the latest recording's cuts.
+    fn queue_cuts(&mut self, cuts: Cuts, space: &Space) {
+        let origin = self.origins.len() - 1;
+        let Origin { plan, variant, .. } = &self.origins[origin];
+        let lane = if plan.image().is_some() { Lane::ImagesOfRecoveries } else { Lane::Images };
+        let exploration = &space.subject.variants[*variant].description.general.explore;
+        let starts_alone =
+            lane == Lane::Images && plan.target.nodes > 1 && exploration.up_alone.is_some();
+
+        for (context, group) in cuts.groups {
+            if starts_alone {
+                self.queue_once(Lane::LoneStarts, Waiting { cut: group[0], origin });
             }
-            self.queue.push(cut, self.origins.len());
+            let class = self.origins[origin].salted(group[0].class);
+            self.work(lane).queue.push(
+                class,
+                context,
+                group.into_iter().map(|cut| Waiting { cut, origin }),
+            );
         }
-        self.origins.push(Origin { plan: run.plan.clone(), variant: index, directory });
-        Ok(Recording { classes, operations: recorded.operations, why_empty })
     }
-}
 
-/// Deletes a search's recordings, which may be large.
-pub(super) fn remove_recordings(campaign: &Campaign<'_>) {
-    fs::remove_dir_all(campaign.batch.directory.path().join(LIVES)).ok();
-}
-
-/// Moves a recorded run to where the campaign won't delete it, and returns the new path. If `files`
-/// says to keep the run, we leave a copy behind, minus the recording data.
-fn set_aside(recorded: &RunDirectory, files: Files) -> anyhow::Result<PathBuf> {
-    let path = std::path::absolute(recorded.path())?;
-    let new_path = path.with_file_name(LIVES).join(path.file_name().expect("a run has a name"));
-
-    fs::create_dir_all(path.with_file_name(LIVES))?;
-    fs::rename(&path, &new_path).with_context(|| format!("cannot move {}", path.display()))?;
-    if files == Files::Remove {
-        fs::create_dir(&path)?;
-    } else {
-        copy(&new_path, &path, Links::Keep)?;
-        recorded.recordings().remove()?;
+    /// Queues a cut, unless this lane has already had one with the same context.
+    fn queue_once(&mut self, lane: Lane, waiting: Waiting) {
+        let origin = &self.origins[waiting.origin];
+        let (class, context) =
+            (origin.salted(waiting.cut.class), origin.salted(waiting.cut.context));
+        if self.work(lane).contexts.insert(context) {
+            self.work(lane).queue.push(class, context, [waiting]);
+        }
     }
-    Ok(new_path)
-}
-
-/// Returns whether this machine should test a class. In a split search, each machine gets its own
-/// share.
-fn is_in_share(class: u64, log: &Log) -> bool {
-    let (number, machines) = log.header.part;
-    class % machines == number - 1
-}
-
-/// Returns the classes on which some run has passed or failed.
-pub(super) fn decided_classes(log: &Log) -> HashSet<u64> {
-    log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(_, cut)| cut.class()).collect()
-}
-
-/// Counts a search's crash images. Returns `None` if it recorded nothing.
-pub(super) fn coverage(log: &Log) -> Option<ImageCoverage> {
-    let recordings = Vec::from_iter(log.trials.iter().filter_map(|trial| trial.recording.as_ref()));
-    let classes = recordings.iter().flat_map(|recording| &recording.classes);
-    let failed = log.images().filter(|(trial, _)| trial.result == RunResult::Fail);
-
-    (!recordings.is_empty()).then(|| ImageCoverage {
-        recordings: recordings.len(),
-        classes: BTreeSet::from_iter(classes.filter(|class| is_in_share(**class, log))).len(),
-        tested: decided_classes(log).len(),
-        failed: BTreeSet::from_iter(failed.map(|(_, cut)| cut.class())).len(),
-        crashes: log.images().map(|(_, cut)| cut.image.crash).collect(),
-        why_none: recordings.iter().find_map(|recording| recording.why_empty.clone()),
-    })
-}
-
-/// Returns the total run time spent so far on crash images (including recording), and on all other
-/// plans.
-pub(super) fn time_spent(log: &Log) -> (Duration, Duration) {
-    let sum = |serves_images: bool| {
-        let trials = log
-            .trials
-            .iter()
-            .filter(|trial| (trial.cut.is_some() || super::is_recording(trial)) == serves_images);
-        Duration::from_micros(trials.map(|trial| trial.took.0).sum())
-    };
-    (sum(true), sum(false))
 }

@@ -1,92 +1,102 @@
-//! Orders crash images by novelty, so that a short search still tests many different file
-//! operations.
+//! Orders crash images, so that even a short search tests many different file operations.
 //!
-//! For example, once we have tested a crash before a log sync, a crash before a snapshot rename
-//! goes ahead of another log sync in a different situation.
+//! We go round the classes, and within each class round its contexts, until no cut is left. For
+//! example, a crash before a snapshot's rename gets its first turn before the crashes between appends
+//! to the log get their second.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 
 use splitbrain_runner::run::images::Cut;
 
-/// The cuts that are waiting to be tested, each with its recording's index.
-#[derive(Default)]
-pub(super) struct Queue {
-    waiting: Vec<(Cut, usize)>,
-    /// The classes that are waiting or were already tried.
-    classes: HashSet<u64>,
-    /// How many cuts we tried with each trait.
-    tried: HashMap<u64, u32>,
+/// A cut, and the index of its recording.
+#[derive(Clone, Copy)]
+pub(super) struct Waiting {
+    pub cut: Cut,
+    pub origin: usize,
 }
 
-impl Queue {
-    /// Adds a cut, unless we already have its class.
-    pub(super) fn push(&mut self, cut: Cut, recorded: usize) {
-        if self.classes.insert(cut.class()) {
-            self.waiting.push((cut, recorded));
+/// Items that wait in classes, and in contexts within those.
+pub(super) struct Queue<T> {
+    classes: Turns<Turns<Vec<T>>>,
+    /// Breaks ties, so that searches with different seeds begin with different classes.
+    pub seed: u64,
+}
+
+/// Groups that take turns. A group that is added late goes first, until it has caught up.
+struct Turns<G> {
+    /// Each group, and how many turns it has had.
+    groups: HashMap<u64, (u64, G)>,
+    /// The groups that have something left, by their turns.
+    order: BTreeSet<(u64, u64)>,
+}
+
+impl<G> Default for Turns<G> {
+    fn default() -> Self {
+        Turns { groups: HashMap::new(), order: BTreeSet::new() }
+    }
+}
+
+impl<G: Default> Turns<G> {
+    fn refill(&mut self, key: u64) -> &mut G {
+        let (turns, group) = self.groups.entry(key).or_default();
+        self.order.insert((*turns, key));
+        group
+    }
+
+    /// Takes something from the group that has had the fewest turns.
+    fn take<R>(&mut self, mut take: impl FnMut(&mut G) -> Option<R>) -> Option<R> {
+        loop {
+            let (_, key) = self.order.pop_first()?;
+            let (turns, group) = self.groups.get_mut(&key).expect("a group is never removed");
+            if let Some(taken) = take(group) {
+                *turns += 1;
+                self.order.insert((*turns, key));
+                return Some(taken);
+            }
         }
     }
+}
 
-    /// Replaces a waiting cut in the same class, if there is one.
-    pub(super) fn replace(&mut self, cut: &Cut, recorded: usize) {
-        if let Some(waiting) =
-            self.waiting.iter_mut().find(|(other, _)| other.class() == cut.class())
-        {
-            *waiting = (cut.clone(), recorded);
-        }
+impl<T> Default for Queue<T> {
+    fn default() -> Self {
+        Queue { classes: Turns::default(), seed: 0 }
+    }
+}
+
+impl<T> Queue<T> {
+    pub(super) fn push(&mut self, class: u64, context: u64, items: impl IntoIterator<Item = T>) {
+        self.classes.refill(class ^ self.seed).refill(context ^ self.seed).extend(items);
     }
 
-    /// Removes and returns the cut that differs most from the cuts that we already tried.
-    pub(super) fn pop(&mut self) -> Option<(Cut, usize)> {
-        let tries = |cut: &Cut| {
-            [0, 1].map(|level| self.tried.get(&cut.traits[level]).copied().unwrap_or(0))
-        };
-        let rank = |(_, (cut, _)): &(usize, &(Cut, usize))| {
-            let [coarse, fine] = tries(cut);
-            // The class is a hash, so it breaks ties at random.
-            (fine, coarse, cut.class())
-        };
-
-        let (index, _) = self.waiting.iter().enumerate().min_by_key(rank)?;
-        let (cut, recorded) = self.waiting.swap_remove(index);
-        self.mark_tried(&cut);
-        Some((cut, recorded))
+    /// Counts a turn that a class had in an earlier session. The queue must still be empty.
+    pub(super) fn count_earlier_turn(&mut self, class: u64) {
+        self.classes.groups.entry(class ^ self.seed).or_default().0 += 1;
     }
 
-    pub(super) fn mark_tried(&mut self, cut: &Cut) {
-        self.classes.insert(cut.class());
-        for value in cut.traits {
-            *self.tried.entry(value).or_default() += 1;
-        }
+    /// Removes and returns the next item.
+    pub(super) fn pop(&mut self) -> Option<T> {
+        self.classes.take(|contexts| contexts.take(Vec::pop))
     }
 
-    /// Returns whether we already know a cut with the same operation and the same preceding file.
-    pub(super) fn knows_operation(&self, cut: &Cut) -> bool {
-        self.tried.contains_key(&cut.traits[1])
-            || self.waiting.iter().any(|(other, _)| other.traits[1] == cut.traits[1])
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+    /// Counts the classes that have not had a turn yet.
+    pub(super) fn untried_classes(&self) -> usize {
+        self.classes.order.range(..(1, 0)).count()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_record::testing::crash_image;
-
     use super::*;
 
     #[test]
-    fn new_operations_come_before_new_surroundings_and_no_class_comes_twice() {
-        let cut = |traits| Cut { image: crash_image(), traits, can_kill: true };
+    fn classes_take_turns_and_so_do_their_contexts_until_nothing_is_left() {
         let mut queue = Queue::default();
-        queue.mark_tried(&cut([1, 10, 100]));
+        queue.push(1, 10, ["append", "append", "append"]);
+        queue.push(1, 11, ["acknowledged append"]);
+        queue.push(2, 20, ["rename"]);
 
-        for traits in [[1, 10, 100], [1, 10, 101], [1, 11, 110], [2, 20, 200], [2, 20, 200]] {
-            queue.push(cut(traits), 0);
-        }
+        let order: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
 
-        let order = Vec::from_iter(std::iter::from_fn(|| queue.pop()).map(|(cut, _)| cut.class()));
-        assert_eq!(order, [200, 110, 101]);
+        assert_eq!(order, ["append", "rename", "acknowledged append", "append", "append"]);
     }
 }
