@@ -85,5 +85,8 @@ fn script(command: &str, redirection: &str, directory: &Path) -> anyhow::Result<
     let directory = directory.to_string_lossy();
     let directory = shlex::try_quote(&directory)?;
 
-    Ok(format!("#!/bin/sh\ncd {directory} || exit\nexec sh -c {command} {redirection}{OUTPUT}\n"))
+    // Background processes inherit descriptor 9, so the substitution waits for them too.
+    Ok(format!(
+        "#!/bin/sh\ncd {directory} || exit\n{{ _=$(sh -c {command} 9>&1 >&8 {redirection}{OUTPUT}); }} 8>&1\n"
+    ))
 }

@@ -4,6 +4,8 @@
 //! where a mistake in ordering shows most plainly. For example, a program that renames a file without
 //! syncing it survives losing everything and losing nothing, but not losing just the data.
 
+use std::collections::BTreeSet;
+
 use super::file_id::FileId;
 use super::pending::{FileChange, PAGE, PageWrite, Pending};
 
@@ -12,6 +14,10 @@ pub(super) const SECTOR: u64 = 512;
 
 /// Among many unsynced files, we single out this many of the oldest, and as many of the newest.
 const SINGLED_OUT: usize = 32;
+
+/// We also lose the pages in the middle of a file, one at a time, if it has at most this many
+/// unsynced page writes.
+const FEW_WRITES: usize = 16;
 
 /// Which of the unsynced changes a crash loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +34,8 @@ pub enum Loss {
     Data,
     /// Like `Data`, but all lengths survive, so appended bytes read as zeros.
     Contents,
+    /// Like `Data`, but this file keeps everything.
+    AllBut(FileId),
     /// Part of what was written to one file.
     File(FileId, FileLoss),
     /// Random sectors, and a random suffix of the metadata log.
@@ -39,6 +47,16 @@ pub enum Loss {
     },
 }
 
+impl Loss {
+    /// Returns the file that this loss singles out, if any.
+    pub fn file(self) -> Option<FileId> {
+        match self {
+            Loss::File(file, _) | Loss::AllBut(file) => Some(file),
+            _ => None,
+        }
+    }
+}
+
 /// What one file loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FileLoss {
@@ -46,6 +64,8 @@ pub enum FileLoss {
     Data,
     /// Its first unsynced page.
     FirstPage,
+    /// The unsynced page with this index, which lies between the first and the last.
+    InnerPage(u64),
     /// Its last unsynced page.
     LastPage,
     /// Its last unsynced page, and the length that this page added.
@@ -95,6 +115,12 @@ impl Pending {
             ];
             let differing = parts.into_iter().filter(|(_, differs)| *differs);
             losses.extend(differing.map(|(part, _)| Loss::File(file, part)));
+            losses.extend(
+                self.inner_pages(file)
+                    .into_iter()
+                    .map(|page| Loss::File(file, FileLoss::InnerPage(page))),
+            );
+            losses.extend((written.len() > 2).then_some(Loss::AllBut(file)));
         }
         losses
     }
@@ -113,6 +139,17 @@ impl Pending {
             FileChange::Write(write) => Some(write),
             _ => None,
         })
+    }
+
+    fn inner_pages(&self, file: FileId) -> BTreeSet<u64> {
+        if self.writes(file).nth(FEW_WRITES).is_some() {
+            return BTreeSet::new();
+        }
+
+        let mut pages: BTreeSet<u64> = self.writes(file).map(|write| write.at / PAGE).collect();
+        pages.pop_first();
+        pages.pop_last();
+        pages
     }
 
     fn has_grown(&self, file: FileId) -> bool {

@@ -79,6 +79,7 @@ impl Rollback {
         match self.loss {
             Loss::Nothing => false,
             Loss::File(victim, _) => victim == file,
+            Loss::AllBut(spared) => spared != file,
             _ => true,
         }
     }
@@ -93,6 +94,7 @@ impl Rollback {
         let pages = pending.writes(id).map(|write| write.at / PAGE);
         let lost_page = match self.loss {
             Loss::File(_, FileLoss::FirstPage) => pages.min(),
+            Loss::File(_, FileLoss::InnerPage(page)) => Some(page),
             Loss::File(_, FileLoss::LastPage | FileLoss::Tail) => pages.max(),
             _ => None,
         };
@@ -136,7 +138,8 @@ impl Rollback {
 
     fn keeps_growth(&mut self) -> bool {
         match self.loss {
-            Loss::Contents | Loss::File(_, FileLoss::FirstPage | FileLoss::LastPage) => true,
+            Loss::Contents => true,
+            Loss::File(_, part) => !matches!(part, FileLoss::Data | FileLoss::Tail),
             Loss::Torn { only_contents, .. } => only_contents || self.rng.random(),
             _ => false,
         }

@@ -234,12 +234,8 @@ fn run(
 
     let verdict = judgements.iter().map(|j| j.verdict).reduce(Verdict::and).unwrap();
     let availability = availability::over_load(&history, load, shed);
-    let checks = [
-        gates(availability.ok, availability.asked),
-        evidence(&faults, &history),
-        violations(&judgements),
-    ]
-    .concat();
+    let gates = gates(availability.ok, availability.asked);
+    let checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
     let coverage = fault_coverage::matrix(&faults, &fault_coverage::hits(3, &events, &faults));
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {

@@ -95,10 +95,15 @@ fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
         blocks.extend(earlier.damage.iter().map(|damage| format!("- {damage}")));
     }
 
+    if found.is_after_new_writes() {
+        blocks
+            .push("We then ran the writer again, so the damage may be its own doing.".to_string());
+    }
+
     blocks.push("## Steps".to_string());
     if image.is_embedded {
         let introduction = format!(
-            "`image/nodes/{node}/data` is the data directory after the crash. This runs the check on a copy, without Splitbrain"
+            "`image/nodes/{node}/data` is the data directory after the crash. This repeats our steps on a copy, without Splitbrain"
         );
         blocks.push(block(&introduction, "sh", &["sh image/start.sh".to_string()]));
         return blocks;
@@ -215,6 +220,15 @@ fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
 }
 
 fn load_step(run: &RunRecord) -> String {
+    if !run.commands.is_empty() {
+        let names: Vec<&str> = run.commands.iter().map(|command| command.name.as_str()).collect();
+        return format!(
+            "At {}, start the commands ({}).",
+            words::seconds(run.load_began),
+            names.join(", ")
+        );
+    }
+
     let rate =
         run.rate.map(|rate| format!(", {rate} operations per second in total")).unwrap_or_default();
     format!(

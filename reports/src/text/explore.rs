@@ -278,14 +278,23 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
 
     let has_untried =
         parts().any(|part| part.obstacle.is_none() && report.coverage[&part.name].plans == 0);
-    if has_untried && report.findings.is_empty() {
+    let has_only_images = report.runs == 0 && report.crash_images.is_some();
+    if has_untried && !has_only_images && report.findings.is_empty() {
         all.push(
             "some kinds of plan were not tried yet. Continue the search, or raise --budget."
                 .to_string(),
         );
     }
+    for part in parts() {
+        if let Some(Obstacle::NotApplicable(why)) = &part.obstacle {
+            all.push(format!(
+                "the {} `{}` was not tested, because {why}.",
+                part.dimension, part.name
+            ));
+        }
+    }
     let gaps = report.crash_images.iter().flat_map(|images| &images.gaps);
-    all.extend(gaps.map(|gap| format!("{gap}.")));
+    all.extend(gaps.filter(|_| report.findings.is_empty()).map(|gap| format!("{gap}.")));
 
     let is_open = |part: &&OfferedPart| {
         let coverage = report.coverage[&part.name];

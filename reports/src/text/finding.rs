@@ -7,7 +7,7 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, CrashImage, Invariant, Symptom, page, units};
+use splitbrain_record::{CheckName, CrashImage, Examination, Invariant, Symptom, page, units};
 
 use super::{KeptRun, StoreSetup, table, words};
 
@@ -80,6 +80,11 @@ pub struct FoundImage {
 }
 
 impl FoundImage {
+    /// Returns whether the user's writer ran on the image, so that it may have done the damage itself.
+    pub(super) fn is_after_new_writes(&self) -> bool {
+        self.image.examination == Examination::Recording && self.image.is_embedded
+    }
+
     /// Says how severe a crash is needed to trigger the bug.
     pub(super) fn needs(&self) -> String {
         let Some(assumption) = &self.image.assumption else {
@@ -101,6 +106,11 @@ impl Finding {
         let is_crash = self.kind == Symptom::Check(CheckName::NoCrash);
         let mut title = match &self.image {
             Some(found) if is_crash => format!("a crash on recovery from a {}", found.image.crash),
+            Some(found) if found.is_after_new_writes() => format!(
+                "{} once the writer has restarted after a {}",
+                self.symptom(),
+                found.image.crash
+            ),
             Some(found) => format!("{} after a {}", self.symptom(), found.image.crash),
             None => self.symptom(),
         };
@@ -187,8 +197,13 @@ fn without_prefix(line: &str) -> &str {
 pub(super) fn headline(finding: &Finding) -> Vec<String> {
     let title = format!("{} ({})", finding.title(), finding.count());
     let page = format!("{}/{}", finding.directory, finding.bug_report);
-    let damage = finding.image.iter().filter_map(|found| found.image.damage.first());
-    let damage = damage.flat_map(|damage| table::wrapped("       ", damage)).collect();
+
+    // Among several damaged files, we don't know which one matters.
+    let image = finding.image.as_ref().filter(|found| !found.is_after_new_writes());
+    let damage = match image.map(|found| &found.image.damage[..]) {
+        Some([only]) => table::wrapped("       ", only),
+        _ => Vec::new(),
+    };
     [table::wrapped("FOUND  ", &title), damage, page::command("       ", &page)].concat()
 }
 

@@ -56,7 +56,7 @@ pub(super) fn plan(log: &Log) -> SuitePlan {
     plan.add_goal(any_test);
 
     for guarantee in offer.parts.iter().filter(|part| part.dimension == Dimension::Guarantee) {
-        if !matches!(guarantee.obstacle, Some(Obstacle::Machine(_))) {
+        if !matches!(guarantee.obstacle, Some(Obstacle::Machine(_) | Obstacle::NotApplicable(_))) {
             let name = describe(guarantee);
             let why = format!("{name} was not tested; `--focus NAME` selects guarantees");
             if plan.goals.iter().all(|goal| goal.name != name) {

@@ -432,6 +432,13 @@ impl Planner {
 
     /// Returns what keeps the search from using a part, if anything does.
     fn obstacle(&self, part: &Part) -> Option<Obstacle> {
+        let variant = self.space.subject.variants.iter().find(|variant| variant.name == part.name);
+        if let Some(variant) = variant.filter(|_| !self.has_live_plans())
+            && let Err(Refusal::Unsupported(why)) = self.space.check_images(variant)
+        {
+            return Some(Obstacle::NotApplicable(why));
+        }
+
         let why = match self.unusable_now.get(&part.name)? {
             Refusal::Machine(why) => return Some(Obstacle::Machine(why.clone())),
             Refusal::Unsupported(why) | Refusal::Malformed(why) => why.clone(),

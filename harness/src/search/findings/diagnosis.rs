@@ -136,7 +136,10 @@ fn observations(record: &RunRecord) -> Vec<Observation> {
 fn command_message(check: &Check, record: &RunRecord) -> Option<String> {
     let CheckName::Command(_) = check.name else { return None };
     let incident = record.incidents.iter().find(|incident| incident.check == check.name)?;
-    let last_line = incident.output.iter().rfind(|line| !line.trim().is_empty());
+
+    // Python goes on to report errors in destructors, which only follow from the first one.
+    let output = incident.output.split(|line| line.starts_with("Exception ignored ")).next()?;
+    let last_line = output.iter().rfind(|line| !line.trim().is_empty());
     incident.details.as_ref().or(last_line).map(|line| log_lines::quote(line))
 }
 

@@ -35,7 +35,12 @@ impl<'a> Case<'a> {
         let mut cases = Vec::new();
         for observation in &failure.symptoms {
             if cases.is_empty() || Severity::for_symptom(&observation.symptom) == Severity::Crash {
-                let line = observation.message.as_deref().map(log_lines::pattern);
+                // Java wraps the same exception on some code paths.
+                let message = observation
+                    .message
+                    .as_deref()
+                    .map(|line| line.trim_start_matches("Caused by: "));
+                let line = message.map(log_lines::pattern);
                 cases.push(Case { trial, failure, observation, line });
             }
         }
@@ -82,6 +87,14 @@ impl<'a> Case<'a> {
         Some(self.trial.cut.as_ref()?.image.crash)
     }
 
+    /// Returns whether the run started from a single crash that damaged at most one file.
+    pub(super) fn is_simple_image(&self) -> bool {
+        self.trial
+            .cut
+            .as_ref()
+            .is_some_and(|cut| cut.image.earlier.is_none() && cut.image.damage.len() <= 1)
+    }
+
     /// Returns whether two cases are identical in everything that we group by.
     pub(super) fn is_like(&self, other: &Case<'_>) -> bool {
         self.has_same_message(other)
@@ -89,6 +102,7 @@ impl<'a> Case<'a> {
             && self.severity() == other.severity()
             && self.observation.fault_classes == other.observation.fault_classes
             && self.crash() == other.crash()
+            && self.is_simple_image() == other.is_simple_image()
     }
 }
 
@@ -134,7 +148,14 @@ impl<'a> Group<'a> {
 /// Returns a campaign's groups, most severe first.
 pub(super) fn from_log(log: &Log) -> Vec<Group<'_>> {
     let mut cases: Vec<Case<'_>> = log.trials.iter().flat_map(Case::all_of).collect();
-    cases.sort_by_key(|case| (case.severity(), case.observation.fault_classes.len(), case.crash()));
+    cases.sort_by_key(|case| {
+        (
+            case.severity(),
+            case.observation.fault_classes.len(),
+            case.crash(),
+            !case.is_simple_image(),
+        )
+    });
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for case in cases {

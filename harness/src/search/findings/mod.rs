@@ -221,6 +221,7 @@ struct ExampleRank {
     is_live: bool,
     severity: Severity,
     crash: Option<Crash>,
+    is_complicated: bool,
     fault_classes: usize,
     /// Whether the case's plan has failed less than twice.
     is_single: bool,
@@ -235,6 +236,7 @@ impl ExampleRank {
             is_live: case.crash().is_none(),
             severity: case.severity(),
             crash: case.crash(),
+            is_complicated: !case.is_simple_image(),
             fault_classes: case.observation.fault_classes.len(),
             is_single,
         }

@@ -56,7 +56,7 @@ impl MemoryDisk {
     /// Lists the losses that may leave different trees right now. `seed` selects the torn one.
     pub fn losses(&self, seed: u64) -> Vec<Loss> {
         let mut losses = self.pending.losses(seed);
-        losses.retain(|loss| !matches!(loss, Loss::File(file, _) if self.name(*file).is_none()));
+        losses.retain(|loss| loss.file().is_none_or(|file| self.name(file).is_some()));
         losses
     }
 

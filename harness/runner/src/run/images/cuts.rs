@@ -194,12 +194,10 @@ impl<'a> Cutter<'a> {
                 continue;
             }
 
-            let victim = match loss {
-                Loss::File(file, part) => {
-                    replay.state().disk.name(file).map(|name| (self.kind_of(outline, name), part))
-                }
-                _ => None,
-            };
+            let name = loss.file().and_then(|file| replay.state().disk.name(file));
+            let part =
+                if let Loss::File(_, part) = loss { Some(discriminant(&part)) } else { None };
+            let victim = (name.map(|name| self.kind_of(outline, name)), part);
             let class = hash((class, discriminant(&loss)));
             let context = hash((class, context, victim));
 
@@ -314,6 +312,7 @@ fn crash_of(loss: Loss, can_kill: bool) -> Crash {
         | Loss::Everything
         | Loss::Names
         | Loss::Data
+        | Loss::AllBut(_)
         | Loss::File(_, FileLoss::Data) => Crash::PowerFailure,
         Loss::Contents | Loss::File(..) | Loss::Torn { .. } => Crash::TornWrite,
         Loss::ByPosix => Crash::PosixPowerFailure,

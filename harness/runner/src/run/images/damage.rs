@@ -65,8 +65,11 @@ pub(super) fn assumption(loss: Loss) -> &'static str {
         Loss::File(_, FileLoss::Data) => {
             "One file's unsynced data did not reach the disk, but everything else did. Linux writes files back in any order."
         }
-        Loss::File(_, FileLoss::FirstPage) => {
-            "One file's first unsynced page did not reach the disk, but everything else did. A disk may write pages in any order."
+        Loss::AllBut(_) => {
+            "Only one file's unsynced data reached the disk. Linux writes files back in any order."
+        }
+        Loss::File(_, FileLoss::FirstPage | FileLoss::InnerPage(_)) => {
+            "One unsynced page did not reach the disk, but everything else did. A disk may write pages in any order."
         }
         Loss::File(_, FileLoss::LastPage) => {
             "One file's last unsynced page did not reach the disk, but its length and everything else did."
@@ -75,7 +78,7 @@ pub(super) fn assumption(loss: Loss) -> &'static str {
             "The power failed while one file was being written back, just before its last page."
         }
         Loss::Torn { .. } => {
-            "Only some unsynced sectors reached the disk, which must write no more than 512 bytes atomically."
+            "Only some unsynced sectors reached the disk. That needs a drive that can tear a page at any multiple of 512 bytes."
         }
     }
 }

@@ -17,6 +17,9 @@ use super::file_names::pattern;
 /// The kernel may split a write at any multiple of this size.
 const PAGE: u64 = 4096;
 
+/// The verb for what the kernel does on its own.
+pub(super) const WRITEBACK: &str = "periodic writeback";
+
 /// A change that we can crash just before.
 #[derive(Clone)]
 pub(super) struct Operation {
@@ -44,7 +47,6 @@ impl Operation {
 
         let file = change.file().and_then(|inode| state.file(inode).ok());
         let own = file.and_then(|file| state.disk.name(file)).unwrap_or("a deleted file".as_ref());
-        let all: &OsStr = "all files".as_ref();
 
         let (verb, call, name) = match change {
             Change::Create { path, .. } => ("creation", None, path.as_deref()?),
@@ -64,8 +66,8 @@ impl Operation {
             }
             Change::Sync { call: SyncCall::Fsync, .. } => ("fsync", Some(Sync), own),
             Change::Sync { call: SyncCall::Fdatasync, .. } => ("fdatasync", Some(Sync), own),
-            Change::SyncAll => ("sync", None, all),
-            Change::WriteBack => ("periodic writeback", None, all),
+            Change::SyncAll => ("sync", None, "all files".as_ref()),
+            Change::WriteBack => (WRITEBACK, None, "old changes".as_ref()),
             Change::Start | Change::Overflow => return None,
         };
 

@@ -22,7 +22,7 @@ use splitbrain_targets::description::Description;
 
 use super::cuts::{Cut, Cuts, Cutter, Moment, Track, hash};
 use super::damage;
-use super::operations::Operation;
+use super::operations::{Operation, WRITEBACK};
 use super::timeline::{Timeline, executions};
 use crate::run::evaluate::{read_events, read_history};
 use crate::suite::plan::{CrashedDirectory, ImageData, PlannedRun};
@@ -105,6 +105,12 @@ impl RecordedRun {
             is_embedded,
         };
         Ok((recorded, cuts))
+    }
+
+    /// Returns whether any write was acknowledged while we could cut.
+    pub fn has_acknowledgements(&self) -> bool {
+        let Timeline { period, .. } = &self.timeline;
+        self.timeline.acknowledged(period.end) > self.timeline.acknowledged(period.start)
     }
 
     /// Returns whether a node wrote through a shared mapping.
@@ -213,7 +219,10 @@ impl RecordedRun {
         let own = self.moments[..cut.moment].iter().rev().filter(|moment| moment.node == node);
 
         let mut listed: Vec<Operation> = Vec::new();
-        for earlier in own.filter_map(|moment| moment.operation.as_ref()).take(2 * LISTED_MAX) {
+        let operations = own.filter_map(|moment| moment.operation.as_ref());
+        for earlier in
+            operations.filter(|operation| operation.verb != WRITEBACK).take(2 * LISTED_MAX)
+        {
             if !listed.last_mut().is_some_and(|later| later.absorb(earlier)) {
                 listed.push(earlier.clone());
             }
@@ -256,8 +265,7 @@ impl RecordedRun {
 
 /// Returns what a node, or the scratch directory, loses at a cut.
 fn loss_at(node: Option<NodeId>, moment: &Moment, cut: Cut) -> Loss {
-    let is_spared =
-        node.is_none() || (matches!(cut.loss, Loss::File(..)) && node != Some(moment.node));
+    let is_spared = node.is_none() || (cut.loss.file().is_some() && node != Some(moment.node));
     if is_spared { Loss::Nothing } else { cut.loss }
 }
 

@@ -4,7 +4,7 @@
 //! that its data mentions, and other users can't reach it, although its password is well known.
 
 use std::collections::BTreeMap;
-use std::fs::{Permissions, set_permissions};
+use std::fs::{self, Permissions, set_permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
@@ -17,7 +17,6 @@ use crate::run::Workload;
 
 const OPENING: &str = r#"#!/bin/sh
 # Repeats the recovery from this crash image, on a copy and in a private network. It needs unshare and ip.
-# Any arguments are run as a command beside the store. Without them, you get a shell.
 if [ -z "${IN_SANDBOX:-}" ]; then
     [ "$(id -u)" = 0 ] || user="--map-current-user --keep-caps"
     IN_SANDBOX=1 exec unshare ${user:-} --net --ipc --pid --mount-proc --kill-child sh "$0" "$@"
@@ -47,15 +46,19 @@ pub(super) fn save(
     }
     if let Some(commands) = &workload.commands {
         for (kind, invocation) in commands.steps_after_crash()? {
-            let line = shell_line(&invocation.directory, invocation.env, invocation.argv)?;
+            let line = shell_line(&invocation.directory, invocation.env, inlined(invocation.argv))?;
             lines.push(if kind.is_final() {
                 format!("{line} || exit")
             } else {
-                format!("timeout -s KILL 2 {line}")
+                format!("timeout -s KILL 2 {line} || [ $? = 137 ] || exit")
             });
         }
     }
     if !image.is_embedded {
+        lines.push(
+            "# Any arguments are run as a command beside the store. Without them, you get a shell."
+                .to_string(),
+        );
         lines.push(r#""${@:-sh}""#.to_string());
     }
 
@@ -141,6 +144,17 @@ fn repeat_tasks(
         }
     }
     Ok(lines)
+}
+
+/// Replaces a short shell script with its text, so that the finding doesn't depend on that file.
+fn inlined(command: Vec<String>) -> Vec<String> {
+    let is_short = |file: &&String| fs::metadata(file).is_ok_and(|file| file.len() < 4096);
+    let text = command.first().filter(is_short).and_then(|file| fs::read_to_string(file).ok());
+
+    match text.as_deref().and_then(|text| text.strip_prefix("#!/bin/sh\n")) {
+        Some(script) => [["sh", "-c", script].map(String::from).to_vec(), command].concat(),
+        None => command,
+    }
 }
 
 fn shell_line(

@@ -59,7 +59,10 @@ pub(in crate::run) async fn watch_places(run: &Run<'_>, places: &mut Places) -> 
     }
 
     let mut events = run.events.subscribe();
-    while events.recv().await.is_some_and(|record| record.event != Event::Phase(Phase::Load)) {}
+    // A command may have finished writing before we notice its first request.
+    let begins_load =
+        |event: &Event| matches!(event, Event::Phase(Phase::Load) | Event::Commands(_));
+    while events.recv().await.is_some_and(|record| !begins_load(&record.event)) {}
     drop(events);
     places.load_began = Some(SystemTime::now());
 

@@ -135,6 +135,8 @@ fn clean_up_data(
     }
 
     directory.remove_data().context("cannot remove the nodes' data")?;
+    // A crash image that passed keeps no data, so its start script would not work.
+    std::fs::remove_file(directory.image().path().join("start.sh")).ok();
     directory.trim_logs().context("cannot trim the nodes' logs")?;
     if let Some(stop) = &mut record.live_check.stopped {
         // The frozen copies were removed with the data.

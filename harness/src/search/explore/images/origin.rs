@@ -60,14 +60,8 @@ impl Origin {
         }
         let (recorded, cuts) = opened?;
 
-        if recorded.has_mapped_writes() && crashes == [Crash::Kill] {
-            gaps.push("the store writes through a shared mapping, so we can't tell what a kill would leave, and it does not claim to survive a power failure".to_string());
-        }
-        if recorded.has_finished_writing && run.plan.image().is_none() {
-            gaps.push(
-                "the writer exited, and may not expect to run twice, so no recovery was crashed"
-                    .to_string(),
-            );
+        if run.plan.image().is_none() {
+            gaps.extend(limits(&recorded, &run.plan, variant, &crashes));
         }
 
         let origin = Origin {
@@ -90,6 +84,39 @@ impl Origin {
     pub(super) fn salted(&self, hash: u64) -> u64 {
         hash ^ self.salt
     }
+}
+
+/// Says what a recording's images cannot show.
+fn limits(
+    recorded: &RecordedRun,
+    plan: &PlannedRun,
+    variant: &Variant,
+    crashes: &[Crash],
+) -> Vec<String> {
+    let mut limits = Vec::new();
+    if recorded.has_mapped_writes() {
+        let consequence = if crashes == [Crash::Kill] {
+            "we can't tell what a kill would leave"
+        } else {
+            "the images only have those changes once they were synced or written back"
+        };
+        limits.push(format!("some files were changed through a shared mapping, so {consequence}"));
+    }
+
+    if recorded.has_finished_writing {
+        limits.push(
+            "the writer exited, and may not expect to run twice, so no recovery was crashed"
+                .to_string(),
+        );
+    } else if variant.description.runs_commands() {
+        limits.push(format!("only the writer's first {} were recorded", plan.duration));
+    }
+    if plan.workload.is_commands() && !recorded.has_acknowledgements() {
+        limits.push(
+            "the writer reported no commit, so the check could not notice a lost one".to_string(),
+        );
+    }
+    limits
 }
 
 /// Says so if a cluster's recording was meant to contain a snapshot transfer, but has none.
