@@ -11,6 +11,10 @@ use super::Cluster;
 use crate::host::POLL_INTERVAL;
 use crate::interface::{NodeChange, Testbed as _};
 
+/// A lone node gets this share of the start timeout. Giving up early is safe, because the whole
+/// cluster then starts from the same image.
+const LONE_START_SHARE: f64 = 0.1;
+
 impl Cluster {
     /// Starts all nodes in a newly created cluster, and waits until each is ready. Nodes that
     /// aren't in `restored` had not been started before the crash, so they start from scratch.
@@ -72,8 +76,9 @@ impl Cluster {
                 sleep(2 * POLL_INTERVAL).await;
             }
         };
+        let limit = self.timeouts().start.mul_f64(LONE_START_SHARE);
         tokio::select! {
-            logged = timeout(self.timeouts().start, logs) => Ok(logged.is_ok()),
+            logged = timeout(limit, logs) => Ok(logged.is_ok()),
             _ = self.unexpected_exit() => Ok(false),
         }
     }

@@ -29,8 +29,9 @@ pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> 
     }
 
     // If the nodes never exchanged a packet, they may have been trying the unreachable socket all
-    // along.
+    // along. A crash image's nodes have already shown in the recording that they can talk.
     if run.target.nodes() > 1
+        && run.plan.image().is_none()
         && let Some(why) = run.cluster.links().unreachable_socket()
         && !nodes_talk(&run.target, &run.cluster)
     {
