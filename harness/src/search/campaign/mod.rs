@@ -285,10 +285,15 @@ impl<'a> Campaign<'a> {
         let proposal = self.running.remove(index).proposal;
         let record = job.record?;
 
+        // An unfinished repetition may show only a part of its plan's failure, which would look like
+        // a new one.
+        let has_failed = |run: &Trial| run.result == RunResult::Fail;
+        let is_redundant = is_cut_short && self.log.runs_of(&proposal.plan.name).any(has_failed);
+
         // Even an unfinished run can prove a violation or a crash.
         let is_cut_short =
             is_cut_short && !matches!(record.result, RunResult::Pass | RunResult::Fail);
-        if is_cut_short && !strategy.logs_unfinished_runs() {
+        if is_redundant || (is_cut_short && !strategy.logs_unfinished_runs()) {
             job.directory.remove()?;
             return Ok(Next::Continue);
         }
