@@ -65,6 +65,9 @@ start)
     fi
     exec "$PROGRAM" --defaults-file="$DIR/my.cnf" "$@"
     ;;
+check-setup)
+    [ -n "$(query "$HOST" "$PORT" 'SHOW TABLES FROM splitbrain')" ]
+    ;;
 leave)
     query "$HOST" "$PORT" 'STOP REPLICA IO_THREAD'
     apply_relay_log

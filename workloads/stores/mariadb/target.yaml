@@ -20,6 +20,8 @@ one-by-one: first-start
 # InnoDB aborts if it cannot write or sync its log.
 exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/operator.sh prepare"]
+# The first start creates the tables and sets up replication, so crash images begin after it.
+after: ["sh {folder}/operator.sh check-setup"]
 on-disk: { log: "ib_logfile*", data: "splitbrain/*.ibd", metadata: ibdata1 }
 version: mariadbd --version
 console: env MYSQL_PWD={cluster.password} mariadb -h {client.host} -P {client.port} -u splitbrain splitbrain
