@@ -153,6 +153,20 @@ async fn a_pause_returns_when_the_kernel_reports_all_processes_stopped() {
     processes.shutdown().await.unwrap();
 }
 
+/// dash starts programs with vfork(2), so many of these pauses catch it waiting for a stopped child.
+#[tokio::test]
+async fn a_shell_can_be_paused_while_it_starts_a_program() {
+    let dir = TempDir::new().unwrap();
+    let processes = reaper();
+    let process = shell(&processes, &dir, "while :; do /bin/true; done").await;
+    for _ in 0..100 {
+        process.pause().await.unwrap();
+        assert!(process.is_stopped());
+        process.resume().await.unwrap();
+    }
+    processes.shutdown().await.unwrap();
+}
+
 /// A node with daemons, like many databases have: one in its own session, one orphan that works in
 /// another directory, and one orphan that cleared its environment. Each forks constantly and writes
 /// a counter to a file.

@@ -81,6 +81,13 @@ impl ProcessStat {
             || self.state == 'D' && status(self.pid).is_some_and(stops_next)
     }
 
+    /// Returns whether the process's only thread is in a system call, and will stop when that returns.
+    pub(crate) fn is_stopped_in_system_call(&self) -> bool {
+        self.state == 'D'
+            && self.is_stopped()
+            && status(self.pid).is_some_and(|status| status.threads == 1)
+    }
+
     /// Returns whether the process has exited, even if it has not been reaped.
     pub fn is_dead(&self) -> bool {
         matches!(self.state, 'Z' | 'X' | 'x')

@@ -282,10 +282,12 @@ impl Process {
     /// [`ProcessError::Ended`] if the process has exited.
     pub async fn pause(&self) -> Result<(), ProcessError> {
         self.signal(Signal::SIGSTOP, "pause").await?;
-        let state = self
-            .wait_until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some())
-            .await?;
-        self.ensure_alive(state, "pause")?;
+        let reported =
+            self.wait_until("pause", TIMEOUT, |state| state.stopped || state.exit.is_some());
+        tokio::select! {
+            state = reported => self.ensure_alive(state?, "pause")?,
+            () = self.stopped_in_system_call() => {}
+        }
 
         let deadline = Instant::now() + TIMEOUT;
         // Check twice: the second scan sees processes that were forked during the first.
@@ -301,6 +303,13 @@ impl Process {
             self.signal(Signal::SIGSTOP, "pause").await?;
         }
         Ok(())
+    }
+
+    /// Waits for the one kind of stop that the kernel doesn't report to the reaper.
+    async fn stopped_in_system_call(&self) {
+        while !ProcessStat::read(self.pid()).is_some_and(|main| main.is_stopped_in_system_call()) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// Sends SIGSTOP to the family members that are in `sample`, without waiting.
