@@ -54,6 +54,8 @@ pub(crate) struct ClientPool {
     /// cost the store more than its recovery.
     is_frugal: bool,
     idle: Mutex<Vec<Worker>>,
+    /// The proxies of the auditors that have finished, and won't be used again.
+    finished: Mutex<Vec<ClientProxy>>,
 }
 
 /// One of the audit's clients. A frugal pool takes it back when it is dropped.
@@ -75,8 +77,12 @@ impl DerefMut for Auditor {
 
 impl Drop for Auditor {
     fn drop(&mut self) {
-        if let Some(worker) = self.0.take().filter(|worker| worker.pool.is_frugal) {
-            worker.pool.clone().idle.lock().push(worker);
+        let worker = self.0.take().expect("only `drop` takes it");
+        let pool = worker.pool.clone();
+        if pool.is_frugal {
+            pool.idle.lock().push(worker);
+        } else {
+            pool.finished.lock().extend(worker.proxies.into_values());
         }
     }
 }
@@ -103,6 +109,7 @@ impl ClientPool {
             bypassed: Mutex::default(),
             is_frugal,
             idle: Mutex::default(),
+            finished: Mutex::default(),
         }
     }
 
@@ -135,6 +142,12 @@ impl ClientPool {
 
     /// Returns a client for the final audit.
     pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Auditor> {
+        // A driver keeps its connections open, so the audit's steps would add up to the store's limit.
+        let finished = std::mem::take(&mut *self.finished.lock());
+        for proxy in finished {
+            proxy.abandon().await?;
+        }
+
         let idle = self.idle.lock().extract_if(.., |worker| worker.node == node).next();
         let worker = match idle {
             Some(worker) => worker,
