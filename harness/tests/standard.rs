@@ -15,10 +15,10 @@ fn a_store_that_fails_without_faults_gets_no_further_tests() {
 
 #[test]
 #[ignore = "long"]
-fn only_the_power_failure_shows_that_a_store_never_syncs() {
+fn only_the_power_failure_shows_that_a_store_syncs_too_late() {
     needs!(Fuse);
     let directory = tempfile::tempdir().unwrap();
-    let run = |test: &str| format!("run store --set fsync=never --only {test}");
+    let run = |test: &str| format!("run store --set bug=acknowledge-before-fsync --only {test}");
 
     ends(directory.path(), &run("kill"), PASS, &["no power failure was tested"]);
     ends(directory.path(), &run("power-failure"), FAIL, &["FAIL power-failure"]);
