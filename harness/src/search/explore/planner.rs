@@ -433,7 +433,8 @@ impl Planner {
     /// Returns what keeps the search from using a part, if anything does.
     fn obstacle(&self, part: &Part) -> Option<Obstacle> {
         let variant = self.space.subject.variants.iter().find(|variant| variant.name == part.name);
-        if let Some(variant) = variant.filter(|_| !self.has_live_plans())
+        if !self.has_live_plans()
+            && let Some(variant) = variant
             && let Err(Refusal::Unsupported(why)) = self.space.check_images(variant)
         {
             return Some(Obstacle::NotApplicable(why));

@@ -78,7 +78,8 @@ impl Operation {
             _ => Detail::None,
         };
         let is_named = file.is_none_or(|file| state.disk.name(file).is_some());
-        Some(Operation { verb, call: call.filter(|_| is_named), name: name.into(), detail })
+        let call = if is_named { call } else { None };
+        Some(Operation { verb, call, name: name.into(), detail })
     }
 
     /// Returns whether this overwrites the start of a file, where programs keep their headers.

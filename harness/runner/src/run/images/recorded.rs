@@ -140,12 +140,15 @@ impl RecordedRun {
         let is_alone = examination == Examination::LoneStart;
         let started = if is_alone { vec![moment.node] } else { self.started_nodes(moment.time) };
 
+        let mut tracks: Vec<_> =
+            started.iter().map(|node| (Some(*node), &self.nodes[node])).collect();
+        if !is_alone && let Some(scratch) = &self.scratch {
+            tracks.push((None, scratch));
+        }
+
         let mut disks = Vec::new();
         let mut directories = Vec::new();
-        let tracks = started.iter().map(|node| (Some(*node), &self.nodes[node]));
-        for (node, track) in
-            tracks.chain(self.scratch.iter().filter(|_| !is_alone).map(|track| (None, track)))
-        {
+        for (node, track) in tracks {
             let disk =
                 track.replay.disk_at(moment.time.max(track.outline.started.unwrap_or_default()))?;
             let tree = disk.crash(loss_at(node, moment, cut))?;
