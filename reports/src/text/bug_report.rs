@@ -201,8 +201,13 @@ fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
     }
     let has_audit = has_load && is_needed(run.load_began + run.load);
     if has_audit {
+        let audit = if run.workload == "commands" {
+            "run the final commands"
+        } else {
+            "read all data from each node"
+        };
         steps.push(format!(
-            "At {}, stop the clients. Let the cluster recover, and read all data from each node.",
+            "At {}, stop the clients. Let the cluster recover, and {audit}.",
             words::seconds(run.load_began + run.load)
         ));
     }

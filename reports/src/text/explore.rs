@@ -303,8 +303,8 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
     let open = Vec::from_iter(parts().filter(is_open).map(|part| format!("`{}`", part.name)));
     if !open.is_empty() && report.findings.is_empty() {
         all.push(format!(
-            "no plan with {} was conclusive. If a fault cannot affect this store, list it under \
-             `skip` in the target's `explore.guarantees`.",
+            "no plan with {} has been conclusive yet. If that persists because the fault cannot affect \
+             this store, list it under `skip` in the target's `explore.guarantees`.",
             words::row(&open)
         ));
     }

@@ -127,7 +127,7 @@ impl Finding {
 
     fn symptom(&self) -> String {
         if self.is_unreadable && self.message.is_none() {
-            return "unreadable data".to_string();
+            return "a lasting outage".to_string();
         }
         phrase(&self.kind)
     }

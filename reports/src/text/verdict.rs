@@ -5,8 +5,8 @@ use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
 
 use super::{table, words};
 
-/// Renders an empty line and the verdict for an exit code. The last line always has the verdict and
-/// as much of `reason` as fits. If the reason doesn't fit, we print it in full above.
+/// Renders an empty line and the verdict for an exit code. The last line always has the verdict. If
+/// `reason` doesn't fit there, we print it above.
 pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
     const RESULTS: [RunResult; 5] = [
         RunResult::Pass,
@@ -25,7 +25,7 @@ pub(super) fn lines(code: u8, reason: &str) -> Vec<String> {
 
     let mut lines = vec![String::new()];
     lines.extend(reason.lines().flat_map(|line| table::wrapped("", line)));
-    lines.push(table::shortened(line.lines().next().unwrap_or(word), page::width()));
+    lines.push(format!("{word}  see above"));
     lines
 }
 
