@@ -11,7 +11,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use splitbrain_node::NodeArgs;
-use splitbrain_runner::run::images::sandbox;
+use splitbrain_runner::pool::sandbox;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
 use splitbrain_testbed::host::ssh::agent;
 use splitbrain_testbed::host::{compose, kubernetes};

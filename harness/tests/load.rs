@@ -10,7 +10,7 @@ use splitbrain_history::operation::OpKind;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Event, Phase, RunRecord, RunResult, TargetRecord};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::run::evaluate::evaluate;
+use splitbrain_runner::evaluate::evaluate;
 use splitbrain_runner::run::{RunContext, execute, setup};
 use splitbrain_runner::suite::{self, plan};
 use splitbrain_targets::KnownTargets;

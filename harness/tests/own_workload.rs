@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use splitbrain_record::{CommandKind, Event, Execution, ExecutionEnd};
-use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::evaluate::read_events;
 
 /// A target with only a start command and a readiness check.
 pub(crate) const BARE_TARGET: &str = "{ nodes: 1, ready: { GET: /status }, run: '{splitbrain} node --id {node} \

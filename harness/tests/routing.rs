@@ -2,7 +2,7 @@
 
 use splitbrain_history::Operation;
 use splitbrain_history::operation::NodeId;
-use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::evaluate::read_history;
 
 use crate::broken_stores::{FAIL, PASS, Toy};
 

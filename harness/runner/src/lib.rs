@@ -1,13 +1,19 @@
 //! Runs a suite, producing one run directory per run.
 //!
 //! [`suite`] reads, validates and plans a suite, and [`run`] takes each planned run through its
-//! phases. Start with `run/phases.rs`, which lists those phases in order.
+//! phases. Start with `run/phases/mod.rs`, which lists those phases in order.
 //!
 //! For example, take a test that kills the leader at 3 s. [`suite`] checks that the target supports
 //! this, and turns the test into a plan. [`run`] then starts the cluster and the clients, kills the
 //! leader at 3 s, heals the fault, and audits the data. It records the history and events as it
 //! goes, and the result is computed from those files.
 
+pub mod batch;
+pub mod evaluate;
+pub mod images;
+pub mod panics;
+pub mod pool;
+pub mod probe;
 pub mod run;
 pub mod suite;
 

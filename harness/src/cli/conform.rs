@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
-use splitbrain_runner::run::batch::Targets;
+use splitbrain_runner::batch::Targets;
 use splitbrain_runner::suite::{conformance, plan};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::{TargetSpec, standalone};

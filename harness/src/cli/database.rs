@@ -17,7 +17,7 @@ use splitbrain_judge::measure::database::summarize;
 use splitbrain_record::{DatabaseRecord, Diagnostic, Event, SuiteRecord, TargetRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::secret;
-use splitbrain_runner::run::batch::{Progress, Targets};
+use splitbrain_runner::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::kubernetes;

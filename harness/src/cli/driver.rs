@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
-use splitbrain_runner::run::probe::driver;
+use splitbrain_runner::probe::driver;
 
 use super::{CommandResult, Failure, print, with_pool};
 

@@ -12,10 +12,10 @@ use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Waiver;
 use splitbrain_reports::text::{self, ExploreStep, Finding};
-use splitbrain_runner::run::batch::selection::Part;
-use splitbrain_runner::run::batch::{Batch, Targets};
-use splitbrain_runner::run::pool::Pool;
-use splitbrain_runner::run::pool::parallelism::Parallelism;
+use splitbrain_runner::batch::selection::Part;
+use splitbrain_runner::batch::{Batch, Targets};
+use splitbrain_runner::pool::Pool;
+use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_tracer::FunctionPattern;
 

@@ -8,7 +8,7 @@ use splitbrain_config::similar;
 use splitbrain_config::usage::UsageError;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
-use splitbrain_runner::run::pool::{Aborted, Pool};
+use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::{self, Suite};
 use splitbrain_targets::installed::Package;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_runner::run::batch::merge;
+use splitbrain_runner::batch::merge;
 
 use super::output::Output;
 use super::style::{self, StyleArgs};

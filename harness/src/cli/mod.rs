@@ -48,7 +48,8 @@ use splitbrain_config::usage::UsageError;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
-use splitbrain_runner::run::pool::{Aborted, Pool, panics};
+use splitbrain_runner::panics;
+use splitbrain_runner::pool::{Aborted, Pool};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Parser)]

@@ -11,8 +11,8 @@ use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
 use splitbrain_results::abandoned;
 use splitbrain_results::directory::{self, SuiteDirectory};
-use splitbrain_runner::run::batch::{Batch, Origin, Progress, Targets};
-use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
+use splitbrain_runner::pool::Pool;
 
 use super::style::{self, StyleArgs};
 use super::{eprint, print, progress, report};

@@ -3,7 +3,7 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Display;
 
-use splitbrain_runner::run::pool::panics;
+use splitbrain_runner::panics;
 
 /// Replaces the default panic hook.
 pub(super) fn install_hook() {

@@ -16,7 +16,7 @@ use splitbrain_record::{
     process_name,
 };
 use splitbrain_reports::text::{self, Style};
-use splitbrain_runner::run::batch::Progress;
+use splitbrain_runner::batch::Progress;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 

@@ -12,9 +12,9 @@ use splitbrain_judge::measure::rate;
 use splitbrain_record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::run::batch::Targets;
-use splitbrain_runner::run::pool::Pool;
-use splitbrain_runner::run::pool::parallelism::Parallelism;
+use splitbrain_runner::batch::Targets;
+use splitbrain_runner::pool::Pool;
+use splitbrain_runner::pool::parallelism::Parallelism;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};

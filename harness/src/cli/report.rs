@@ -11,7 +11,7 @@ use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary::{self, not_a_suite};
-use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::evaluate::read_events;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};

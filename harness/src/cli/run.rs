@@ -16,10 +16,10 @@ use splitbrain_record::{
 };
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
-use splitbrain_runner::run::batch::selection::{self, Part};
-use splitbrain_runner::run::batch::{Batch, Targets};
-use splitbrain_runner::run::pool::parallelism::Parallelism;
-use splitbrain_runner::run::pool::{Aborted, Pool};
+use splitbrain_runner::batch::selection::{self, Part};
+use splitbrain_runner::batch::{Batch, Targets};
+use splitbrain_runner::pool::parallelism::Parallelism;
+use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::settings::{self, Assignment};

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use splitbrain_config::units::Time;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_runner::run::batch::Targets;
-use splitbrain_runner::run::pool::Pool;
-use splitbrain_runner::run::pool::parallelism::Parallelism;
+use splitbrain_runner::batch::Targets;
+use splitbrain_runner::pool::Pool;
+use splitbrain_runner::pool::parallelism::Parallelism;
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};

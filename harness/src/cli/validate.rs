@@ -7,7 +7,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Diagnostic, Purpose, units};
 use splitbrain_reports::text;
-use splitbrain_runner::run::batch::machine;
+use splitbrain_runner::batch::machine;
 use splitbrain_runner::run::not_applicable;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};

@@ -33,8 +33,8 @@ use splitbrain_record::Diagnostic;
 pub use self::plan::{Plan, Scope, Step};
 pub use self::runner::Interrupted;
 
-use splitbrain_runner::run::pool::Pool;
-use splitbrain_runner::run::probe::cluster;
+use splitbrain_runner::pool::Pool;
+use splitbrain_runner::probe::cluster;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::installed::Installation;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context as _, bail};
-use splitbrain_runner::run::pool::Pool;
+use splitbrain_runner::pool::Pool;
 use splitbrain_targets::installed;
 use splitbrain_testbed::ExitStatus;
 use splitbrain_testbed::process::{Process, ProcessSpec, Purpose};

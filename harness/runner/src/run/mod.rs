@@ -1,81 +1,38 @@
 //! Executes runs. Each run has one cluster, one fault plan, and usually one workload.
 //!
 //! ```text
-//! start -> ready -> load (clients, faults, live check) -> heal -> final audit -> user's checks
+//! phases/      create -> startup -> load -> heal -> audit -> checks
+//! loads/       generated operations, the user's commands, or the prompt
+//! observers/   watch the nodes and the machine
+//! shared/      clients, recording, faults and waits
 //! ```
 //!
+//! Each folder only imports those below it.
+//!
 //! [`execute`] goes through the phases and writes the history and events, but decides nothing.
-//! [`evaluate`] then hands those files to the judge. For example, if the disk fills up during the
+//! [`evaluate`](crate::evaluate) then hands those files to the judge. For example, if the disk fills up during the
 //! load, we record the abort as an event, and the judge still checks the partial history for
 //! violations. Each additional workload has its own clients, history, events and audit.
 
-mod audit;
-pub(crate) mod backup;
-pub mod batch;
-pub mod by_hand;
-mod checks;
-mod commands;
-mod context;
-pub mod evaluate;
-mod first_start;
-mod fixed_ports;
-pub mod images;
-mod injection;
-mod interrupt;
-mod load;
+mod loads;
 mod observers;
-mod owners;
-mod phases;
-pub mod pool;
-mod preflight;
-pub mod probe;
-mod ready;
-pub mod recording;
+pub(crate) mod phases;
 mod setup;
-mod tolerated;
+pub(crate) mod shared;
 
-use std::sync::Arc;
+use splitbrain_record::{Event, RunSetup};
 
-use anyhow::Context as _;
-use splitbrain_history::{Header, History, Micros, Operations};
-use splitbrain_record::{Event, Phase, RunSetup};
-use splitbrain_workloads::WorkloadSpec;
-use tokio::sync::watch;
-
-use self::by_hand::{ByHand, Prompt};
-use self::commands::CommandLoad;
-use self::context::{CleanupState, Run, Workload};
-use self::fixed_ports::PortLock;
-use self::pool::panics;
-use self::recording::{Listener, Recording};
+pub use self::loads::prompt;
+pub use self::phases::create::RunContext;
 pub use self::setup::{not_applicable, setup};
+pub use self::shared::recording::Listener;
+use crate::panics;
+use crate::run::phases::create::begin;
 use crate::run::phases::run_and_stop;
-use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::{secret, space};
-use splitbrain_targets::Target;
-use splitbrain_testbed::Replacement;
-use splitbrain_testbed::clock::Clock;
-use splitbrain_testbed::cluster::Cluster;
+use splitbrain_results::secret;
 use splitbrain_testbed::linux::sandbox::with_outer_paths;
-use splitbrain_testbed::process::Processes;
 
 use crate::suite::plan::PlannedRun;
-
-/// The resources that a run needs.
-pub struct RunContext {
-    /// The system under test.
-    pub target: Arc<Target>,
-    /// Supervises the run's processes.
-    pub processes: Arc<Processes>,
-    /// The directory for the run's files.
-    pub directory: RunDirectory,
-    /// The progress callback.
-    pub listener: Listener,
-    /// Becomes true when the run must end early.
-    pub interrupt: watch::Receiver<bool>,
-    /// With `cluster up`, the user's commands, which replace the load.
-    pub prompt: Option<Prompt>,
-}
 
 /// Executes a run. All its processes are gone when this returns.
 ///
@@ -111,169 +68,4 @@ pub async fn execute(
         recording.events.emit(Event::Panicked(secret::masked(&message)));
     }
     recording.finish().await
-}
-
-/// Creates a run's files, then starts its cluster. `plans` has one plan per workload, and `setup`
-/// is `None` if the run won't be judged.
-///
-/// Fails if the files can't be created. Cluster errors are instead returned along with the
-/// recording, so that the caller can record them.
-async fn begin<'a>(
-    plans: &'a [PlannedRun],
-    setup: Option<RunSetup>,
-    context: RunContext,
-) -> anyhow::Result<(Recording, anyhow::Result<Run<'a>>)> {
-    let RunContext { target, processes, directory, listener, interrupt, prompt } = context;
-    let (plan, further_plans) = plans.split_first().expect("a run has a workload");
-    // If faults hit the first start, or the nodes start from a crash image, we launch the nodes
-    // later.
-    let is_observed = setup.is_some() && (first_start::is_observed(plan) || plan.image().is_some());
-    let clock = plan.image().map_or_else(Clock::start, |image| Clock::resume(image.at));
-
-    prepare_directory(&directory, plan, &target)?;
-    if plan.is_recorded() {
-        images::save_clock(&directory, clock)?;
-    }
-
-    let past = match plan.image() {
-        Some(_) => evaluate::read_history(&directory.image().history())?,
-        None => empty_history(plan, &target),
-    };
-    let mut recording = Recording::start(&directory, &past, clock, listener)?;
-    if let Some(setup) = setup {
-        record_setups(&mut recording, setup, further_plans, &target, clock)?;
-    }
-
-    match plan.image() {
-        Some(image) => {
-            recording.events.emit_past(image.load_began, Event::Phase(Phase::Load));
-            recording
-                .events
-                .emit_past(image.at, Event::LoadEnded { shed: 0, background_cpu: None });
-        }
-        None => recording.events.emit(Event::Phase(Phase::Start)),
-    }
-    let starting = start_cluster(plan, &target, processes, &recording, &interrupt, is_observed);
-    let (cluster, ports) = match starting.await {
-        Ok(started) => started,
-        Err(error) => return Ok((recording, Err(error))),
-    };
-
-    let mut workloads = Vec::new();
-    for (plan, recording) in
-        plans.iter().zip(std::iter::once(&recording).chain(&recording.alongside))
-    {
-        workloads.push(Workload::new(plan, recording, &target, &cluster, clock, &interrupt));
-    }
-    if let WorkloadSpec::Commands(spec) = &plan.workload {
-        match CommandLoad::new(spec, &workloads[0]) {
-            Ok(commands) => workloads[0].commands = Some(commands),
-            Err(error) => return Ok((recording, cluster.stop().await.and(Err(error)))),
-        }
-    }
-
-    let (events, by_hand) = (recording.events.clone(), prompt.map(ByHand::new));
-    let run = Run {
-        plan,
-        target,
-        clock,
-        events,
-        directory,
-        interrupt,
-        cluster,
-        workloads,
-        by_hand,
-        _ports: ports,
-    };
-    Ok((recording, Ok(run)))
-}
-
-/// Creates the run directory, and copies the target's program into it if a fault needs that.
-fn prepare_directory(
-    directory: &RunDirectory,
-    plan: &PlannedRun,
-    target: &Target,
-) -> anyhow::Result<()> {
-    space::require_for_start(directory.path(), target.nodes())?;
-
-    let cannot_create = || format!("cannot create {}", directory.path().display());
-    let names = setup::process_names(plan, target);
-    let processes = names.keys().fold(target.processes(), |count, process| count.max(process.0));
-    directory.create(processes).with_context(cannot_create)?;
-    for (process, name) in names {
-        directory.link_name(process, &name).with_context(cannot_create)?;
-    }
-
-    if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {
-        let program = target.program();
-        directory
-            .copy_program(program)
-            .with_context(|| format!("cannot copy {}", program.display()))?;
-    }
-    Ok(())
-}
-
-/// Adds the additional workloads' files to `recording`, and emits each workload's setup.
-/// `first_setup` is the main workload's setup.
-fn record_setups(
-    recording: &mut Recording,
-    first_setup: RunSetup,
-    further_plans: &[PlannedRun],
-    target: &Target,
-    clock: Clock,
-) -> anyhow::Result<()> {
-    for plan in further_plans {
-        let directory = recording.directory.inner(&setup::subdirectory(&plan.workload));
-        let further_setup = setup(plan, target, first_setup.target.clone());
-        recording.add_workload(&directory, &empty_history(plan, target), further_setup, clock)?;
-    }
-
-    recording.events.emit_past(Micros(0), Event::Setup(Box::new(first_setup)));
-    Ok(())
-}
-
-/// Locks the fixed ports, and starts the cluster. With `is_observed`, we only create the cluster,
-/// and [`first_start::start_observed`] launches the nodes.
-async fn start_cluster(
-    plan: &PlannedRun,
-    target: &Arc<Target>,
-    processes: Arc<Processes>,
-    recording: &Recording,
-    interrupt: &watch::Receiver<bool>,
-    is_observed: bool,
-) -> anyhow::Result<(Arc<Cluster>, Vec<PortLock>)> {
-    let spec = plan.cluster_spec();
-    // Include the time to make the token unique, since process IDs get reused.
-    let now = chrono::Utc::now().timestamp_micros();
-    let token = format!("splitbrain-{}-{now}", std::process::id());
-
-    let ports = fixed_ports::lock(target.description(), &spec.hosts, interrupt).await?;
-
-    let target = target.clone();
-    let directory = recording.directory.clone();
-    let events = recording.events.clone();
-    let cluster = if is_observed {
-        Cluster::create(target, spec, processes, directory, events, token).await?
-    } else {
-        Cluster::start(target, spec, processes, directory, events, token, interrupt.clone()).await?
-    };
-    Ok((Arc::new(cluster), ports))
-}
-
-fn empty_history(plan: &PlannedRun, target: &Target) -> History {
-    History {
-        header: header(plan, target),
-        operations: Operations::in_order(Vec::new()),
-        complete: true,
-    }
-}
-
-/// Returns the header line for a workload's history.
-fn header(plan: &PlannedRun, target: &Target) -> Header {
-    let without_clients = target.kinds().filter(|(_, kind)| !kind.clients);
-    Header {
-        consistency: plan.consistency,
-        without_clients: without_clients.map(|(node, _)| node).collect(),
-        ..Header::new(plan.workload.kind(), target.nodes())
-    }
 }

@@ -12,7 +12,8 @@ use splitbrain_testbed::Placement;
 use splitbrain_testbed::clock::micros;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::audit;
+use crate::run::shared::demands::convergence_timeout;
+use crate::run::shared::demands::planned_restart;
 use crate::suite::plan::PlannedRun;
 
 /// Returns the directory name for an additional workload's files.
@@ -89,8 +90,8 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         listed_faults: plan.listed_faults(),
         timeout: micros(plan.timeout.duration()),
         settle_bound: micros(description.timeouts().settle),
-        convergence_timeout: audit::convergence_timeout(plan, description),
-        restart: audit::planned_restart(plan, description),
+        convergence_timeout: convergence_timeout(plan, description),
+        restart: planned_restart(plan, description),
         needs_operator: description.admin.final_write == Some(false),
         faults: plan.faults.len(),
         optional_faults: plan.optional_faults,

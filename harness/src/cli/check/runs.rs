@@ -13,7 +13,7 @@ use splitbrain_record::{Cause, Diagnostic, Event, EventRecord, RunRecord, RunRes
 use splitbrain_reports::text::{self, RunDetail};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary;
-use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_runner::evaluate::{read_events, read_history};
 
 use super::{Args, Timer};
 use crate::cli::{CommandResult, Failure, eprint, print, style};

@@ -10,7 +10,7 @@ use rustyline::hint::Hinter;
 use rustyline::history::DefaultHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
-use splitbrain_runner::run::by_hand::command;
+use splitbrain_runner::run::prompt::command;
 
 use crate::cli::print;
 

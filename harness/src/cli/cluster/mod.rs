@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_judge::ExitCode;
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::run::batch::selection;
+use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_testbed::cluster::preview;

@@ -2,9 +2,9 @@
 
 use std::sync::mpsc::{self as blocking, Receiver, Sender};
 
-use splitbrain_runner::run::by_hand::command::PromptCommand;
-use splitbrain_runner::run::by_hand::interactive::Endpoint;
-use splitbrain_runner::run::by_hand::{Prompt, Reply};
+use splitbrain_runner::run::prompt::command::PromptCommand;
+use splitbrain_runner::run::prompt::interactive::Endpoint;
+use splitbrain_runner::run::prompt::{Prompt, Reply};
 use tokio::sync::{mpsc, oneshot};
 
 use super::editor::{Line, Lines};

@@ -15,7 +15,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
 use splitbrain_results::nofollow::{self, Access};
-use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::batch::selection::Part;
 
 use super::trial::{TestedImage, Trial};
 

@@ -23,10 +23,10 @@ use splitbrain_record::{
     Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
 };
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_runner::run::batch::Batch;
-use splitbrain_runner::run::evaluate::read_events;
-use splitbrain_runner::run::pool::parallelism::Parallelism;
-use splitbrain_runner::run::pool::{FinishedJob, Queue, TICK};
+use splitbrain_runner::batch::Batch;
+use splitbrain_runner::evaluate::read_events;
+use splitbrain_runner::pool::parallelism::Parallelism;
+use splitbrain_runner::pool::{FinishedJob, Queue, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::log_tail;
 

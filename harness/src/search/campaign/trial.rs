@@ -10,7 +10,7 @@ use splitbrain_record::{
     RunResult, Symptom,
 };
 use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
-use splitbrain_runner::run::images::FileOperation;
+use splitbrain_runner::images::FileOperation;
 
 use crate::search::standard::survey::Outcome;
 

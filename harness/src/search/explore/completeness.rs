@@ -7,7 +7,7 @@
 use splitbrain_faults::schedule::End;
 use splitbrain_history::{History, Operation};
 use splitbrain_record::{Effect, FaultKind, FaultRecord};
-use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::evaluate::read_history;
 
 use crate::search::campaign::FinishedRun;
 use crate::search::plans::catalog::{CAUSE, Goal, MAIN_FAULT, Part};

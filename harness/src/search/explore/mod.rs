@@ -46,8 +46,8 @@ use crate::search::plans::catalog::Catalog;
 pub use crate::search::plans::random::NAME as RANDOM;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
-use splitbrain_runner::run::batch::selection::Part;
-use splitbrain_runner::run::images::Imaging;
+use splitbrain_runner::batch::selection::Part;
+use splitbrain_runner::images::Imaging;
 use splitbrain_runner::suite::plan::{Observation, PlannedRun};
 
 use super::campaign::log::{Header, Kind, Log};

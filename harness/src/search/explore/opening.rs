@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::RunResult;
-use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::batch::selection::Part;
 
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;

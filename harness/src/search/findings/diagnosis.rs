@@ -13,7 +13,7 @@ use splitbrain_judge::{ongoing, violation};
 use splitbrain_record::{
     Check, CheckName, Event, FaultClass, Outcome, Restart, RunRecord, RunResult, Symptom,
 };
-use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::evaluate::read_history;
 use splitbrain_testbed::host::log_tail;
 
 use super::symptoms::Severity;

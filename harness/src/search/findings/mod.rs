@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use splitbrain_record::{Crash, CrashImage, RunRecord, RunResult, SuiteRecord, units};
 use splitbrain_reports::text::{self, Finding, FoundImage, KeptRun, RunDetail};
 use splitbrain_results::directory::{self, RunDirectory, SuiteDirectory};
-use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_runner::evaluate::{read_events, read_history};
 
 pub(super) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};

@@ -14,7 +14,7 @@ use splitbrain_faults::trigger::EventKind;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::Crash;
-use splitbrain_runner::run::images::FileOperation;
+use splitbrain_runner::images::FileOperation;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Run, limits, validate};

@@ -20,8 +20,8 @@ pub use recorded::RecordedRun;
 pub use repeat::Repetitions;
 
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_runner::run::batch::selection::numbered_names;
-use splitbrain_runner::run::evaluate::{read_events, read_history};
+use splitbrain_runner::batch::selection::numbered_names;
+use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::suite::plan::{PlannedRun, Start};
 use splitbrain_runner::suite::stop::Stop;
 

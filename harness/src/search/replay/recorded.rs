@@ -12,8 +12,8 @@ use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
 use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
-use splitbrain_runner::run::evaluate::read_events;
-use splitbrain_runner::run::images;
+use splitbrain_runner::evaluate::read_events;
+use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::KnownTargets;
 

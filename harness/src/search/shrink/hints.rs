@@ -5,7 +5,7 @@
 
 use splitbrain_history::Micros;
 use splitbrain_record::{FaultId, FaultRecord, Symptom};
-use splitbrain_runner::run::evaluate::read_history;
+use splitbrain_runner::evaluate::read_history;
 
 use crate::search::replay::RecordedRun;
 

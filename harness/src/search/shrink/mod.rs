@@ -28,7 +28,7 @@ use splitbrain_judge::measure::rate::HitRate;
 use splitbrain_record::{Diagnostic, Symptom};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
-use splitbrain_runner::run::batch::Batch;
+use splitbrain_runner::batch::Batch;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun};

@@ -26,7 +26,7 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::{Cause, Goal, SuitePlan};
 use splitbrain_reports::text::{self, ExploreStep, StallOutcome, StallRow, StallSweepReport};
 use splitbrain_results::directory;
-use splitbrain_runner::run::batch::selection::Part;
+use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_tracer::FunctionPattern;
 

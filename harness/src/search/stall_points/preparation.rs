@@ -3,7 +3,7 @@
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{EventRecord, Goal, RunResult};
-use splitbrain_runner::run::evaluate::read_events;
+use splitbrain_runner::evaluate::read_events;
 
 use super::StallSweep;
 use crate::search::campaign::log::Log;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use splitbrain_config::units::Time;
 use splitbrain_record::{Goal, Obstacle, RunRecord, SuiteRecord, Untested};
 use splitbrain_reports::text::ExploreReport;
-use splitbrain_runner::run::batch::{Batch, Progress, Targets};
-use splitbrain_runner::run::pool::parallelism::Parallelism;
+use splitbrain_runner::batch::{Batch, Progress, Targets};
+use splitbrain_runner::pool::parallelism::Parallelism;
 
 use crate::search::campaign::Campaign;
 use crate::search::explore::{CRASH_POINT, Explorer, Options};

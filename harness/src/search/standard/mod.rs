@@ -23,7 +23,7 @@ use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunRecord, SuitePlan, Untested, Waiver};
-use splitbrain_runner::run::batch::selection::numbered_names;
+use splitbrain_runner::batch::selection::numbered_names;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 

@@ -9,9 +9,9 @@ use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::host::log_tail;
 
-use crate::run::Run;
-use crate::run::injection::uses_links;
-use crate::run::preflight::replication::nodes_talk;
+use crate::run::shared::context::Run;
+use crate::run::shared::injection::uses_links;
+use crate::run::shared::nodes::nodes_talk;
 use crate::suite::plan::PlannedRun;
 
 /// How many characters of a log line we keep in an event. The event reader rejects very long lines.
@@ -19,7 +19,7 @@ const LOG_LINE_MAX: usize = 2_000;
 
 /// Records traffic that bypassed our network, or that it handled differently than a real network
 /// would.
-pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
+pub(crate) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
     if uses_links(run) {
         let bypasses = run.cluster.links().bypasses().await?;
         let of_drivers = run.workloads().flat_map(|workload| workload.clients.bypasses());
@@ -42,7 +42,7 @@ pub(in crate::run) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> 
 }
 
 /// Records the measured delays between regions, if the run has any.
-pub(in crate::run) fn record_regions(plan: &PlannedRun, cluster: &Cluster, events: &EventLog) {
+pub(crate) fn record_regions(plan: &PlannedRun, cluster: &Cluster, events: &EventLog) {
     if let Some(regions) = &plan.regions {
         let delay = |links: &[_]| cluster.measured_delay(links);
         events.emit(Event::Regions(regions.record(&delay)));
@@ -50,7 +50,7 @@ pub(in crate::run) fn record_regions(plan: &PlannedRun, cluster: &Cluster, event
 }
 
 /// Records node log lines that indicate a crash.
-pub(in crate::run) async fn record_logged_crashes(
+pub(crate) async fn record_logged_crashes(
     cluster: &Cluster,
     events: &EventLog,
     directory: &RunDirectory,

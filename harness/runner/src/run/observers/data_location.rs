@@ -26,7 +26,7 @@ pub(super) fn planned_effects_on_data(plan: &PlannedRun) -> impl Iterator<Item =
 /// In a run with a power failure, records the first data change on a node that's serving requests.
 /// We ignore what a node writes during startup, such as a pid file, since that says nothing about
 /// the load.
-pub(in crate::run) async fn watch_data(
+pub(crate) async fn watch_data(
     plan: &PlannedRun,
     cluster: &Cluster,
     events: &EventLog,

@@ -1,5 +1,8 @@
 //! Records which functions the nodes enter under load, for a sweep over stall points.
 
+use crate::run::shared::waits::await_writes;
+use crate::run::shared::workload::Workload;
+
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -7,9 +10,6 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::events::EventLog;
-
-use crate::run::Workload;
-use crate::run::load::drive::await_writes;
 
 /// After this many acknowledged writes, we assume that the clients are connected and the load is
 /// steady.
@@ -22,7 +22,7 @@ const PERIOD: Duration = Duration::from_millis(1500);
 const NAME_MAX: usize = 1_000;
 
 /// Emits an event for each function that a node enters repeatedly.
-pub(in crate::run) async fn record_functions(workload: &Workload<'_>) -> anyhow::Result<()> {
+pub(crate) async fn record_functions(workload: &Workload<'_>) -> anyhow::Result<()> {
     await_writes(&workload.clients, WRITES_BEFORE).await;
     try_join_all(
         NodeId::first(workload.plan.target.nodes)

@@ -8,6 +8,10 @@
 //! - contains the load's keys. If the data directories contain them too, the file must also have
 //!   been read back, which rules out access logs.
 
+use crate::evaluate::read_history;
+use crate::run::observers::data_location::planned_effects_on_data;
+use crate::run::shared::context::Run;
+
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -24,10 +28,6 @@ use splitbrain_results::logs::LOGS;
 use splitbrain_testbed::{Placement, Testbed as _};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
-
-use crate::run::Run;
-use crate::run::evaluate::read_history;
-use crate::run::observers::data_location::planned_effects_on_data;
 
 /// How often we inspect the nodes' processes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ pub(crate) struct Places {
 }
 
 /// Keeps track of the files that the nodes use, if the run has disk faults and is on this machine.
-pub(in crate::run) async fn watch_places(run: &Run<'_>, places: &mut Places) -> Infallible {
+pub(crate) async fn watch_places(run: &Run<'_>, places: &mut Places) -> Infallible {
     let has_disk_fault = planned_effects_on_data(run.plan).any(OnData::is_in_data_directory);
     let placement = Placement::choose(run.target.description(), &run.plan.hosts);
     if !(has_disk_fault || run.plan.is_recorded()) || !placement.is_on_this_machine() {
@@ -79,7 +79,7 @@ pub(in crate::run) async fn watch_places(run: &Run<'_>, places: &mut Places) -> 
 }
 
 /// Records a file outside the data directories that holds the load's writes. The cluster must be stopped.
-pub(in crate::run) async fn locate_writes(run: &Run<'_>, places: Places) {
+pub(crate) async fn locate_writes(run: &Run<'_>, places: Places) {
     let directory = run.directory.clone();
     let nodes = run.target.nodes();
     if let Ok(Some(file)) = spawn_blocking(move || find(&directory, nodes, places)).await {

@@ -18,7 +18,7 @@ use splitbrain_tracer::{ClockKind, Skew};
 use crate::suite::plan::{Observation, PlannedRun};
 
 /// The nodes' state when the load began.
-pub(in crate::run) struct ResourceObserver {
+pub(crate) struct ResourceObserver {
     /// When each node's data last changed, if we could tell.
     modified: BTreeMap<NodeId, Option<LastChange>>,
     is_traced: bool,
@@ -30,7 +30,7 @@ type LastChange = Option<SystemTime>;
 
 impl ResourceObserver {
     /// Starts observing, if the plan asks for that.
-    pub(in crate::run) async fn start(plan: &PlannedRun, cluster: &Cluster) -> Option<Self> {
+    pub(crate) async fn start(plan: &PlannedRun, cluster: &Cluster) -> Option<Self> {
         let mut is_traced = plan.observes? == Observation::ResourcesAndClocks;
         let mut modified = BTreeMap::new();
 
@@ -46,7 +46,7 @@ impl ResourceObserver {
     }
 
     /// Returns what the nodes have used since the start.
-    pub(in crate::run) async fn finish(self, target: &Target, cluster: &Cluster) -> Resources {
+    pub(crate) async fn finish(self, target: &Target, cluster: &Cluster) -> Resources {
         let mut disks = Use::Unused;
         let mut wall_clock = Use::Unused;
         for (&node, &before) in &self.modified {

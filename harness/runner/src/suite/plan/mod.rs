@@ -135,6 +135,11 @@ impl PlannedRun {
         self.observes.is_some() && self.faults.is_empty()
     }
 
+    /// Returns whether any fault hits the nodes' very first start.
+    pub fn hits_first_start(&self) -> bool {
+        self.faults.iter().any(|fault| fault.start.is_in_first_start())
+    }
+
     fn polling(&self) -> Polling {
         if self.faults.iter().any(PlannedFault::awaits_role) {
             return Polling::Fast;

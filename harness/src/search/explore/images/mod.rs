@@ -6,7 +6,7 @@
 //! queue too. Once most classes have had a turn, we record another run.
 //!
 //! The runner does the recording, cuts the images and recovers from them; see
-//! [`splitbrain_runner::run::images`].
+//! [`splitbrain_runner::images`].
 
 mod coverage;
 mod origin;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Crash, CrashImage, Examination, RunResult};
-use splitbrain_runner::run::images::{Cuts, ImageData, Imaging, Source};
+use splitbrain_runner::images::{Cuts, ImageData, Imaging, Source};
 use splitbrain_runner::suite::plan::PlannedRun;
 
 pub(super) use self::coverage::{

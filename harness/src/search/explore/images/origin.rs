@@ -9,7 +9,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Crash, FaultKind};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::sparse::{Links, copy, on_disk};
-use splitbrain_runner::run::images::{Cuts, RecordedRun};
+use splitbrain_runner::images::{Cuts, RecordedRun};
 use splitbrain_runner::suite::plan::PlannedRun;
 
 use crate::search::campaign::trial::Recording;

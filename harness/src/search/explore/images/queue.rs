@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use splitbrain_runner::run::images::Cut;
+use splitbrain_runner::images::Cut;
 
 /// A cut, and the index of its recording.
 #[derive(Clone, Copy)]

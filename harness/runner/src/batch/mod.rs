@@ -1,0 +1,352 @@
+//! A batch is all the runs from one command. They share a directory, targets and a summary.
+//!
+//! For example, `splitbrain run` on a suite with three tests makes a batch with three runs. We open
+//! each target once, hand the runs to the pool, and rewrite `summary.json` as each run finishes. If
+//! an overloaded machine left a run undecided, we repeat that run on its own at the end.
+
+pub(crate) mod hosts;
+mod in_order;
+pub mod inputs;
+pub mod machine;
+pub mod merge;
+pub mod selection;
+mod targets;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use splitbrain_history::Micros;
+use splitbrain_history::seed::Seed;
+use splitbrain_judge::{self as judge, ExitCode};
+use splitbrain_record::{
+    Cause, Event, Goal, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
+    SuitePlan, SuiteRecord, TargetRecord,
+};
+
+pub use targets::{OpenTarget, Targets};
+
+use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_testbed::clock::micros;
+
+use self::in_order::InOrder;
+use crate::pool::job::Job;
+use crate::pool::parallelism::Parallelism;
+use crate::pool::{FinishedJob, Pool};
+use crate::run::Listener;
+use crate::run::prompt::Prompt;
+use crate::run::setup;
+use crate::suite::plan::PlannedRun;
+
+/// Observes a batch's runs, for example to draw the progress bar.
+pub trait Progress: Send + Sync {
+    /// Names tests that may be planned later, so that the display can leave room for them.
+    fn expect_names(&self, _names: &[String]) {}
+    /// Announces the runs that were just planned.
+    fn batch_begins(&self, _runs: &[PlannedRun]) {}
+    /// Announces a run. `number` counts from one.
+    fn run_begins(&self, _number: usize, _of: usize, _run: &PlannedRun, _target: &TargetRecord) {}
+    /// Reports a run event. If the event is `None`, this only updates the time and the successful
+    /// operation count.
+    fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
+    /// Reports a judged run.
+    fn run_ends(&self, _run: &RunRecord) {}
+    /// Reports a run that was left undecided by an overloaded machine, and will be repeated.
+    fn run_deferred(&self, _run: &RunRecord) {}
+}
+
+/// Ignores all progress.
+impl Progress for () {}
+
+/// Where a batch came from, as recorded in the summary and in each `plan.yaml`.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    /// The suite or search name.
+    pub name: String,
+    /// The suite file's SHA-256, if there is a file.
+    pub suite_sha256: Option<String>,
+    /// The seed used for planning.
+    pub seed: Seed,
+    /// The command line.
+    pub command: String,
+    /// The start time, in RFC 3339 format.
+    pub started: String,
+    /// The suite part selected by `run --part`, if any.
+    pub part: Option<PartRecord>,
+    /// The N of `run --repeat N`.
+    pub repeat: Option<u32>,
+    /// Whether the runs test the user's own settings, as in `run SUITE --set`.
+    pub has_answer: bool,
+    /// The names of all settings given with `--set`.
+    pub given_settings: Vec<String>,
+    /// The scenarios that ship with the store. Only set with `has_answer`.
+    pub scenarios: Vec<Scenario>,
+}
+
+/// The context shared by all runs from one command.
+pub struct Batch<'a> {
+    /// The pool that executes the runs.
+    pub pool: &'a Pool,
+    /// The targets for all plans that will be run.
+    pub targets: Targets,
+    /// The directory for the summary and the runs.
+    pub directory: SuiteDirectory,
+    /// Where the runs came from.
+    pub origin: Origin,
+    /// Whether to keep node data for runs that pass.
+    pub keep_data: bool,
+    /// How many runs execute side by side, or `None` for as many as the machine has room for.
+    pub jobs: Option<u32>,
+    /// When the batch started.
+    pub began: Instant,
+}
+
+impl Batch<'_> {
+    /// Executes and judges an interactive run that takes its commands from `prompt`. `plan` has no
+    /// faults.
+    pub fn run_by_hand(&self, plan: PlannedRun, prompt: Prompt) -> anyhow::Result<RunRecord> {
+        let job = Job { prompt: Some(prompt), ..self.job(plan, &self.directory) };
+        let interrupt = self.pool.signals.interrupt.subscribe();
+
+        self.pool.block_on(job.execute(self.pool.worker().clone(), interrupt))?
+    }
+
+    /// Returns a job that executes `plan` in a subdirectory of `parent`, named after the plan.
+    pub fn job(&self, plan: PlannedRun, parent: &SuiteDirectory) -> Job {
+        let OpenTarget { target, record } = self.targets.get(&plan).clone();
+        let Origin { seed, started, command, .. } = &self.origin;
+        let header = vec![
+            format!("splitbrain {}, seed {seed}, {started}", crate::VERSION),
+            format!("{} {}, binary {}", record.name, record.version, record.binary),
+            format!("made by: {command}"),
+            match plan.image() {
+                Some(_) => {
+                    "this run starts from the crash image beside it: splitbrain replay repeats it"
+                        .to_string()
+                }
+                None => "this file is a suite: splitbrain run plan.yaml repeats it".to_string(),
+            },
+        ];
+        let directory = parent.run(&plan.name);
+
+        Job {
+            plan,
+            target,
+            target_record: record,
+            directory,
+            header,
+            listener: listener(Arc::new(())),
+            keep_data: self.keep_data,
+            prompt: None,
+        }
+    }
+
+    /// Executes each plan once and returns the summary, with the runs in the same order as `plans`.
+    ///
+    /// We rewrite the summary after each run, so that a killed harness only loses the current run.
+    pub fn run(
+        &self,
+        plans: &[PlannedRun],
+        progress: Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
+        let summary = self.summary(SuitePlan::default(), Vec::new());
+        self.run_after(summary, plans, &mut self.parallelism(), progress)
+    }
+
+    /// Returns a limit on the runs that execute side by side. It learns from the runs that use it.
+    pub fn parallelism(&self) -> Parallelism {
+        Parallelism::new(self.jobs, self.pool.size())
+    }
+
+    /// Executes `plans` and adds their results to `summary`, saving it after each run.
+    ///
+    /// If a run was undecided only because the machine was overloaded, we repeat it once, on its
+    /// own. We never repeat any other run, because a second try must not turn a failure into a
+    /// pass.
+    pub fn run_after(
+        &self,
+        mut summary: SuiteRecord,
+        plans: &[PlannedRun],
+        parallelism: &mut Parallelism,
+        progress: Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
+        progress.batch_begins(plans);
+        plans.iter().for_each(|plan| summary.plan.add_goal(Goal::test(&plan.name)));
+        summary = self.save(summary)?;
+
+        let (alone, together): (Vec<PlannedRun>, Vec<PlannedRun>) = plans
+            .iter()
+            .cloned()
+            .partition(|plan| self.jobs == Some(1) || self.targets.must_run_alone(plan));
+        summary = self.execute(summary, &together, parallelism, &progress)?;
+        summary = self.execute(summary, &alone, &mut Parallelism::fixed(1), &progress)?;
+
+        let mut again = plans.to_vec();
+        again.retain(|plan| self.needs_repetition(plan, &summary));
+        summary.repeated.extend(again.iter().map(|plan| plan.name.clone()));
+        summary = self.execute(summary, &again, &mut Parallelism::fixed(1), &progress)?;
+
+        self.conclude(summary)
+    }
+
+    /// Executes each of `plans`, and puts its record into `summary`.
+    fn execute(
+        &self,
+        mut summary: SuiteRecord,
+        plans: &[PlannedRun],
+        parallelism: &mut Parallelism,
+        progress: &Arc<dyn Progress>,
+    ) -> anyhow::Result<SuiteRecord> {
+        let progress = InOrder::new(progress.clone());
+        let mut waiting = (1..).zip(plans);
+        let mut next_job = || {
+            let (number, plan) = waiting.next()?;
+            Some(self.announce_job(plan, number, plans.len(), &progress))
+        };
+
+        let mut queue = self.pool.queue();
+        while let Some(job) = queue.next(parallelism, &mut next_job)? {
+            let FinishedJob { index, plan, record, .. } = job;
+            let record = match record {
+                Ok(record) => record,
+                // An environment error must not hide a violation from an earlier run.
+                Err(error) if summary.result == RunResult::Fail => {
+                    self.record_of_error(&plan, &error)
+                }
+                Err(error) => return Err(error),
+            };
+            summary.insert_run(record.clone());
+
+            if self.needs_repetition(&plan, &summary) {
+                progress.update(index, move |shown| shown.run_deferred(&record));
+            } else {
+                progress.update(index, move |shown| shown.run_ends(&record));
+            }
+            progress.finish(index);
+            summary = self.save(summary)?;
+        }
+        Ok(summary)
+    }
+
+    fn needs_repetition(&self, plan: &PlannedRun, summary: &SuiteRecord) -> bool {
+        // We must not put somebody's running database through a second failover.
+        let is_ours = !self.targets.get(plan).target.description().is_external();
+        let record = summary.runs.iter().find(|run| run.name == plan.name);
+
+        // Until a test has got past its setup, an error more likely means that the target is wrong.
+        let can_start = summary.runs.iter().any(|run| run.result != RunResult::Environment);
+        is_ours
+            && can_start
+            && record.is_some_and(judge::was_overloaded)
+            && !summary.repeated.contains(&plan.name)
+            && !self.pool.signals.is_interrupted()
+    }
+
+    /// Tells `progress` that run `number` of `total` is starting, and returns a job that reports to
+    /// it.
+    fn announce_job(
+        &self,
+        plan: &PlannedRun,
+        number: usize,
+        total: usize,
+        progress: &Arc<InOrder>,
+    ) -> Job {
+        let job = self.job(plan.clone(), &self.directory);
+        let plan = plan.clone();
+        let target = job.target_record.clone();
+        progress.update(number - 1, move |shown| shown.run_begins(number, total, &plan, &target));
+
+        let progress = progress.clone();
+        let listener: Listener = Box::new(move |at, event, ok| {
+            let event = event.cloned();
+            progress.update(number - 1, move |shown| shown.event(at, event.as_ref(), ok));
+        });
+        Job { listener, ..job }
+    }
+
+    /// Returns the record for a run whose job failed with an environment error.
+    fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
+        let OpenTarget { target, record } = self.targets.get(plan);
+        let setup = setup(plan, target, record.clone());
+        judge::without_files(RunRecord::new(&setup), Cause::Setup, format!("{error:#}"))
+    }
+
+    /// Like [`Batch::save`], but for a command's final summary, which includes the process's exit
+    /// code.
+    pub fn conclude(&self, mut summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+        let signals = &self.pool.signals;
+        if signals.is_interrupted() {
+            summary.plan.add_gap(Cause::Interrupted, signals.exit_code(ExitCode::Pass).meaning());
+        }
+
+        let mut summary = self.judge(summary);
+        summary.exit_code = signals.exit_code(ExitCode::from_result(summary.result)) as u8;
+        self.write(&summary)?;
+        Ok(summary)
+    }
+
+    /// Computes a summary's result, and writes it to disk.
+    pub fn save(&self, summary: SuiteRecord) -> anyhow::Result<SuiteRecord> {
+        let summary = self.judge(summary);
+        self.write(&summary)?;
+        Ok(summary)
+    }
+
+    fn judge(&self, summary: SuiteRecord) -> SuiteRecord {
+        let took = summary.took.max(micros(self.began.elapsed()));
+        judge::conclude(SuiteRecord { took, ..summary })
+    }
+
+    /// Writes a summary. If the summary has a proven violation, we only log write errors, so that
+    /// they don't hide it.
+    pub fn write(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
+        match self.directory.write_summary(summary) {
+            Err(error) if summary.result == RunResult::Fail => tracing::error!("{error:#}"),
+            written => written?,
+        }
+        Ok(())
+    }
+
+    /// Returns a summary with `plan`'s finished `runs`. Its result is undecided until it's saved.
+    pub fn summary(&self, mut plan: SuitePlan, runs: Vec<RunRecord>) -> SuiteRecord {
+        let Origin { name, suite_sha256, seed, command, started, part, repeat, has_answer, .. } =
+            self.origin.clone();
+        plan.is_part |= part.as_ref().is_some_and(|part| part.of > 1);
+
+        SuiteRecord {
+            schema_version: SCHEMA_VERSION,
+            suite: name,
+            suite_sha256,
+            seed: seed.to_string(),
+            started,
+            took: Micros(0),
+            version: crate::VERSION.to_string(),
+            command,
+            directory: self.directory.path().display().to_string(),
+            host: host(),
+            plan,
+            runs,
+            discarded: Vec::new(),
+            repeated: Vec::new(),
+            part,
+            repeat,
+            has_answer,
+            given_settings: self.origin.given_settings.clone(),
+            scenarios: self.origin.scenarios.clone(),
+            database: None,
+            result: RunResult::Undecided,
+            exit_code: ExitCode::Undecided as u8,
+            exit_reason: String::new(),
+        }
+    }
+}
+
+/// Returns a listener that forwards a run's events to `progress`.
+pub(super) fn listener(progress: Arc<dyn Progress>) -> Listener {
+    Box::new(move |at, event, ok| progress.event(at, event, ok))
+}
+
+fn host() -> HostRecord {
+    let processors = std::thread::available_parallelism().map_or(0, |count| count.get() as u32);
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    HostRecord { processors, kernel: format!("Linux {}", kernel.trim()) }
+}

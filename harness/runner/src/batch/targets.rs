@@ -1,0 +1,297 @@
+//! Opens a batch's targets, and checks that this machine can run its plans.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, Refusal};
+use splitbrain_record::{Diagnostic, Gate, Metric, TargetRecord};
+use splitbrain_results::hash::hash;
+use splitbrain_targets::installed::Package;
+use splitbrain_targets::loading::TargetSpec;
+use splitbrain_targets::programs::not_installed;
+use splitbrain_targets::{COMMANDS, Target};
+use splitbrain_testbed::linux::limits;
+use splitbrain_testbed::{Placement, Replacement};
+
+use super::{hosts, inputs, machine};
+use crate::pool::parallelism::FILES_PER_CLUSTER;
+use crate::suite::plan::PlannedRun;
+
+/// An opened target with its record.
+#[derive(Clone)]
+pub struct OpenTarget {
+    /// The target, shared by all its runs.
+    pub target: Arc<Target>,
+    /// What the report says about the target.
+    pub record: TargetRecord,
+}
+
+/// A batch's targets. Each is only opened once.
+pub struct Targets {
+    /// Keyed by the whole specification, because two targets can have the same name.
+    opened: Vec<(TargetSpec, OpenTarget)>,
+}
+
+impl Targets {
+    /// Opens the targets for `runs`, which will execute `jobs` at a time.
+    ///
+    /// Fails if a target or a program that a fault needs is unavailable, or if there aren't enough
+    /// file descriptors.
+    pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
+        for planned in runs.iter().flat_map(|run| &run.faults) {
+            check_programs_and_variables(&planned.fault)?;
+        }
+
+        let targets = Targets::open_each_once(runs)?;
+        for run in runs {
+            let target = &targets.get(run).target;
+            check_support(run, target)?;
+            if let Some(obstacle) = machine::obstacle(run, target.description()) {
+                return Err(obstacle);
+            }
+        }
+
+        for run in runs {
+            let target = &targets.get(run).target;
+            check_file_limit(run, target, jobs)?;
+        }
+
+        hosts::check(runs, &targets)?;
+        Ok(targets)
+    }
+
+    /// Checks the targets on Kubernetes, and lists their pods. Fails if a permission or a pod is missing.
+    pub fn survey(&self) -> anyhow::Result<Vec<String>> {
+        let mut targets = Vec::from_iter(self.opened.iter().map(|(_, open)| &open.target));
+        targets.dedup_by_key(|target| target.description().external.kubernetes.clone());
+        targets
+            .into_iter()
+            .filter_map(|target| splitbrain_testbed::host::kubernetes::survey(target).transpose())
+            .collect()
+    }
+
+    fn open_each_once(runs: &[PlannedRun]) -> Result<Targets, Diagnostic> {
+        let mut opened = Vec::new();
+        let mut hashes = BTreeMap::new();
+        for run in runs {
+            if opened.iter().any(|(spec, _)| *spec == run.target) {
+                continue;
+            }
+            let target = splitbrain_targets::open(&run.target)?;
+            let record = target_record(&run.target, &target, &mut hashes)?;
+            opened.push((run.target.clone(), OpenTarget { target, record }));
+        }
+        Ok(Targets { opened })
+    }
+
+    /// Returns each program's name, version and hash.
+    pub fn programs(&self) -> BTreeSet<String> {
+        let records = self.opened.iter().map(|(_, opened)| &opened.record);
+        records
+            .map(|record| {
+                let TargetRecord { name, version, binary, inputs, .. } = record;
+                let scripts = inputs.iter().map(|(file, hash)| format!(", {file} {hash:.12}"));
+                format!("{name} {version} (sha256 {binary:.12}{})", scripts.collect::<String>())
+            })
+            .collect()
+    }
+
+    /// Returns whether other runs at the same time could change this run's result, or its nodes
+    /// could collide with theirs.
+    pub fn must_run_alone(&self, run: &PlannedRun) -> bool {
+        let target = &self.get(run).target;
+        let description = target.description();
+
+        let depends_on_speed = |gate: &Gate| {
+            matches!(gate.metric, Metric::P50 | Metric::P99 | Metric::Availability | Metric::Lag)
+        };
+        let measures_speed =
+            run.rate.per_second().is_none() || run.gates.iter().any(depends_on_speed);
+        let is_local = description.has_own_processes() && run.hosts.is_empty();
+        let has_fixed_ports = Placement::choose(description, &run.hosts).shares_localhost()
+            && !description.fixed_local_ports().is_empty();
+
+        measures_speed
+            || !is_local
+            || has_fixed_ports
+            || open_files_of(run, target) > FILES_PER_CLUSTER
+    }
+
+    /// Returns a run's target. Panics if no run passed to [`Targets::open`] used that target.
+    pub fn get(&self, run: &PlannedRun) -> &OpenTarget {
+        let same = self.opened.iter().find(|(spec, _)| *spec == run.target);
+        same.map(|(_, opened)| opened).expect("it was among those that were opened")
+    }
+}
+
+/// Checks that a fault's upgrade program exists, and that the environment variables in its commands
+/// are set.
+fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
+    let needs = fault.needs();
+    if let Some(Replacement::File(program)) = &needs.program {
+        check_executable(program)?;
+    }
+
+    for (_, line) in &needs.commands {
+        splitbrain_targets::template::require_environment(line)
+            .map_err(|what| Diagnostic::new(what, "set it in splitbrain's environment"))?;
+    }
+    Ok(())
+}
+
+/// Rejects a run with a fault that the target doesn't support. We check again here, because
+/// settings may have changed the target since the suite was validated.
+fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
+    for planned in &run.faults {
+        let fault = &planned.fault;
+        let service = planned.named().and_then(|name| target.services().get(&name));
+        if planned.named().as_deref() == Some(COMMANDS) {
+            continue;
+        }
+
+        let description = service.map_or(target, |service| service).description();
+        let refusal = fault.refusal(&Schedule::default(), description);
+        if let Some(Refusal { reason: why, .. }) = refusal {
+            return Err(Diagnostic {
+                message: format!(
+                    "{}: the target does not support {}: {why}",
+                    run.name,
+                    fault.kind()
+                ),
+                help: format!("{} is set to: {}", target.name(), run.target),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a run that might exceed the open file limit. If a client ran out of file descriptors, it
+/// would look like the store had refused it.
+fn check_file_limit(run: &PlannedRun, target: &Target, jobs: u32) -> Result<(), Diagnostic> {
+    let needed = open_files_of(run, target) * u64::from(jobs);
+
+    let message = match limits::raise_open_files() {
+        Err(error) => format!("cannot raise the open file limit: {error}"),
+        Ok(Some(limit)) if limit < needed => format!(
+            "{}: {} clients may need {needed} open files, but this process's limit is {limit}",
+            run.name, run.clients
+        ),
+        Ok(_) => return Ok(()),
+    };
+    let help = format!(
+        "raise the hard limit where splitbrain is started (`ulimit -Hn {needed}` as root, \
+         LimitNOFILE={needed} for a service), or ask for fewer clients"
+    );
+    Err(Diagnostic { message, help })
+}
+
+/// Estimates a run's peak number of open file descriptors.
+fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
+    /// Per client proxy: two for the listener, plus three sockets.
+    const PER_PROXY: u64 = 5;
+    /// A listener and a few sockets for each directed pair of nodes.
+    const PER_PAIR: u64 = 8;
+    /// Files, plus sockets that are briefly open while we identify a peer.
+    const PER_RUN: u64 = 128;
+
+    let nodes = u64::from(target.nodes() + target.spares());
+    let reaches_all = target.description().client.redirect.is_some();
+    let proxies = u64::from(run.clients) * if reaches_all { nodes } else { 1 };
+    PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
+}
+
+/// Checks that an upgrade's program is executable.
+fn check_executable(program: &Path) -> Result<(), Diagnostic> {
+    use std::os::unix::fs::PermissionsExt;
+
+    let package = Package::parse(&program.to_string_lossy());
+    let is_package = package.version.is_some() && !package.name.contains('/');
+    if is_package && !program.exists() && package.find().is_none() {
+        return Err(not_installed(&package));
+    }
+
+    let refusal = |why: String| Diagnostic {
+        message: format!("cannot upgrade to {}: {why}", program.display()),
+        help: "give the path of an executable file on this machine, or `copy`".to_string(),
+    };
+    let file = std::fs::metadata(program).map_err(|error| refusal(error.to_string()))?;
+    if !file.is_file() || file.permissions().mode() & 0o111 == 0 {
+        return Err(refusal("it is not an executable file".to_string()));
+    }
+    Ok(())
+}
+
+/// Describes a target for the report. `hashes` caches the programs that we've already hashed.
+fn target_record(
+    spec: &TargetSpec,
+    target: &Target,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<TargetRecord, Diagnostic> {
+    let binary = hash_program(target.program(), hashes)?;
+
+    let settings = target.settings();
+    let declared = &target.description().general.set;
+    let is_default =
+        |name: &str| declared.get(name).is_some_and(|entry| entry.default == settings[name]);
+
+    Ok(TargetRecord {
+        name: target.name().to_string(),
+        nodes: spec.nodes,
+        network: None,
+        defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
+        settings,
+        sidecars: target.process_names(),
+        version: target.version().to_string(),
+        binary,
+        inputs: inputs::hash_target(target.description(), target.program()),
+        hosts: Vec::new(),
+    })
+}
+
+/// Returns a program's hash, reading each program only once.
+fn hash_program(
+    program: &Path,
+    hashes: &mut BTreeMap<PathBuf, String>,
+) -> Result<String, Diagnostic> {
+    // An external cluster has no program to hash.
+    if program == Path::new("") {
+        return Ok(String::new());
+    }
+    if let Some(known) = hashes.get(program) {
+        return Ok(known.clone());
+    }
+
+    let hash = hash(program).map_err(|error| Diagnostic {
+        message: format!("cannot read {}: {error}", program.display()),
+        help: "splitbrain reads a target's program once, to identify its version".to_string(),
+    })?;
+    hashes.insert(program.to_path_buf(), hash.clone());
+    Ok(hash)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::seed::Seed;
+    use splitbrain_targets::KnownTargets;
+
+    use super::*;
+    use crate::suite::{self, plan};
+
+    #[test]
+    fn two_targets_with_the_same_name_are_kept_apart() {
+        let run = |number: u8| {
+            format!(
+                "  - name: run-{number}\n    workload: set\n    target: {{ name: kv, run: sleep 1, env: \
+                 {{ N: '{number}' }}, driver: cat, can: [atomic-list] }}\n"
+            )
+        };
+        let text = format!("suite: two\ntests:\n{}{}", run(1), run(2));
+        let suite = suite::parse("two.yaml", &text, &KnownTargets::default()).unwrap();
+        let runs = plan::expand(&suite, &KnownTargets::default(), Seed(1), None).unwrap();
+        let targets = Targets::open(&runs, 1).unwrap();
+        let numbers = runs.iter().map(|run| &targets.get(run).target.description().launch.env["N"]);
+        assert_eq!(numbers.collect::<Vec<_>>(), ["1", "2"]);
+    }
+}

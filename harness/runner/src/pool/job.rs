@@ -1,0 +1,164 @@
+//! A job executes one planned run in its own directory, judges it, and cleans up.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use splitbrain_record::{RunRecord, RunResult, RunSetup, TargetRecord};
+use splitbrain_results::compressed;
+use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_targets::Target;
+use splitbrain_testbed::process::Processes;
+use tokio::sync::watch;
+
+use crate::evaluate::evaluate;
+use crate::images::{self, Imaging};
+use crate::run::Listener;
+use crate::run::prompt::Prompt;
+use crate::run::{RunContext, execute, setup};
+use crate::suite;
+use crate::suite::plan::PlannedRun;
+
+/// A run that's ready for a pool worker.
+pub struct Job {
+    /// What to run.
+    pub plan: PlannedRun,
+    /// The store under test.
+    pub target: Arc<Target>,
+    pub(crate) target_record: TargetRecord,
+    /// Where the run's files go.
+    pub directory: RunDirectory,
+    /// The header comment lines for `plan.yaml`.
+    pub header: Vec<String>,
+    pub(crate) listener: Listener,
+    /// Whether to keep the nodes' data even if the run passes.
+    pub keep_data: bool,
+    /// See [`RunContext::prompt`].
+    pub prompt: Option<Prompt>,
+}
+
+impl Job {
+    /// Executes and judges the run. Cluster problems go into the record, so an error means that we
+    /// couldn't write to the directory.
+    pub async fn execute(
+        self,
+        processes: Arc<Processes>,
+        interrupt: watch::Receiver<bool>,
+    ) -> anyhow::Result<RunRecord> {
+        let Job { plan, target, target_record, directory, header, listener, keep_data, prompt } =
+            self;
+
+        let path = directory.path().display();
+        // The directory may exist if we're repeating a run, or if a killed campaign left behind a
+        // run that it hadn't logged.
+        if directory.path().exists() {
+            directory.remove()?;
+        }
+        // No subdirectories for nodes yet: the run creates them when it starts.
+        directory.create(0).with_context(|| format!("cannot create {path}"))?;
+        write(&directory.plan(), suite::write(&plan.to_suite(&plan.name), &header))?;
+
+        let setup = RunSetup { by_hand: prompt.is_some(), ..setup(&plan, &target, target_record) };
+        let context = RunContext {
+            target,
+            processes,
+            directory: directory.clone(),
+            listener,
+            interrupt,
+            prompt,
+        };
+        let executed = match &plan.imaging {
+            Some(imaging) => execute_in_sandbox(imaging.clone(), setup.clone(), context).await,
+            None => execute(&plan, setup.clone(), context).await,
+        };
+
+        // Checking and compressing are CPU-bound, and would stall the clients of other runs.
+        let judged = directory.clone();
+        let conclude = move || {
+            let mut record = evaluate(&setup, &judged, executed);
+            if let Some(Imaging::Recover(image, source)) = &plan.imaging
+                && (keep_data || record.result != RunResult::Pass)
+            {
+                // A full disk must not hide a finding.
+                images::keep_image(image, source, &judged)
+                    .unwrap_or_else(|error| tracing::error!("{error:#}"));
+            }
+
+            if keep_data || record.result != RunResult::Pass {
+                warn_of_secret(&judged);
+            }
+
+            // Crash images need the files next to a recorded run's data, and read its history many times.
+            let keep_data = keep_data || plan.is_recorded();
+            clean_up_data(&judged, &mut record, keep_data)?;
+            if !keep_data && plan.image().is_none() {
+                compress_histories(&judged, &record)?;
+            }
+            Ok(record)
+        };
+        tokio::task::spawn_blocking(conclude)
+            .await
+            .with_context(|| format!("the analysis of {path} crashed"))?
+    }
+}
+
+async fn execute_in_sandbox(
+    imaging: Imaging,
+    setup: RunSetup,
+    context: RunContext,
+) -> anyhow::Result<()> {
+    if let Imaging::Recover(image, source) = imaging.clone() {
+        let directory = context.directory.clone();
+        tokio::task::spawn_blocking(move || images::restore(&image, &source, &directory)).await??;
+    }
+    super::sandbox::execute(imaging, setup, &context.directory, context.interrupt).await
+}
+
+/// Warns if the data that we keep contains a secret, since users pass failed runs on to others.
+fn warn_of_secret(directory: &RunDirectory) {
+    if let Some((file, variable)) = directory.secret_in_data() {
+        let file = file.display();
+        tracing::warn!("{file} contains the value of {variable}; check before you share this run");
+    }
+}
+
+/// Removes the nodes' data if the run passed, unless `keep_data` is set. Otherwise, shrinks the
+/// data.
+fn clean_up_data(
+    directory: &RunDirectory,
+    record: &mut RunRecord,
+    keep_data: bool,
+) -> anyhow::Result<()> {
+    if keep_data || record.result != RunResult::Pass {
+        // This only saves space, and fails for a run without nodes.
+        directory.shrink_data().ok();
+        return Ok(());
+    }
+
+    directory.remove_data().context("cannot remove the nodes' data")?;
+    // A crash image that passed keeps no data, so its start script would not work.
+    std::fs::remove_file(directory.image().path().join("start.sh")).ok();
+    directory.trim_logs().context("cannot trim the nodes' logs")?;
+    if let Some(stop) = &mut record.live_check.stopped {
+        // The frozen copies were removed with the data.
+        stop.frozen.clear();
+    }
+    Ok(())
+}
+
+/// Compresses each workload's history.
+fn compress_histories(directory: &RunDirectory, record: &RunRecord) -> anyhow::Result<()> {
+    for workload in record.workloads() {
+        let history = directory.for_workload(workload).history();
+        // A run without nodes has no history.
+        if !history.is_file() {
+            continue;
+        }
+
+        let compressed = compressed::compress(&history);
+        // A full disk must not turn a proven violation into an environment error.
+        if record.result != RunResult::Fail {
+            compressed.context("cannot compress the history")?;
+        }
+    }
+    Ok(())
+}

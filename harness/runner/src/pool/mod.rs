@@ -1,0 +1,233 @@
+//! The worker pool, which every command uses to execute its runs.
+//!
+//! A [`job`] covers one run, from creating its directory to judging it. The pool also handles
+//! process-wide concerns: the [`signals`] that end runs early, and the [`panics`](crate::panics) that keep them
+//! from passing.
+//!
+//! A worker executes one [`Job`] at a time. Each worker has its own reaper, because a reaper
+//! reports exits by node ID, and all clusters use the same IDs. The pool owns the async runtime, so
+//! callers can use ordinary loops:
+//!
+//! ```text
+//! let mut queue = pool.queue();
+//! while let Some(finished) = queue.next(&mut parallelism, &mut || plans.next().map(job))? { ... }
+//! ```
+
+pub mod job;
+pub mod parallelism;
+pub mod sandbox;
+pub mod signals;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use splitbrain_history::Micros;
+use splitbrain_record::RunRecord;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::process::{Processes, Reaper};
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use self::job::Job;
+use self::parallelism::Parallelism;
+use self::signals::Signals;
+use crate::suite::plan::PlannedRun;
+
+/// How often a waiting queue checks whether the machine has room for another job.
+pub const TICK: Duration = Duration::from_millis(250);
+
+/// The error returned when a second signal aborts the work.
+#[derive(Debug, thiserror::Error)]
+#[error("aborted by a second signal")]
+pub struct Aborted;
+
+/// A fixed number of workers, with the runtime and the signal handlers that they need.
+pub struct Pool {
+    runtime: Runtime,
+    workers: Vec<Arc<Processes>>,
+    /// The user's requests to stop early.
+    pub signals: Signals,
+}
+
+impl Pool {
+    /// Starts a pool. Must be called before any threads are spawned. `notify` shows the user a
+    /// message when a signal arrives.
+    pub fn start(workers: u32, notify: fn(&str)) -> anyhow::Result<Pool> {
+        // No matter how this process ends, the reapers stay alive until they've killed all nodes.
+        let reapers = (0..workers)
+            .map(|_| Reaper::start())
+            .collect::<Result<Vec<Reaper>, _>>()
+            .context("cannot start the process that supervises the nodes")?;
+
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(processors.min(workers as usize).max(2))
+            .enable_all()
+            .build()
+            .context("cannot start the runtime")?;
+
+        let _context = runtime.enter();
+        let signals = Signals::listen(notify).context("cannot listen for signals")?;
+        let workers = reapers
+            .into_iter()
+            .map(|reaper| reaper.into_async().map(Arc::new))
+            .collect::<Result<Vec<_>, _>>()
+            .context("cannot connect to the process that supervises the nodes")?;
+        Ok(Pool { runtime, workers, signals })
+    }
+
+    /// Kills all processes that the workers started, and waits until they are gone.
+    pub fn shutdown(self) -> anyhow::Result<()> {
+        for worker in &self.workers {
+            let shutdown = self.runtime.block_on(worker.shutdown());
+            shutdown.context("some processes of the run may still be running")?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of workers.
+    pub fn size(&self) -> u32 {
+        self.workers.len() as u32
+    }
+
+    /// Returns a worker, for commands that start their own processes without a [`Queue`].
+    pub fn worker(&self) -> &Arc<Processes> {
+        &self.workers[0]
+    }
+
+    /// Runs a future to completion, or drops it on the second signal.
+    pub fn block_on<T>(&self, work: impl Future<Output = T>) -> Result<T, Aborted> {
+        self.signals.make_graceful();
+        let mut abort = self.signals.abort.subscribe();
+        self.runtime.block_on(async {
+            tokio::select! {
+                output = work => Ok(output),
+                _ = abort.wait_for(|abort| *abort) => Err(Aborted),
+            }
+        })
+    }
+
+    /// Returns a queue that uses all workers. Only one queue may have running jobs at a time.
+    pub fn queue(&self) -> Queue<'_> {
+        Queue {
+            pool: self,
+            idle: self.workers.clone(),
+            running: JoinSet::new(),
+            started: 0,
+            stop: watch::Sender::new(false),
+        }
+    }
+}
+
+/// The jobs that are running on a pool.
+pub struct Queue<'a> {
+    pool: &'a Pool,
+    idle: Vec<Arc<Processes>>,
+    running: JoinSet<(Arc<Processes>, FinishedJob)>,
+    started: usize,
+    /// Asks the running jobs to end early.
+    stop: watch::Sender<bool>,
+}
+
+/// A job that has ended.
+pub struct FinishedJob {
+    /// The number of jobs that the queue started before this one.
+    pub index: usize,
+    /// The plan that was executed.
+    pub plan: PlannedRun,
+    /// The directory with the run's files.
+    pub directory: RunDirectory,
+    /// The judged run, or the error that prevented writing its directory.
+    pub record: anyhow::Result<RunRecord>,
+    /// How long the job took, including judging.
+    pub took: Micros,
+}
+
+impl Queue<'_> {
+    /// Starts as many jobs from `source` as `parallelism` allows, and returns when one finishes.
+    ///
+    /// Returns `None` when there are no jobs left. After a signal, we start no new jobs. The
+    /// running jobs end early, but are still judged and returned.
+    pub fn next(
+        &mut self,
+        parallelism: &mut Parallelism,
+        source: &mut dyn FnMut() -> Option<Job>,
+    ) -> anyhow::Result<Option<FinishedJob>> {
+        loop {
+            while !self.pool.signals.is_interrupted()
+                && parallelism.allows_another(self.running.len())
+                && let Some(job) = source()
+            {
+                self.start(job);
+            }
+            if self.running.is_empty() {
+                return Ok(None);
+            }
+
+            if let Some(job) = self.wait(TICK)? {
+                job.record.iter().for_each(|record| parallelism.learn(record));
+                return Ok(Some(job));
+            }
+        }
+    }
+
+    /// Waits until one job ends. Returns `None` after `limit`, or if no job is running.
+    pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
+        let mut interrupt = self.pool.signals.interrupt.subscribe();
+        let join = async {
+            // On a signal, tell the jobs to stop, and keep waiting.
+            tokio::select! {
+                joined = self.running.join_next() => return joined,
+                _ = interrupt.wait_for(|interrupt| *interrupt) => self.stop.send_replace(true),
+            };
+            self.running.join_next().await
+        };
+        let joined =
+            self.pool.block_on(async { tokio::time::timeout(limit, join).await.ok().flatten() })?;
+
+        let Some((worker, job)) = joined.transpose().context("a run crashed")? else {
+            return Ok(None);
+        };
+        self.idle.push(worker);
+        Ok(Some(job))
+    }
+
+    /// Asks all jobs to end early.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Returns whether the jobs were asked to end early, by [`Queue::stop`] or by a signal.
+    pub fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    /// Ends the running jobs early and removes their directories.
+    pub fn cancel(mut self) -> anyhow::Result<()> {
+        self.stop();
+        while let Some(job) = self.wait(Duration::MAX)? {
+            job.directory.remove()?;
+        }
+        Ok(())
+    }
+
+    /// Starts a job. Panics if no worker is idle.
+    pub fn start(&mut self, job: Job) {
+        let worker = self.idle.pop().expect("a worker is idle");
+        let stop = self.stop.subscribe();
+        let index = self.started;
+        self.started += 1;
+
+        let task = async move {
+            let plan = job.plan.clone();
+            let directory = job.directory.clone();
+            let began = Instant::now();
+            let record = job.execute(worker.clone(), stop).await;
+            (worker, FinishedJob { index, plan, directory, record, took: micros(began.elapsed()) })
+        };
+        self.running.spawn_on(task, self.pool.runtime.handle());
+    }
+}

@@ -1,0 +1,259 @@
+//! Fills in a target description for `splitbrain init`. We start the store, write and read at every
+//! node, and search the responses for the fields that the harness needs.
+//!
+//! For example, if we write 774411 and the read returns `{"node": {"value": 774411}}`, the value's
+//! pointer is `/node/value`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, anyhow};
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::NodeId;
+use splitbrain_results::secret;
+use splitbrain_targets::Topology;
+use splitbrain_targets::client::exchange::send;
+use splitbrain_targets::client::http;
+use splitbrain_targets::description::{Description, Request, Response};
+use tokio::time::sleep;
+
+use super::status::Statuses;
+use super::{cluster, driver, fields, followers};
+use crate::pool::Pool;
+use crate::suite::plan::PlannedRun;
+
+/// The value to write. It's unlikely to appear in a response by coincidence.
+const MARKER: &str = "774411";
+
+/// The request timeout.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the nodes get to elect a leader and accept writes.
+const READY_WITHIN: Duration = Duration::from_secs(15);
+
+/// How long the nodes then get to agree on their leader.
+const AGREED_WITHIN: Duration = Duration::from_secs(3);
+
+/// How long we give followers to learn of the leader, and writes to take effect.
+const SETTLE: Duration = Duration::from_millis(500);
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Why a probe could not finish.
+pub struct Unfinished {
+    /// The target key that most likely needs correcting, such as `write`.
+    pub key: &'static str,
+    /// What went wrong.
+    pub error: anyhow::Error,
+}
+
+/// Starts `plan`'s cluster, and adds what we learn to `target`, the description that it came from.
+/// After an error, `target` still has everything that we had learned by then.
+pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<(), Unfinished> {
+    let key = if target.get("compose").is_some() { "compose" } else { "run" };
+
+    let inspected = cluster::with_running(pool, plan, async |run| {
+        let client = http::client(TIMEOUT, &Description::default())?;
+        let topology = run.cluster.topology();
+        let store = Store { client, topology: &topology, nodes: run.target.client_nodes() };
+        Ok(store.inspect(pool, target).await)
+    });
+    inspected.map_err(|error| Unfinished { key, error })?
+}
+
+/// A running store.
+struct Store<'a> {
+    client: reqwest::Client,
+    topology: &'a Topology,
+    nodes: Vec<NodeId>,
+}
+
+/// A write that we could read back.
+struct Success {
+    node: NodeId,
+    response: Response,
+    /// The pointer to the value in the read's response.
+    value: String,
+}
+
+impl Store<'_> {
+    async fn inspect(&self, pool: &Pool, target: &mut Json) -> Result<(), Unfinished> {
+        let operations = match target["driver"].as_str() {
+            Some(line) => {
+                let tried = self.try_driver(pool, line).await;
+                tried.map(|()| None).map_err(|error| Unfinished { key: "driver", error })
+            }
+            None => self.inspect_requests(target).await,
+        };
+
+        // Even if the operations don't work yet, the user won't have to find the status fields.
+        let only_writer = *operations.as_ref().unwrap_or(&None);
+        let status = self.inspect_status(target, only_writer).await;
+        operations.and(status)
+    }
+
+    async fn try_driver(&self, pool: &Pool, line: &str) -> anyhow::Result<()> {
+        let command = shlex::split(line).context("the driver's command has an unclosed quote")?;
+        let addresses: Vec<_> =
+            self.nodes.iter().map(|node| self.topology.nodes[node].client).collect();
+
+        let tried = driver::write_and_read(pool, &command, &addresses, READY_WITHIN).await?;
+        tried.map_err(|why| anyhow!("the driver does not work with your store yet: {why}"))
+    }
+
+    /// Finds out how to interpret the responses to reads and writes. Returns the leader, if it is
+    /// the only node that accepts writes.
+    async fn inspect_requests(&self, target: &mut Json) -> Result<Option<NodeId>, Unfinished> {
+        let success = self.write_anywhere(&target["http"]).await?;
+        target["http"]["read"]["value"] = json!(success.value);
+
+        if let Ok(missing) = self.call(success.node, &target["http"]["read"], "splitbrain0").await
+            && missing.status != 404
+            && let Some(matcher) = absence(&missing, &success.value)
+        {
+            target["http"]["read"]["absent"] = matcher;
+        }
+
+        let refusals = self.refusals(&target["http"], &success).await;
+        if refusals.is_empty() {
+            return Ok(None);
+        }
+        if refusals.iter().all(|refusal| [307, 308].contains(&refusal.status)) {
+            target["redirect"] = json!("location");
+        } else if let Some(matcher) = followers::matcher(&refusals, &success.response) {
+            target["fails"] = json!([matcher]);
+        } else {
+            return Ok(None);
+        }
+        Ok((refusals.len() + 1 == self.nodes.len()).then_some(success.node))
+    }
+
+    /// Writes the [`MARKER`] at each node in turn, until one of them returns it. Each node gets its
+    /// own key, so that we know whose write it was.
+    async fn write_anywhere(&self, requests: &Json) -> Result<Success, Unfinished> {
+        let deadline = Instant::now() + READY_WITHIN;
+        loop {
+            let mut report = "no node returned the value that we sent it".to_string();
+            let mut key = "write";
+
+            for &node in &self.nodes {
+                let name = format!("splitbrain{}", node.0);
+                let write = self.call(node, &requests["write"], &name).await;
+                let read = self.call(node, &requests["read"], &name).await;
+                report += &format!(
+                    "\n  {node}: the write of {MARKER} got {}, and the read got {}",
+                    quote(&write),
+                    quote(&read)
+                );
+
+                let Some(response) = write.ok().filter(is_2xx) else { continue };
+                key = "read";
+                if let Some(value) = read.ok().as_ref().and_then(find_marker) {
+                    return Ok(Success { node, response, value });
+                }
+            }
+
+            if Instant::now() >= deadline {
+                return Err(Unfinished { key, error: anyhow!(report) });
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Writes at the other nodes, and returns the responses to the writes that took no effect.
+    async fn refusals(&self, requests: &Json, success: &Success) -> Vec<Response> {
+        sleep(SETTLE).await;
+        let mut sent = Vec::new();
+        for &node in self.nodes.iter().filter(|node| **node != success.node) {
+            let key = format!("splitbrain1{}", node.0);
+            if let Ok(response) = self.call(node, &requests["write"], &key).await {
+                sent.push((node, key, response));
+            }
+        }
+
+        sleep(SETTLE).await;
+        let mut refusals = Vec::new();
+        for (node, key, response) in sent {
+            let mut is_absent = true;
+            for reader in [node, success.node] {
+                let read = self.call(reader, &requests["read"], &key).await;
+                is_absent &= read.is_ok_and(|read| find_marker(&read).is_none());
+            }
+            if is_absent {
+                refusals.push(response);
+            }
+        }
+        refusals
+    }
+
+    /// Adds the status fields to `target`, once the nodes agree on a leader. If they never do, the
+    /// status only tells us that a node is up.
+    async fn inspect_status(
+        &self,
+        target: &mut Json,
+        only_writer: Option<NodeId>,
+    ) -> Result<(), Unfinished> {
+        let Some(request) = target.get("status").cloned() else { return Ok(()) };
+        let node_of = &|name: &str| self.topology.node_of(name);
+
+        let deadline = Instant::now() + AGREED_WITHIN;
+        while Instant::now() < deadline {
+            let mut responses = BTreeMap::new();
+            for &node in &self.nodes {
+                let status = self.call(node, &request, "").await;
+                responses
+                    .insert(node, status.map_err(|error| Unfinished { key: "status", error })?);
+            }
+
+            if let Some(keys) = (Statuses { responses, node_of, only_writer }).keys() {
+                for (key, value) in keys {
+                    target[key] = value;
+                }
+                break;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Sends one of the target's requests to a node. We replace `{key}` with `key`, and any other
+    /// placeholder with the [`MARKER`].
+    async fn call(&self, node: NodeId, request: &Json, key: &str) -> anyhow::Result<Response> {
+        let base = format!("http://{}", self.topology.nodes[&node].client);
+        let request: Request = splitbrain_config::from_json(request).map_err(anyhow::Error::msg)?;
+        let values = |name: &str| Some(json!(if name == "key" { key } else { MARKER }));
+        let built = request.build(&self.client, (&base, &Default::default()), &values, TIMEOUT);
+
+        let response = send(built.context("there is no request")?).await;
+        response.map_err(|_| anyhow!("{node} did not respond to {}", request.title()))
+    }
+}
+
+fn is_2xx(response: &Response) -> bool {
+    (200..300).contains(&response.status)
+}
+
+/// Returns the pointer to the [`MARKER`] in a response.
+fn find_marker(read: &Response) -> Option<String> {
+    fields::pointers(read).into_iter().find(|at| fields::text(read, at) == MARKER)
+}
+
+/// Returns a matcher for the response to a read of a missing key, unless it simply has no `value`.
+fn absence(missing: &Response, value: &str) -> Option<Json> {
+    let has_error = fields::pointers(missing)
+        .iter()
+        .any(|at| fields::is_named(at, &["err"]) && !fields::text(missing, at).is_empty());
+    if is_2xx(missing) && !has_error && fields::text(missing, value).is_empty() {
+        return None;
+    }
+    followers::matcher(std::slice::from_ref(missing), &Response::new(200, MARKER.to_string()))
+}
+
+fn quote(response: &anyhow::Result<Response>) -> String {
+    match response {
+        Ok(Response { status, text, .. }) => {
+            format!("{status} `{:.150}`", secret::masked(text.trim()))
+        }
+        Err(_) => "no response".to_string(),
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds the user's commands, and uses the seed to choose among them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use parking_lot::Mutex;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use splitbrain_history::seed::Stream;
+use splitbrain_record::{CommandKind, Diagnostic, Event};
+use splitbrain_testbed::cluster::Place;
+use splitbrain_workloads::CommandsSpec;
+
+use crate::run::shared::workload::Workload;
+use crate::suite::template::{self, TestCommand};
+
+/// The commands chosen for a run, based on the seed.
+pub(super) struct Schedule {
+    pub(super) first: Option<TestCommand>,
+    pub(super) drivers: Drivers,
+    pub(super) anytime: Vec<Rotation>,
+    pub(super) finals: Vec<TestCommand>,
+}
+
+pub(super) enum Drivers {
+    Only(TestCommand),
+    Repeated(Rotation),
+}
+
+/// Repeats commands in rounds, each in a new random order, so that even a short run reaches all of them.
+pub(super) struct Rotation(Mutex<Box<dyn Iterator<Item = TestCommand> + Send>>);
+
+impl Rotation {
+    fn new(mut commands: Vec<TestCommand>, mut random: Stream) -> Rotation {
+        let rounds = std::iter::from_fn(move || {
+            commands.shuffle(&mut random);
+            (!commands.is_empty()).then(|| commands.clone())
+        });
+        Rotation(Mutex::new(Box::new(rounds.flatten())))
+    }
+
+    pub(super) fn next(&self) -> Option<TestCommand> {
+        self.0.lock().next()
+    }
+}
+
+impl Schedule {
+    pub(super) fn draw(commands: &[TestCommand], mut random: Stream) -> Schedule {
+        use CommandKind::*;
+        let of = |kinds: &[CommandKind]| {
+            Vec::from_iter(commands.iter().filter(|command| kinds.contains(&command.kind)).cloned())
+        };
+
+        let drivers =
+            match of(&[ParallelDriver, SerialDriver, SingletonDriver, Line]).choose(&mut random) {
+                Some(drawn) if drawn.kind.is_only_driver() => Drivers::Only(drawn.clone()),
+                _ => Drivers::Repeated(Rotation::new(
+                    of(&[ParallelDriver, SerialDriver]),
+                    random.clone(),
+                )),
+            };
+        let first = of(&[First]).choose(&mut random).cloned();
+        let anytime =
+            of(&[Anytime]).into_iter().map(|check| Rotation::new(vec![check], random.clone()));
+        Schedule { first, drivers, anytime: anytime.collect(), finals: of(&[Finally, Eventually]) }
+    }
+}
+
+/// Finds the run's commands, sorted by kind and name. The cluster must be ready.
+pub(super) async fn find(
+    spec: &CommandsSpec,
+    workload: &Workload<'_>,
+) -> anyhow::Result<Vec<TestCommand>> {
+    if !spec.is_in_containers(workload.cluster.containers().is_ok()) {
+        return Ok(template::commands(spec)?);
+    }
+
+    let mut commands = in_containers(spec, workload).await?;
+    commands.sort_by_key(|command| (command.kind, command.name.clone()));
+
+    // We cannot know whether a project sends this message, so its absence is not an error.
+    let limit = workload.target.description().timeouts().start;
+    if tokio::time::timeout(limit, workload.cluster.assertions().await_setup()).await.is_err() {
+        let note = format!("no container reported `setup_complete` within {} s", limit.as_secs());
+        workload.events.emit(Event::Note(note));
+    }
+    Ok(commands)
+}
+
+/// Returns one test template from a Compose project. A template's commands can be spread across
+/// several containers.
+async fn in_containers(
+    spec: &CommandsSpec,
+    workload: &Workload<'_>,
+) -> anyhow::Result<Vec<TestCommand>> {
+    let service = spec.service().map(|name| (name, workload.target.named_processes()[name][0]));
+    let (processes, directory) = match service {
+        Some((_, process)) => (vec![process], Path::new(CommandsSpec::TEMPLATES).join("v1")),
+        None => (workload.target.own_processes().collect(), spec.directory.clone()),
+    };
+
+    let mut commands = Vec::new();
+    for process in processes {
+        let files = workload.cluster.containers()?.programs(process, &directory).await?;
+        commands.extend(
+            files.iter().filter_map(|file| template::in_file(file, Place::Container(process))),
+        );
+    }
+
+    let template_of = |command: &TestCommand| Some(command.file.as_ref()?.parent()?.to_path_buf());
+    let with_load = commands.iter().filter(|command| command.kind.is_in_load());
+    let templates: BTreeSet<PathBuf> = with_load.filter_map(template_of).collect();
+    if let Some(chosen) =
+        Vec::from_iter(templates).choose(&mut workload.plan.seed.stream("template"))
+    {
+        commands.retain(|command| template_of(command).as_ref() == Some(chosen));
+    }
+
+    match (service, &spec.run) {
+        (Some((_, process)), Some(line)) => {
+            commands.retain(|command| !command.kind.is_driver());
+            commands.extend(template::in_line(line, spec, Place::Container(process)));
+        }
+        _ if commands.iter().any(|command| command.kind.is_in_load()) => {}
+        // If a project has no template, its workload is a container's entrypoint.
+        (Some((name, process)), None) => {
+            workload.cluster.adopt_entrypoint(process);
+            let (kind, place) = (CommandKind::SingletonDriver, Place::Entrypoint(process));
+            commands.push(TestCommand { name: name.to_string(), kind, file: None, place });
+        }
+        (None, _) => bail!(Diagnostic::new(
+            format!("no container has a test template in {}", directory.display()),
+            "list the container in the target's `dependencies`; if its entrypoint is the workload, write `in: service:NAME`",
+        )),
+    }
+    Ok(commands)
+}

@@ -1,0 +1,98 @@
+//! Keeps the load running after the heal until the run has enough evidence. `duration` is only a
+//! minimum.
+//!
+//! For example, if the last fault heals just before the duration is up, no client has written to
+//! the healed cluster yet, so we can't tell if it recovered. We keep the clients going, and recheck
+//! the history until we can tell or time runs out.
+
+use std::time::Duration;
+
+use splitbrain_history::History;
+use splitbrain_judge::measure::serving::{self, Service};
+use splitbrain_judge::ongoing::lacks_load;
+use splitbrain_record::{Event, EventRecord, Symptom};
+use splitbrain_testbed::events::EventLog;
+use tokio::time::{Instant, sleep};
+
+use crate::run::shared::demands::may_write;
+use crate::run::shared::demands::settle_timeout;
+use crate::run::shared::history::ended_now;
+use crate::run::shared::history::with_history;
+use crate::run::shared::tolerated::missing_nodes;
+use crate::run::shared::waits::extended;
+use crate::run::shared::workload::Workload;
+use crate::suite::plan::PlannedRun;
+
+/// The minimum pause between history checks.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// We keep the load going this long after a proven failure, because starvation is reported with a
+/// delay.
+const OVERTIME: Duration = Duration::from_secs(1);
+
+/// What the load has shown so far.
+struct Evidence {
+    service: Service,
+    /// Whether the checkers or measurements need more operations.
+    is_thin: bool,
+}
+
+impl Evidence {
+    fn collect(events: &[EventRecord], history: History, workloads: usize) -> Evidence {
+        let service = serving::judge_nodes(events, &history);
+        let history = ended_now(history);
+        let is_thin =
+            lacks_load(events, &history) || serving::lacks_writes(events, &history, workloads);
+        Evidence { service, is_thin }
+    }
+}
+
+/// Waits until more load wouldn't change the result, or time runs out. `workloads` is how many
+/// the run has.
+pub(super) async fn await_evidence(
+    workload: &Workload<'_>,
+    workloads: usize,
+) -> anyhow::Result<()> {
+    let from = workload.clock.now();
+    let began = Instant::now();
+    // To prove that a node isn't serving requests, several operations must time out after its
+    // deadline.
+    let liveness = workload.plan.liveness.unwrap_or_default().duration();
+    let proof_limit =
+        2 * settle_timeout(&workload.target).max(liveness) + 10 * workload.plan.timeout.duration();
+
+    while may_write(&workload.target)
+        && missing_nodes(&workload.cluster, &workload.events).await.is_empty()
+    {
+        let look = Instant::now();
+        let events = workload.events.records();
+        let evidence =
+            with_history(workload, move |history| Evidence::collect(&events, history, workloads))
+                .await?;
+
+        let limit = match evidence.service {
+            Service::Failed(_) => {
+                sleep(OVERTIME).await;
+                break;
+            }
+            Service::Unproven(_) if !has_new_violation(workload.plan, &workload.events) => {
+                extended(&workload.events, proof_limit, from).min(4 * proof_limit)
+            }
+            _ if evidence.is_thin => settle_timeout(&workload.target),
+            _ => break,
+        };
+        if began.elapsed() >= limit || workload.clients.recorder.is_exhausted() {
+            break;
+        }
+        sleep(PAUSE.max(4 * look.elapsed())).await;
+    }
+    Ok(())
+}
+
+/// Returns whether the live check has found a violation that cannot be a known bug.
+fn has_new_violation(plan: &PlannedRun, events: &EventLog) -> bool {
+    events.any(|event| match event {
+        Event::ViolationFound(found) => !plan.is_known(&Symptom::Anomaly(found.kind)),
+        _ => false,
+    })
+}

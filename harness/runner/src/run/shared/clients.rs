@@ -1,0 +1,426 @@
+//! A run's clients. Each sends its requests to one node, with one operation in flight at a time.
+//!
+//! A client never retries. After an unknown outcome, it continues with a new ID and a new
+//! connection, like a process in Jepsen. For example, if client 3's write times out, the write may
+//! still take effect at any time, so we retire ID 3 and send the next operation under a fresh ID.
+//! The same happens when a client moves to another node. Following a redirect isn't a retry,
+//! because the first node definitely did nothing.
+
+use crate::run::shared::direct_client::DirectClient;
+use crate::run::shared::recorder::Recorder;
+use crate::run::shared::recorder::Route;
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use splitbrain_faults::Acknowledgements;
+use splitbrain_history::Origin;
+use splitbrain_history::operation::{ClientId, NodeId, Op, Outcome, Reason};
+use splitbrain_record::Bypass;
+use splitbrain_targets::description::Routing;
+use splitbrain_targets::{Client, Target, Topology};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::network::ClientProxy;
+use splitbrain_testbed::status::Owners;
+use tokio::time::Instant;
+
+/// The minimum timeout for the harness's own operations. A suite may use a shorter timeout for the
+/// load.
+const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
+/// The state shared by all clients in a workload.
+pub(crate) struct ClientPool {
+    target: Arc<Target>,
+    cluster: Arc<Cluster>,
+    topology: Arc<Topology>,
+    pub recorder: Arc<Recorder>,
+    /// Blocks a client whose write triggers a fault, until the fault is injected.
+    pub acknowledgements: Arc<Acknowledgements>,
+    /// Each key's owner, if the store is sharded.
+    pub owners: Option<Arc<Owners>>,
+    /// The operation timeout.
+    timeout: Duration,
+    /// The next logical client ID.
+    next: AtomicU32,
+    /// Every client proxy opened so far.
+    proxies: Mutex<Vec<ClientProxy>>,
+    /// The nodes where an operation succeeded even though no bytes passed through its proxy.
+    bypassed: Mutex<BTreeSet<NodeId>>,
+    /// Whether the audit uses as few connections as it can. On a crash image, new connections would
+    /// cost the store more than its recovery.
+    is_frugal: bool,
+    idle: Mutex<Vec<Worker>>,
+    /// The proxies of the auditors that have finished, and won't be used again.
+    finished: Mutex<Vec<ClientProxy>>,
+}
+
+/// One of the audit's clients. A frugal pool takes it back when it is dropped.
+pub(crate) struct Auditor(Option<Worker>);
+
+impl Deref for Auditor {
+    type Target = Worker;
+
+    fn deref(&self) -> &Worker {
+        self.0.as_ref().expect("only `drop` takes it")
+    }
+}
+
+impl DerefMut for Auditor {
+    fn deref_mut(&mut self) -> &mut Worker {
+        self.0.as_mut().expect("only `drop` takes it")
+    }
+}
+
+impl Drop for Auditor {
+    fn drop(&mut self) {
+        let worker = self.0.take().expect("only `drop` takes it");
+        let pool = worker.pool.clone();
+        if pool.is_frugal {
+            pool.idle.lock().push(worker);
+        } else {
+            pool.finished.lock().extend(worker.proxies.into_values());
+        }
+    }
+}
+
+impl ClientPool {
+    pub(crate) fn new(
+        target: Arc<Target>,
+        cluster: Arc<Cluster>,
+        recorder: Arc<Recorder>,
+        timeout: Duration,
+        is_frugal: bool,
+    ) -> ClientPool {
+        let owners = cluster.status().borrow().owners();
+        ClientPool {
+            target,
+            topology: cluster.topology(),
+            owners,
+            cluster,
+            next: AtomicU32::new(recorder.first_client),
+            recorder,
+            acknowledgements: Arc::default(),
+            timeout,
+            proxies: Mutex::default(),
+            bypassed: Mutex::default(),
+            is_frugal,
+            idle: Mutex::default(),
+            finished: Mutex::default(),
+        }
+    }
+
+    /// Returns the nodes that the driver reached without using the proxies.
+    pub(crate) fn bypasses(&self) -> Vec<Bypass> {
+        let bypassed = self.bypassed.lock();
+        bypassed.iter().map(|node| Bypass::Driver { to: *node }).collect()
+    }
+
+    /// Resets all client connections, so that a delayed request can't arrive later.
+    pub(crate) async fn close_connections(&self) -> anyhow::Result<()> {
+        self.idle.lock().clear();
+        let proxies = self.proxies.lock().clone();
+        for proxy in proxies {
+            proxy.abandon().await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn open_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
+        let proxy = self.cluster.client_proxy(node)?;
+        self.proxies.lock().push(proxy.clone());
+        Ok(proxy)
+    }
+
+    /// Creates a client for the load.
+    pub(crate) async fn worker(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Worker> {
+        self.worker_with(node, self.timeout).await
+    }
+
+    /// Returns a client for the final audit.
+    pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Auditor> {
+        // A driver keeps its connections open, so the audit's steps would add up to the store's limit.
+        let finished = std::mem::take(&mut *self.finished.lock());
+        for proxy in finished {
+            proxy.abandon().await?;
+        }
+
+        let idle = self.idle.lock().extract_if(.., |worker| worker.node == node).next();
+        let worker = match idle {
+            Some(worker) => worker,
+            None => self.worker_with(node, self.timeout.max(OWN_TIMEOUT_MIN)).await?,
+        };
+        Ok(Auditor(Some(worker)))
+    }
+
+    /// Returns how many auditors should share this many requests. Each costs a connection, so we use
+    /// fewer for short lists.
+    pub(crate) fn auditors_for(&self, requests: usize) -> usize {
+        if self.is_frugal { (requests / 100).clamp(1, 12) } else { (requests / 8).clamp(4, 12) }
+    }
+
+    /// Divides requests among the auditors.
+    pub(crate) fn shares<'r, T>(&self, requests: &'r [T]) -> std::slice::Chunks<'r, T> {
+        requests.chunks(requests.len().div_ceil(self.auditors_for(requests.len())).max(1))
+    }
+
+    /// Creates a client for `node`. If the target uses redirects, the client also gets proxies to
+    /// the other nodes.
+    async fn worker_with(
+        self: &Arc<Self>,
+        node: NodeId,
+        timeout: Duration,
+    ) -> anyhow::Result<Worker> {
+        let mut proxies = BTreeMap::new();
+        for node in self.reachable_from(node) {
+            proxies.insert(node, self.open_proxy(node)?);
+        }
+        let client = self.connect(node, &proxies, timeout);
+        Ok(Worker { pool: self.clone(), node, proxies, id: self.next_id(), client, timeout })
+    }
+
+    /// Creates a client that connects directly, without a proxy. Its operations are recorded as probes.
+    pub(crate) fn direct(&self, node: NodeId) -> Box<dyn Client> {
+        let address = |node: NodeId| self.topology.nodes[&node].client;
+        let routes = self.reachable_from(node).map(|node| (node, address(node))).collect();
+        let timeout = self.timeout.max(OWN_TIMEOUT_MIN);
+        let client = self.target.client(&self.topology, address(node), &routes, timeout);
+        Box::new(DirectClient { client, node, recorder: self.recorder.clone() })
+    }
+
+    /// Returns `node`, plus every node that it may redirect a client to.
+    fn reachable_from(&self, node: NodeId) -> impl Iterator<Item = NodeId> + use<> {
+        let mut nodes = BTreeSet::from([node]);
+        if self.target.description().client.redirect.is_some() {
+            let members = NodeId::first(self.target.nodes() + self.target.spares());
+            let spares = members.skip(self.target.nodes().into());
+            nodes.extend(self.target.client_nodes().into_iter().chain(spares));
+        }
+        nodes.into_iter()
+    }
+
+    fn connect(
+        &self,
+        node: NodeId,
+        proxies: &BTreeMap<NodeId, ClientProxy>,
+        timeout: Duration,
+    ) -> Box<dyn Client> {
+        let routes = proxies.iter().map(|(node, proxy)| (*node, proxy.addr())).collect();
+        self.target.client(&self.topology, proxies[&node].addr(), &routes, timeout)
+    }
+
+    /// Allocates a client ID.
+    pub(crate) fn next_id(&self) -> ClientId {
+        ClientId(self.next.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// Sends operations one at a time. A worker acts as a series of logical clients, each with its own
+/// ID.
+pub(crate) struct Worker {
+    pub(crate) pool: Arc<ClientPool>,
+    /// The node that we send requests to first.
+    node: NodeId,
+    /// Proxies to the current node, to earlier nodes, and to any node that we may be redirected to.
+    proxies: BTreeMap<NodeId, ClientProxy>,
+    id: ClientId,
+    client: Box<dyn Client>,
+    timeout: Duration,
+}
+
+impl Worker {
+    /// Returns the current logical client's ID.
+    pub(crate) fn id(&self) -> ClientId {
+        self.id
+    }
+
+    /// Returns the node that we send requests to first.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Returns the other nodes that this client may use.
+    pub(crate) fn other_nodes(&self) -> Vec<NodeId> {
+        let target = &self.pool.target;
+        if target.description().client.routing == Routing::Stay {
+            return Vec::new();
+        }
+        target.client_nodes().into_iter().filter(|node| *node != self.node).collect()
+    }
+
+    /// Executes one operation on `node` as part of the current session. A session without a token
+    /// is tied to its own node, so it stays there.
+    pub(crate) async fn visit(&mut self, node: NodeId, op: &Op, origin: Origin) -> Outcome {
+        let Some(token) = self.client.session_position() else {
+            return self.call(op, origin).await;
+        };
+        if let Err(error) = self.open_proxy(node) {
+            tracing::warn!("a session cannot move to {node}: {error:#}");
+            return self.call(op, origin).await;
+        }
+
+        let mut visitor = self.pool.connect(node, &self.proxies, self.timeout);
+        visitor.resume_session(Some(token));
+        let home = std::mem::replace(&mut self.node, node);
+        let mut home_client = std::mem::replace(&mut self.client, visitor);
+        let outcome = self.call(op, origin).await;
+
+        home_client.resume_session(self.client.session_position());
+        self.client = home_client;
+        self.node = home;
+        outcome
+    }
+
+    fn open_proxy(&mut self, node: NodeId) -> anyhow::Result<()> {
+        if let Entry::Vacant(entry) = self.proxies.entry(node) {
+            entry.insert(self.pool.open_proxy(node)?);
+        }
+        Ok(())
+    }
+
+    /// Switches to `node`. If it's a different node, we start a new logical client, because a
+    /// session ends with its connection.
+    pub(crate) async fn move_to(&mut self, node: NodeId) -> anyhow::Result<()> {
+        if node == self.node {
+            return Ok(());
+        }
+
+        self.open_proxy(node)?;
+        self.client = self.pool.connect(node, &self.proxies, self.timeout);
+        self.id = self.pool.next_id();
+        self.node = node;
+        Ok(())
+    }
+
+    /// Executes and records a final read. For a watch or poll, we keep going until it returns
+    /// nothing new, and return the last outcome.
+    pub(crate) async fn final_read(&mut self, op: &Op) -> Outcome {
+        // Each step returns a message, so if we take far more steps than there were writes, the
+        // stream must be endless.
+        let mut steps_left = 2 * self.pool.recorder.writes_sent();
+        let mut op = op.clone();
+        loop {
+            let outcome = self.call(&op, Origin::Final).await;
+            let Outcome::Ok(reply) = &outcome else { return outcome };
+            let Some(next) = op.continuation(reply).filter(|_| steps_left > 0) else {
+                return outcome;
+            };
+            steps_left -= 1;
+            op = next;
+        }
+    }
+
+    /// Records a final local read without sending it, because the node's status shows that it
+    /// doesn't hold the key.
+    pub(crate) fn skip_final_read(&self, op: &Op) -> Outcome {
+        let outcome = Outcome::Fail(Reason::new(Reason::NO_REPLICA));
+        self.pool.recorder.invoke(self.id, self.node, Origin::Final, op);
+        self.pool.recorder.complete(self.id, Route::to(self.node), &outcome);
+        outcome
+    }
+
+    /// Returns whether the last operation was served by a node other than this client's own.
+    pub(crate) fn was_redirected(&self) -> bool {
+        self.client.redirected_to().is_some_and(|other| other != self.node)
+    }
+
+    /// Sends one operation to the store, records its invocation and its completion in the history, and
+    /// returns its outcome.
+    pub(crate) async fn call(&mut self, op: &Op, origin: Origin) -> Outcome {
+        // In a sharded store, keep track of which group owns each key that the load uses.
+        let may_write = matches!(origin, Origin::Load(_) | Origin::Rewrite);
+        if may_write && let Some(owners) = &self.pool.owners {
+            op.keys().into_iter().for_each(|key| owners.request(key));
+        }
+
+        self.pool.recorder.invoke(self.id, self.node, origin, op);
+        // The client reaches each node through a proxy, whose byte count shows whether a request went
+        // there.
+        let bytes_before = self.forwarded_bytes();
+        let began = Instant::now();
+        let mut outcome = match origin {
+            // A final read asks for the newest value, even if the target is configured for stale reads.
+            Origin::Final => self.client.call_final(op).await,
+            _ => self.client.call(op).await,
+        };
+
+        // `route.node` is where the request ended up, after any redirect. We replace the connection
+        // after an unknown outcome (`Info`). If closing it shows that the request never reached
+        // that node, the outcome becomes a definite failure.
+        let route = self.route(&bytes_before, &outcome);
+        let must_reconnect = matches!(outcome, Outcome::Info(_));
+        if must_reconnect {
+            let may_have_arrived =
+                self.disconnect(route.node, bytes_before[&route.node], began).await;
+            if !may_have_arrived {
+                outcome = Outcome::Fail(Reason::new(Reason::NOT_SENT));
+            }
+        }
+        self.pool.recorder.complete(self.id, route, &outcome);
+
+        if must_reconnect {
+            self.reconnect(&outcome);
+        }
+        if may_write {
+            self.pool.recorder.count(route.node, op, &outcome);
+            if op.is_acknowledged_write(&outcome) {
+                // If this write triggers a fault, the client waits here until the fault is
+                // injected.
+                self.pool.acknowledgements.report(route.node).await;
+            }
+        }
+        outcome
+    }
+
+    /// Returns the number of bytes that the proxy to each node has forwarded so far.
+    fn forwarded_bytes(&self) -> BTreeMap<NodeId, u64> {
+        self.proxies.iter().map(|(node, proxy)| (*node, proxy.forwarded())).collect()
+    }
+
+    /// Returns the last operation's route, and notes if it bypassed the proxies. `forwarded` holds
+    /// the proxies' byte counts from before the operation.
+    fn route(&self, forwarded: &BTreeMap<NodeId, u64>, outcome: &Outcome) -> Route {
+        let node = self.client.redirected_to().unwrap_or(self.node);
+        let was_sent_to = |node: &NodeId| self.proxies[node].forwarded() > forwarded[node];
+        if matches!(outcome, Outcome::Ok(_)) && !was_sent_to(&node) {
+            self.pool.bypassed.lock().insert(node);
+        }
+
+        // A driver that knows the right node may skip its own.
+        let was_redirected = self.node != node && was_sent_to(&self.node);
+        let via = was_redirected.then_some(self.node);
+        Route { invoked_at: self.node, node, via }
+    }
+
+    /// Closes the connection after an operation got no response. Returns whether the request may
+    /// have reached `node`.
+    async fn disconnect(&mut self, node: NodeId, forwarded: u64, began: Instant) -> bool {
+        let proxy = &self.proxies[&node];
+        if self.pool.topology.driver.is_none() {
+            // The proxy closes its connections first, so its byte count is final.
+            return !matches!(proxy.settle(forwarded).await, Ok(0));
+        }
+
+        // A driver's library may buffer a request and send it later, so the count is never final.
+        // We only reset its connection after a timeout, when a late response could be mistaken for
+        // the next one.
+        if began.elapsed() >= self.timeout {
+            proxy.settle(forwarded).await.ok();
+        }
+        true
+    }
+
+    /// Continues on a new connection. Only an unknown outcome ends the logical client and its session.
+    fn reconnect(&mut self, outcome: &Outcome) {
+        let seen = self.client.session_position();
+        self.client = self.pool.connect(self.node, &self.proxies, self.timeout);
+        match outcome {
+            Outcome::Info(_) => self.id = self.pool.next_id(),
+            Outcome::Ok(_) | Outcome::Fail(_) => self.client.resume_session(seen),
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Starts and heals a run's faults, and records how they ended.
+
+use std::sync::Arc;
+
+use splitbrain_faults::schedule::FaultPlan;
+use splitbrain_faults::{Injection, Injector};
+use splitbrain_record::{Event, FaultRecord, Phase};
+use splitbrain_testbed::events::EventLog;
+
+use crate::run::shared::context::CleanupState;
+use crate::run::shared::context::Run;
+use crate::suite::plan::PlannedRun;
+
+/// Starts injecting the load's faults.
+pub(crate) fn inject(run: &Run<'_>) -> Injection {
+    let mut plan = run.plan.fault_plan();
+    plan.faults.retain(|fault| !fault.start.is_in_first_start());
+    inject_plan(run, &plan)
+}
+
+/// Starts injecting the faults in `plan`, whose times are relative to now.
+pub(crate) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
+    let clients = &run.observed().clients;
+    let recorder = clients.recorder.clone();
+    let injector = Injector {
+        testbed: run.cluster.clone(),
+        status: run.cluster.status(),
+        parent: None,
+        acknowledged: Arc::new(move |node| recorder.acknowledged(node)),
+        acknowledgements: clients.acknowledgements.clone(),
+        events: run.events.clone(),
+        clock: run.clock,
+    };
+    injector.start(plan)
+}
+
+pub(crate) fn begin_heal(events: &EventLog) {
+    if !events.contains(&Event::Phase(Phase::Heal)) {
+        events.emit(Event::Phase(Phase::Heal));
+    }
+}
+
+/// Heals all faults and records each.
+pub(crate) async fn heal(events: &EventLog, injection: &mut Injection) -> anyhow::Result<()> {
+    let (faults, healed) = injection.heal_all().await;
+    record_ended_faults(events, faults);
+    healed
+}
+
+pub(crate) fn record_ended_faults(events: &EventLog, faults: Vec<FaultRecord>) {
+    for fault in faults {
+        events.emit(Event::FaultEnded(Box::new(fault)));
+    }
+}
+
+/// Returns pending records for the load's faults, for when the load never starts.
+pub(crate) fn pending_faults(plan: &PlannedRun) -> Vec<FaultRecord> {
+    let of_load = plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+    of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
+}
+
+/// Ends the load and heals the faults, if the phases didn't get that far. Even after an error, the
+/// report needs the faults to explain any violation that's already proven.
+pub(crate) async fn wind_up(events: &EventLog, unfinished: CleanupState) {
+    if unfinished.is_under_load {
+        events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
+    }
+    record_ended_faults(events, unfinished.ended_faults);
+    if let Some(mut injection) = unfinished.injection {
+        heal(events, &mut injection).await.ok();
+    }
+}
+
+/// Returns whether regions or faults change the links, so that all traffic must use the proxies.
+pub(crate) fn uses_links(run: &Run<'_>) -> bool {
+    let mut needs = run.plan.faults.iter().map(|planned| planned.fault.needs());
+    run.plan.regions.is_some()
+        || needs.any(|needs| needs.links.is_some())
+        || run.main_load().has_changed_links()
+}

@@ -1,0 +1,71 @@
+//! One workload's clients and files.
+
+use std::sync::Arc;
+
+use crate::run::shared::clients::ClientPool;
+use crate::run::shared::recording::Recording;
+use crate::suite::plan::PlannedRun;
+
+use parking_lot::Mutex;
+use splitbrain_history::operation::Op;
+use splitbrain_results::directory::RunDirectory;
+use splitbrain_targets::Target;
+use splitbrain_testbed::clock::Clock;
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::events::EventLog;
+use splitbrain_workloads::Generator;
+use tokio::sync::watch;
+
+/// A workload's operation generator, shared by all its clients.
+pub(crate) type SharedGenerator = Arc<Mutex<Box<dyn Generator + Send>>>;
+
+/// One workload on the cluster. It has its own plan, clients, events and directory, and is judged
+/// separately.
+pub(crate) struct Workload<'a> {
+    pub(crate) plan: &'a PlannedRun,
+    pub(crate) target: Arc<Target>,
+    pub(crate) clock: Clock,
+    pub(crate) events: Arc<EventLog>,
+    pub(crate) directory: RunDirectory,
+    pub(crate) interrupt: watch::Receiver<bool>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) clients: Arc<ClientPool>,
+    pub(crate) generator: SharedGenerator,
+    /// A preflight write to a key outside the workload, which we can safely repeat.
+    pub(crate) scratch_write: Mutex<Option<Op>>,
+}
+
+impl<'a> Workload<'a> {
+    /// Sets up the clients and the generator for `plan`. Their operations go to `recording`.
+    pub(crate) fn new(
+        plan: &'a PlannedRun,
+        recording: &Recording,
+        target: &Arc<Target>,
+        cluster: &Arc<Cluster>,
+        clock: Clock,
+        interrupt: &watch::Receiver<bool>,
+    ) -> Self {
+        let recorder = recording.recorder.clone();
+        let timeout = plan.timeout.duration();
+        let clients = ClientPool::new(
+            target.clone(),
+            cluster.clone(),
+            recorder,
+            timeout,
+            plan.image().is_some(),
+        );
+
+        Workload {
+            plan,
+            target: target.clone(),
+            clock,
+            events: recording.events.clone(),
+            directory: recording.directory.clone(),
+            interrupt: interrupt.clone(),
+            cluster: cluster.clone(),
+            clients: Arc::new(clients),
+            generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
+            scratch_write: Mutex::default(),
+        }
+    }
+}
