@@ -67,30 +67,6 @@ fn the_version_begins_with_the_name_of_the_program() {
     assert!(text.starts_with(concat!("splitbrain ", env!("CARGO_PKG_VERSION"))), "{text}");
 }
 
-#[test]
-fn an_upgrade_to_a_non_executable_file_is_refused_before_anything_starts() {
-    let directory = tempfile::tempdir().unwrap();
-    fs::write(directory.path().join("text"), "no program").unwrap();
-    for (program, why) in [
-        ("nowhere", "No such file or directory (os error 2)"),
-        ("text", "it is not an executable file"),
-    ] {
-        let suite = format!(
-            "suite: s\ntarget: store\ntests:\n- name: a\n  workload: set\n  faults:\n  - upgrade: \
-             {{ node: n1, to: {program}, at: 2s, for: 1s }}\n"
-        );
-        fs::write(directory.path().join("s.yaml"), suite).unwrap();
-        let (code, stdout, stderr) =
-            run_to_end(splitbrain(directory.path()).args(["run", "s.yaml"]));
-        let expected = format!(
-            "error: cannot upgrade to {program}: {why}\n  = help: give the path of an executable \
-             file on this machine, or `copy`\n"
-        );
-        assert_eq!((code, stdout.as_str(), stderr), (4, "", expected));
-        assert!(!directory.path().join("runs").exists());
-    }
-}
-
 /// A valid suite on an unsuitable machine is not a usage error.
 #[test]
 fn disk_faults_without_the_device_they_need_end_as_environment() {

@@ -133,7 +133,7 @@ services:
 
 const SUITE: &str = r#"
 suite: containers
-target: { like: etcd, compose: sender.yaml, services: [etcd1, etcd2, etcd3], dependencies: [sender] }
+target: { like: etcd, compose: sender.yaml, containers: [etcd1, etcd2, etcd3], dependencies: [sender] }
 tests:
   - name: faults
     workload: register
@@ -273,7 +273,7 @@ fn commands_reach_a_container_and_its_assertions_come_back() {
         "command": "etcd --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://db:2379",
         "expose": ["2379"],
     } } });
-    let target = "{ compose: compose.yaml, services: [db], ready: { GET: /health } }";
+    let target = "{ compose: compose.yaml, containers: [db], ready: { GET: /health } }";
     fs::write(engine.path("compose.yaml"), project.to_string()).unwrap();
     fs::write(engine.path("suite.yaml"), format!("suite: s\ntarget: {target}{RUNS_WITH_RESTART}"))
         .unwrap();

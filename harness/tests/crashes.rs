@@ -25,7 +25,7 @@ fn an_unlisted_exit_code_in_a_rolling_restart_is_a_crash() {
     Toy::new()
         .flaw("on-stop=7")
         .target("exits: [0]")
-        .run("faults: [{ rolling-restart: { down: 100ms, at: 700ms, for: 1s } }]")
+        .run("faults: [{ restart: { node: all, down: 100ms, at: 700ms, for: 1s } }]")
         .ends(FAIL, &["no-crash", "exit code 7"]);
 }
 

@@ -14,6 +14,7 @@ mod blame;
 mod broken_stores;
 mod by_hand;
 mod bypass;
+mod changes;
 mod check;
 mod ci;
 mod clean;

@@ -146,14 +146,19 @@ fn a_hang_after_a_restart_fails_the_run_and_every_fault_is_recorded() {
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let suite = "\
 suite: hangs
-target: { like: store, timeouts: { start: 15s } }
+target:
+  like: store
+  timeouts: { start: 15s }
+  set: { program: '' }
+  when: { program: { '*': { run: '{program} node --id {node} --cluster {cluster} --data-dir {data} \
+    --client-listen {client} --peer-listen {peer} [--peer={others.node}={others.dial}...]' } } }
 defaults: { clients: 3, rate: 20, duration: 30s, timeout: 500ms }
 tests:
   - name: it
     workload: { register: { keys: 1 } }
     faults:
-      - upgrade: { node: n2, to: ./starts-once, back: false, at: 500ms, for: 1s }
-      - kill: { node: n2, trigger: { event: fault-healed, match: upgrade }, at-most: 28s, for: 200ms }
+      - restart: { node: n2, set: { program: ./starts-once }, at: 500ms, for: 1s }
+      - kill: { node: n2, trigger: { event: fault-healed, match: restart }, at-most: 28s, for: 200ms }
 ";
     std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))

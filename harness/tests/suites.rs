@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use splitbrain_config::units::Time;
+use splitbrain_faults::schedule::End;
 use splitbrain_history::seed::Seed;
 use splitbrain_runner::suite::{conformance, plan, scenarios, settings};
 use splitbrain_targets::description::Description;
@@ -94,6 +95,7 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
         for run in runs {
             for fault in &run.faults {
                 let latest = match &fault.end {
+                    End::Complete => continue,
                     plan::End::After(time) => *time,
                     plan::End::Until { at_most, .. } => *at_most,
                 };

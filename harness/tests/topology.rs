@@ -21,18 +21,6 @@ fn a_node_without_clients_and_data_runs_its_own_command() {
         .ends(PASS, &["nothing passed"]);
 }
 
-#[test]
-#[ignore = "long"]
-fn a_service_has_the_named_ports_too() {
-    let service = "{ run: 'python3 -m http.server {admin.port} --bind {admin.host} -d {folder}', \
-                   ready: { command: 'bash -c \"exec 3<>/dev/tcp/{admin.host}/{admin.port}\"' } }";
-    Toy::new()
-        .target("ports: [admin]")
-        .target(&format!("services: {{ files: {service} }}"))
-        .run("duration: 2s")
-        .ends(PASS, &[]);
-}
-
 /// Runs two nodes that send each other numbered datagrams, and checks what arrived at each.
 fn with_datagrams(fault: &str, at_n1: &str, at_n2: &str, expected: &[&str]) {
     let script = format!("python3 \"{SCRIPT}\"");

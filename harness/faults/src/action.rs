@@ -123,6 +123,11 @@ impl FaultContext<'_> {
         self.reservation.is_some_and(|reservation| reservation.is_killed(node))
     }
 
+    /// Returns whether no other fault is active anywhere.
+    pub fn is_alone(&self) -> bool {
+        self.reservation.is_none_or(Reservation::is_alone)
+    }
+
     /// Waits until every other fault on the same nodes has started healing.
     pub async fn await_other_faults(&self) {
         if let Some(reservation) = self.reservation {

@@ -7,9 +7,10 @@
 
 use splitbrain_config::units::Time;
 use splitbrain_record::{FaultClass, OnData, OnLinks};
+use splitbrain_targets::Settings;
 use splitbrain_targets::description::{Description, FileRole};
 use splitbrain_targets::disk;
-use splitbrain_testbed::{Instrument, Placement, Replacement};
+use splitbrain_testbed::{Instrument, Placement};
 use splitbrain_tracer::{self as tracer, Skew};
 
 use super::schedule::Schedule;
@@ -31,8 +32,8 @@ pub struct Needs {
     pub has_peers: bool,
     /// Whether the fault does nothing to its links but drop or reject packets.
     pub only_filters: bool,
-    /// The program that the fault starts instead of the target's own.
-    pub program: Option<Replacement>,
+    /// The settings that the fault changes on its victims.
+    pub settings: Settings,
     /// The role of the files to damage. The target must declare this role in `on-disk`.
     pub files: Option<FileRole>,
     /// The command lines that the fault runs, each with its key.
@@ -123,6 +124,8 @@ pub enum Feature {
     Promote,
     /// Members can be added and removed.
     Membership,
+    /// The cluster can be rebuilt from a backup.
+    Restore,
     /// The cluster has a spare node.
     SpareNode,
     /// Individual packets between nodes can be dropped, duplicated or reordered.
@@ -165,7 +168,11 @@ impl Needs {
     pub fn classes(&self) -> &'static [FaultClass] {
         use FaultClass::*;
 
-        if self.task.is_some() || self.has(Feature::Promote) || self.has(Feature::Membership) {
+        if self.task.is_some()
+            || self.has(Feature::Promote)
+            || self.has(Feature::Membership)
+            || self.has(Feature::Restore)
+        {
             return &[Operator];
         }
         if self.held_call {
@@ -297,15 +304,10 @@ impl Feature {
             // These features need the tracer, which only follows processes that we start, not
             // containers.
             Feature::FalseClocks | Feature::Stalls => Feature::OwnProcesses.missing_from(target),
-            Feature::Leader | Feature::Promote | Feature::Membership | Feature::SpareNode
-                if !target.general.leaders.is_one() =>
-            {
-                Some(format!(
-                    "it has no single leader (`leaders: {}`)",
-                    target.general.leaders.name()
-                ))
-            }
-            Feature::Promote | Feature::Membership | Feature::SpareNode if target.is_sharded() => {
+            Feature::Leader | Feature::Promote if !target.general.leaders.is_one() => Some(
+                format!("it has no single leader (`leaders: {}`)", target.general.leaders.name()),
+            ),
+            Feature::Promote if target.is_sharded() => {
                 Some("it is sharded, and this fault cannot name a group".to_string())
             }
             // Positions show when a node that lost its data has caught up. Without one leader there is no
@@ -318,6 +320,7 @@ impl Feature {
             Feature::Positions => {
                 require_keys(target.reports_position(), "pair of `applied` and `committed`")
             }
+            Feature::Restore => require_keys(target.admin.restore.is_some(), "`restore`"),
             Feature::Promote => require_keys(target.admin.promote.is_some(), "`promote`"),
             Feature::Membership | Feature::SpareNode => {
                 require_keys(target.launch.spare.is_some(), "`spare`, `add` and `remove`")
@@ -472,7 +475,7 @@ mod tests {
         let remote = supported("{ addresses: ['192.0.2.1:1'], kill: a, pause: b, process: c }");
         assert!(remote.contains(&"kill") && !remote.contains(&"pause"));
 
-        let containers = supported("{ compose: compose.yaml, services: [a, b, c] }");
+        let containers = supported("{ compose: compose.yaml, containers: [a, b, c] }");
         assert!(
             ["kill", "stop", "pause", "disk-full"].iter().all(|kind| containers.contains(kind))
         );

@@ -101,10 +101,10 @@ registry! {
         "kill nodes with SIGKILL; restart them on the same data",
     Stop => process::stop::Stop.node:
         "stop nodes with SIGTERM; restart them on the same data",
-    RollingRestart => process::rolling_restart::RollingRestart:
-        "restart every node with SIGTERM, one after the other",
-    Upgrade => process::upgrade::Upgrade.node:
-        "restart nodes with another program on the same data, then downgrade",
+    Restart => process::restart::Restart.node:
+        "restart nodes one after the other; with `set`, upgrade or reconfigure them for good",
+    Restore => admin::restore::Restore.node:
+        "back up a node, destroy the cluster, and go on with the restored backup",
     Wipe => disk::wipe::Wipe.node:
         "kill a node and delete its data; restart it with an empty disk",
     Pause => process::pause::Pause.node:

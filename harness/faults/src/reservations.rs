@@ -47,6 +47,8 @@ pub enum Resource {
     Clock,
     /// The target's operator tasks, which are meant to overlap with other kinds of fault.
     Task,
+    /// The list of members, which can change under any other kind of fault.
+    Membership,
 }
 
 impl Resource {
@@ -59,7 +61,8 @@ impl Resource {
     /// Returns whether faults on these two resources can affect each other. If not, a fault treats
     /// the other fault's nodes as healthy.
     fn affected_by(self, other: Resource) -> bool {
-        let is_independent = |resource| matches!(resource, Resource::Clock | Resource::Task);
+        let is_independent =
+            |resource| matches!(resource, Resource::Clock | Resource::Task | Resource::Membership);
         self == other || !is_independent(self) && !is_independent(other)
     }
 
@@ -391,7 +394,7 @@ impl Reservation {
 
         let Claim { resource, kills, .. } = self.claim;
         match change {
-            NodeChange::Kill => self.take_over(testbed, node).await,
+            NodeChange::Kill | NodeChange::Leave => self.take_over(testbed, node).await,
             NodeChange::ExpectExit if self.claim.interrupts_call => {
                 self.take_over(testbed, node).await
             }
@@ -479,6 +482,15 @@ impl Reservation {
             Some(killed) => killed.processes,
             None => testbed.processes(node).await,
         }
+    }
+
+    /// Returns whether no other fault is active anywhere.
+    pub(super) fn is_alone(&self) -> bool {
+        self.all
+            .holders
+            .borrow()
+            .values()
+            .all(|holder| holder.is_healing || holder.claim.id == self.claim.id)
     }
 
     /// Lets other faults kill `nodes`.

@@ -36,7 +36,8 @@ pub struct Schedule {
     pub when: Option<Condition>,
     /// The event on which the fault starts. Events count from `at` on.
     pub trigger: Option<Trigger>,
-    /// The time after which the fault is healed, at most the length of the load.
+    /// The time after which the fault is healed, at most the length of the load. `restart`,
+    /// `membership` and `restore` need none, because they end when they are complete.
     #[serde(rename = "for")]
     pub lasts: Option<Time>,
     /// The condition on which the fault is healed. Requires `at-most`.
@@ -216,6 +217,8 @@ pub enum Start {
 /// When a planned fault ends. Times are measured from when it became active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
+    /// When a lasting change is complete.
+    Complete,
     /// After this time.
     After(Time),
     /// As soon as the condition holds.
@@ -334,8 +337,10 @@ impl Start {
 
 impl End {
     /// Returns the longest time that the fault can be active.
-    pub(super) fn longest(&self) -> Time {
+    /// We can't know that for a lasting change, which counts as zero.
+    pub fn longest(&self) -> Time {
         match self {
+            End::Complete => Time::ZERO,
             End::After(time) => *time,
             End::Until { at_most, .. } => *at_most,
         }
@@ -358,6 +363,7 @@ impl fmt::Display for Start {
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            End::Complete => f.write_str("until it is complete"),
             End::After(time) => write!(f, "for {time}"),
             End::Until { condition, at_most } => {
                 write!(f, "until {condition}, at most {at_most}")

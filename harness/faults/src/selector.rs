@@ -151,6 +151,9 @@ impl Selector {
                 view.all_free(leaders)
             }
             Selector::Random => one_free(&view.nodes, view, rng),
+            Selector::Minority if view.nodes.len() < 3 => {
+                Err(Skip::now("too few members are left"))
+            }
             Selector::Minority => some_free(&view.nodes, minority(view.nodes.len()), view, rng),
             Selector::Majority => some_free(&view.nodes, view.nodes.len() / 2 + 1, view, rng),
             Selector::All => view.all_free(view.nodes.iter().copied()),

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::Link;
+use splitbrain_targets::ProcessRole;
 
 use super::process::kill::Kill;
 use super::process::pause::Pause;
@@ -26,6 +27,7 @@ fn view(nodes: u16, leader: Option<u16>) -> ClusterView {
         source: None,
         spares: Vec::new(),
         services: Vec::new(),
+        role: ProcessRole::Node,
         faulted: BTreeSet::new(),
         regions: BTreeMap::new(),
     }
@@ -308,9 +310,7 @@ fn invalid_parameters_are_reported_at_their_key() {
         ("partition", json!({ "links": "random", "scope": "clients" }), "scope"),
         ("partition", json!({ "links": "random", "direction": "inbound" }), "direction"),
         ("half-open", json!({ "node": "n4" }), "node"),
-        ("upgrade", json!({ "node": "n4", "to": "copy" }), "node"),
-        ("upgrade", json!({ "node": "n1", "to": "" }), "to"),
-        ("upgrade", json!({ "node": "all", "to": "copy", "apart": "4s" }), "apart"),
+        ("restore", json!({ "node": "all" }), "node"),
         ("slow", json!({ "node": "n1", "stopped": "1ms", "running": "1s" }), "stopped"),
         ("delay", json!({ "node": "n1", "by": "0ms" }), "by"),
         ("delay", json!({ "node": "n1", "by": "5ms", "spread": "6ms" }), "spread"),
@@ -324,7 +324,7 @@ fn invalid_parameters_are_reported_at_their_key() {
         ("kill", json!({ "node": "all", "order": ["majority"] }), "order"),
         ("kill", json!({ "node": "n1", "order": ["n1"] }), "order"),
         ("kill", json!({ "node": "all", "apart": "1s" }), "apart"),
-        ("rolling-restart", json!({ "down": "1s", "order": ["n4"] }), "order"),
+        ("restart", json!({ "node": "all", "down": "1s", "order": ["n4"] }), "order"),
     ];
     for (kind, keys, key) in cases {
         let problems = fault_of(kind, keys.clone()).problems(3);
@@ -459,14 +459,14 @@ fn no_fault_ever_hits_a_faulted_node() {
             4 => partition(json!({ "leader-side": "minority" })),
             5 => partition(json!({ "majorities-ring": "random" })),
             6 => partition(json!({ "bridge": "leader" })),
-            7 => fault_of("rolling-restart", json!({ "down": "1s" })),
+            7 => fault_of("restart", json!({ "node": "all", "down": "1s" })),
             8 => fault_of("reset", json!({ "node": selector })),
             9 => fault_of("delay", json!({ "node": selector, "by": "5ms" })),
             10 => fault_of("wipe", json!({ "node": selector })),
             11 => fault_of("promote", json!({ "node": selector })),
             12 => fault_of("half-open", json!({ "node": selector })),
             13 => fault_of("delay", json!({ "node": selector, "by": "5ms" })),
-            14 => fault_of("upgrade", json!({ "node": selector, "to": "copy" })),
+            14 => fault_of("restart", json!({ "node": selector })),
             15 => partition(json!({ "groups": "random" })),
             16 => partition(json!({ "links": "random" })),
             _ => partition(json!({

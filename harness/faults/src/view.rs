@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{GroupId, Leaders};
+use splitbrain_targets::ProcessRole;
 
 use super::ResolvedFault;
 use super::selector::minority;
@@ -12,8 +13,10 @@ use crate::schedule::KeepRule;
 /// The latest known cluster state when a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterView {
-    /// All nodes, sorted.
+    /// The members, sorted.
     pub nodes: Vec<NodeId>,
+    /// What the nodes are in the run.
+    pub role: ProcessRole,
     /// How many leaders the store has.
     pub leaders: Leaders,
     /// All groups. A store that is not sharded has one.
@@ -26,7 +29,7 @@ pub struct ClusterView {
     pub followers: Vec<NodeId>,
     /// The node where the fault's trigger fired.
     pub source: Option<NodeId>,
-    /// The spare nodes, which are not members at the start, sorted.
+    /// The nodes that could join: unused spares, and then former members.
     pub spares: Vec<NodeId>,
     /// The processes that all nodes share, such as a lock service.
     pub services: Vec<NodeId>,
@@ -73,6 +76,7 @@ impl ClusterView {
         let nodes: Vec<NodeId> = NodeId::first(nodes).collect();
         let group = GroupView { members: nodes.clone(), leader: nodes.first().copied() };
         ClusterView {
+            role: ProcessRole::Node,
             leaders: Leaders::One,
             groups: [(GroupId::DEFAULT, group)].into(),
             group: Some(GroupId::DEFAULT),

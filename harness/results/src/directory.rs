@@ -22,7 +22,7 @@
 //! All links are relative, so the directory can be copied to another machine.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -51,10 +51,6 @@ const RECORDING: &str = "recording";
 const FROZEN: &str = "frozen";
 /// The control and counter files for a node's file layer.
 const DISK: &str = "disk";
-/// Copies of programs that nodes were upgraded to.
-const PROGRAMS: &str = "programs";
-/// Our copy of the target's own program, in `PROGRAMS`.
-const PROGRAM_COPY: &str = "copy";
 
 /// Writes a whole file without following a link. The error names the path.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> anyhow::Result<()> {
@@ -415,29 +411,7 @@ impl RunDirectory {
         sparse::copy_some(&self.open_node(node)?, &to.open_node(node)?, is_wanted)
     }
 
-    /// The directory with programs that an `upgrade` fault copied.
-    pub fn programs(&self) -> PathBuf {
-        self.path.join(PROGRAMS)
-    }
-
-    /// Our copy of the target's program.
-    pub fn copy_of_program(&self) -> PathBuf {
-        self.programs().join(PROGRAM_COPY)
-    }
-
-    /// Copies the target's program and syncs the copy. Otherwise, a later write-back would slow
-    /// down the store's disk, acting as an unplanned fault.
-    pub fn copy_program(&self, program: &Path) -> io::Result<()> {
-        let programs = self.location.open()?.create_dir_all(Path::new(PROGRAMS))?;
-        let mut source = fs::File::open(program)?;
-        programs.replace(Path::new(PROGRAM_COPY), |mut copy| {
-            io::copy(&mut source, &mut copy)?;
-            copy.set_permissions(fs::Permissions::from_mode(0o755))?;
-            copy.sync_all()
-        })
-    }
-
-    /// Removes the nodes' data, along with any data copies and program copies. Keeps the logs.
+    /// Removes the nodes' data, along with any copies of it. Keeps the logs.
     pub fn remove_data(&self) -> io::Result<()> {
         remove_data(&self.location.open()?)
     }
@@ -452,7 +426,6 @@ impl RunDirectory {
     /// Fails if the file system cannot punch holes.
     pub fn shrink_data(&self) -> io::Result<()> {
         let run = self.location.open()?;
-        run.remove(PROGRAMS)?;
         all_data(&run)?.iter().try_for_each(|data| shrink(&run.dir(data)?))
     }
 }
@@ -484,7 +457,6 @@ pub(crate) fn has_nodes(run: &Dir) -> bool {
 
 /// Like [`RunDirectory::remove_data`], for a directory that's already open.
 pub(crate) fn remove_data(run: &Dir) -> io::Result<()> {
-    run.remove(PROGRAMS)?;
     all_data(run)?.iter().try_for_each(|data| run.remove(data))
 }
 

@@ -63,7 +63,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 fn legend(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
     let spec = &run.target;
     let kind = kinds.get(&spec.kind)?;
-    let sidecars = kind.numbered_sidecars(spec.nodes + spec.spares());
+    let sidecars = spec.processes(false).names();
     let names: Vec<String> =
         sidecars.iter().map(|(node, name)| format!("{node} is {name}")).collect();
     if names.is_empty() {

@@ -61,6 +61,9 @@ pub(super) struct Args {
     /// pass. For a named suite, the report shows what these settings lose under each fault
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Run")]
     set: Vec<Assignment>,
+    #[command(flatten, next_help_heading = "Run")]
+    upgrade: subject::UpgradeArgs,
+
     /// Number of tests to run side by side; by default as many as CPUs and memory allow
     #[arg(short, long, value_name = "K", value_parser = number(1..=64), help_heading = "Run")]
     jobs: Option<u32>,
@@ -104,7 +107,20 @@ struct PlannedSuite {
     scenarios: Vec<Scenario>,
 }
 
+impl Args {
+    /// Returns whether the standard suite replaces the suite's own tests.
+    fn is_standard(&self) -> bool {
+        self.standard || self.upgrade.is_given()
+    }
+}
+
 pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
+    if args.upgrade.is_given() && args.suite.is_empty() {
+        return Err(Failure::usage(Diagnostic::new(
+            "--upgrade-from needs a target",
+            "for example, `splitbrain run etcd@3.5 --upgrade-from version=3.4`",
+        )));
+    }
     if !args.database.urls.is_empty() {
         return database::main(&args.database, &args.suite, args.seed, &args.output, verbose);
     }
@@ -161,7 +177,7 @@ fn run_suites(args: &Args, verbose: bool, pool: &Pool) -> CommandResult {
 }
 
 fn load(args: &Args, kinds: &KnownTargets) -> Result<Vec<HashedSuite>, Failure> {
-    if args.standard {
+    if args.is_standard() {
         return args.suite.iter().map(|path| sources::load_store(path, kinds)).collect();
     }
     sources::load(&args.suite)
@@ -259,7 +275,7 @@ fn prepare_standard(
     pool: &Pool,
     kinds: &KnownTargets,
 ) -> Result<Option<StandardSuite>, Failure> {
-    if !args.standard && !suite.has_standard_tests() {
+    if !args.is_standard() && !suite.has_standard_tests() {
         return Ok(None);
     }
     if args.part.is_some() {
@@ -269,10 +285,10 @@ fn prepare_standard(
         )));
     }
 
-    let mut subject = subject::for_standard_suite(suite, &args.set, kinds)?;
+    let mut subject = args.upgrade.apply(subject::for_standard_suite(suite, &args.set, kinds)?)?;
     subject.probe_driver(pool);
     let standard = StandardSuite::new(subject, args.only.as_deref(), args.repeat)?;
-    if args.standard {
+    if args.is_standard() {
         suite.tests.clear();
     }
     standard.check_names(suite)?;

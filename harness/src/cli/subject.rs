@@ -38,11 +38,55 @@ pub(super) struct SubjectArgs {
     /// the strongest, or `eventual` without a single leader
     #[arg(long, value_name = "LEVEL")]
     consistency: Option<Level>,
+
+    #[command(flatten)]
+    upgrade: UpgradeArgs,
+}
+
+/// The arguments that name the previous release.
+#[derive(clap::Args, Default)]
+pub(super) struct UpgradeArgs {
+    /// Also test a rolling upgrade from the release with this setting, such as version=3.4 or
+    /// program=./old/server
+    #[arg(long, value_name = "NAME=VALUE")]
+    upgrade_from: Vec<Assignment>,
+
+    /// Also test a downgrade back to that release
+    #[arg(long, requires = "upgrade_from")]
+    rollback: bool,
+}
+
+impl UpgradeArgs {
+    pub(super) fn is_given(&self) -> bool {
+        !self.upgrade_from.is_empty()
+    }
+
+    pub(super) fn apply(&self, mut subject: Subject) -> Result<Subject, Failure> {
+        if self.is_given() {
+            let old = self
+                .upgrade_from
+                .iter()
+                .map(|setting| (setting.name().to_string(), setting.value()));
+            subject.upgrade_from(&old.collect(), self.rollback).map_err(
+                |Diagnostic { message, help }| {
+                    Failure::usage(Diagnostic::new(format!("--upgrade-from: {message}"), help))
+                },
+            )?;
+        }
+        Ok(subject)
+    }
 }
 
 impl SubjectArgs {
     pub(super) fn for_suite(path: PathBuf) -> SubjectArgs {
-        SubjectArgs { target: path, only: None, commands: None, set: Vec::new(), consistency: None }
+        SubjectArgs {
+            target: path,
+            only: None,
+            commands: None,
+            set: Vec::new(),
+            consistency: None,
+            upgrade: UpgradeArgs::default(),
+        }
     }
 
     /// Loads and validates the store. Also returns the seed to use: `seed` if given, then the
@@ -67,11 +111,11 @@ impl SubjectArgs {
         let suite = self.adapt(suite, kinds)?;
 
         if suite.has_standard_tests() && self.only.is_none() {
-            return Ok((for_standard_suite(&suite, &self.set, kinds)?, seed));
+            return Ok((self.upgrade.apply(for_standard_suite(&suite, &self.set, kinds)?)?, seed));
         }
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
         let given = Given { is_suite: true, settings: names(&self.set) };
-        Ok((Subject::new(plan, given, kinds)?, seed))
+        Ok((self.upgrade.apply(Subject::new(plan, given, kinds)?)?, seed))
     }
 
     fn suite_of_commands(&self, directory: &Path, kinds: &KnownTargets) -> Result<Suite, Failure> {

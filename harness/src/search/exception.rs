@@ -90,7 +90,8 @@ pub(super) fn check(
     // majority. In a single-node cluster, any victim is a majority.
     let mut has_hit_minority = nodes == 1;
 
-    for fault in faults {
+    // The user has asked for any upgrade, so no exception rules it out.
+    for fault in faults.iter().filter(|fault| fault.needs().settings.is_empty()) {
         let mut hits_minority = false;
         for exception in exceptions.iter().filter(|exception| {
             kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind.name()))

@@ -20,6 +20,7 @@ pub mod standard;
 pub mod subject;
 #[cfg(test)]
 mod testing;
+mod upgrade;
 
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;

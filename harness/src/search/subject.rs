@@ -21,11 +21,13 @@ use splitbrain_runner::suite::limits::NODES_MAX;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
+use splitbrain_targets::Settings;
 use splitbrain_targets::description::{Description, Exploration, Guarantee};
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;
+use crate::search::upgrade::Upgrade;
 
 /// What the user fixed, and a search must not vary.
 #[derive(Clone, Debug, Default)]
@@ -58,6 +60,10 @@ pub(super) struct Variant {
     pub exceptions: Vec<Exception>,
     /// The guarantee, as the target states it.
     pub guarantee: Guarantee,
+    /// The target's services, with their settings applied.
+    pub services: BTreeMap<String, (TargetSpec, Description)>,
+    /// The upgrade to test, if the user named a previous version.
+    pub upgrade: Option<Upgrade>,
     /// How the driver refused to write a plain key, if it did.
     refusal_of_keys: Option<Reason>,
 }
@@ -73,7 +79,7 @@ impl Subject {
     /// Fails if the target's `explore` key is invalid.
     pub fn new(plan: PlannedRun, given: Given, kinds: &KnownTargets) -> anyhow::Result<Subject> {
         let description = describe(&plan.target, kinds)?;
-        let has_no_target = description.runs_commands();
+        let has_no_target = plan.target.runs_commands();
         let exploration = description.general.explore;
         check(&exploration).map_err(|problem| {
             let message = format!("`explore` in the target: {problem}");
@@ -113,6 +119,16 @@ impl Subject {
             subject.variants.push(subject.variant(base.clone(), guarantee, number)?);
         }
         Ok(subject)
+    }
+
+    /// Adds an upgrade from the version with the `old` settings to what is tested.
+    pub fn upgrade_from(&mut self, old: &Settings, can_roll_back: bool) -> Result<(), Diagnostic> {
+        for variant in &mut self.variants {
+            let Variant { base, description, .. } = &*variant;
+            variant.upgrade =
+                Some(Upgrade::new(old, can_roll_back, &base.target, description, &self.kinds)?);
+        }
+        Ok(())
     }
 
     /// Finds out whether the user's driver can read and write plain keys. `can` only lists the
@@ -162,12 +178,12 @@ impl Subject {
     /// workloads and checks.
     pub(super) fn fingerprint(&self, options: &str) -> String {
         let mut variants = Vec::new();
-        for Variant { base, description, sizes, .. } in &self.variants {
+        for Variant { base, description, sizes, upgrade, .. } in &self.variants {
             let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
             let test = (load, inputs::hash_test(base), &base.known);
-            variants.push((description, settings, base.consistency, sizes, test));
+            variants.push((description, settings, base.consistency, sizes, test, upgrade));
         }
         super::fingerprint(&(variants, options))
     }
@@ -237,7 +253,25 @@ impl Subject {
             exceptions.push(exception);
         }
         exceptions.extend(description.admin.survives.into_iter().flat_map(Exception::beyond));
-        Ok(Variant { name, base, description, sizes, exceptions, guarantee, refusal_of_keys: None })
+        let mut services = BTreeMap::new();
+        for (name, spec) in
+            description.service_targets(&base.target.all_settings(), &self.kinds).map_err(usage)?
+        {
+            let described = describe(&spec, &self.kinds)?;
+            services.insert(name, (spec, described));
+        }
+
+        Ok(Variant {
+            services,
+            name,
+            base,
+            description,
+            sizes,
+            exceptions,
+            guarantee,
+            upgrade: None,
+            refusal_of_keys: None,
+        })
     }
 
     /// Returns the cluster sizes to try, starting with the usual size. `own` is the target's own
@@ -309,12 +343,10 @@ impl Variant {
         choices.into_iter().find(|workload| self.check_workload(workload).is_ok())
     }
 
-    /// Returns the selectors for the services in a cluster of this size. A service is a process
-    /// that belongs to no node.
-    pub(super) fn services(&self, nodes: u16) -> Vec<String> {
-        let processes = self.description.numbered_sidecars(nodes + self.base.target.spares());
-        let services = processes.iter().filter(|(_, process)| process.parent.is_none());
-        services.map(|(node, _)| node.to_string()).collect()
+    /// Returns the selectors for the services.
+    pub(super) fn services(&self) -> Vec<String> {
+        let dependencies = self.description.dependency_names();
+        self.description.launch.services.keys().chain(dependencies).cloned().collect()
     }
 
     /// Returns how many clients to use in a plan that asks for `wanted`. With the user's commands,

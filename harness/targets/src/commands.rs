@@ -13,13 +13,13 @@ use splitbrain_record::FaultKind;
 use super::description::Description;
 use super::description::exploration::Guarantee;
 use super::loading::spec::TargetSpec;
+use crate::ProcessRole;
 
 /// The name by which faults, triggers and logs refer to the user's commands.
 pub const COMMANDS: &str = "commands";
 
 /// The faults that would hit only our own program.
-const ON_THE_PROGRAM: [FaultKind; 3] =
-    [FaultKind::Upgrade, FaultKind::Stall, FaultKind::RollingRestart];
+const ON_THE_PROGRAM: [FaultKind; 2] = [FaultKind::Restart, FaultKind::Stall];
 
 /// The faults that need a network.
 const ON_LINKS: [FaultKind; 6] = [
@@ -39,18 +39,12 @@ const NOT_EXPLORED: [(&str, &str); 3] = [
     ("clock-*", "an embedded database need not read a clock"),
 ];
 
-fn command_line() -> String {
-    format!("{{splitbrain}} {COMMAND_HOST} {{client}} {{data}}")
-}
-
-impl Description {
+impl TargetSpec {
     /// Returns whether this is the pseudo-target that runs the user's commands.
     pub fn runs_commands(&self) -> bool {
-        self.launch.run == Some(command_line())
+        self.role == ProcessRole::Commands
     }
-}
 
-impl TargetSpec {
     /// Returns the pseudo-target for commands that run alongside another target.
     pub fn commands() -> TargetSpec {
         TargetSpec::commands_refusing(&[])
@@ -67,7 +61,8 @@ impl TargetSpec {
     }
 
     fn commands_refusing(on_links: &[FaultKind]) -> TargetSpec {
-        let keys = json!({ "name": COMMANDS, "nodes": 1, "run": command_line() });
+        let run = format!("{{splitbrain}} {COMMAND_HOST} {{client}} {{data}}");
+        let keys = json!({ "name": COMMANDS, "nodes": 1, "run": run });
         let mut description: Description = from_json(&keys).expect("these keys are valid");
 
         let reasons = [
@@ -78,7 +73,12 @@ impl TargetSpec {
             let refusals = faults.iter().map(|fault| (*fault, reason.to_string()));
             description.general.refuses.extend(refusals);
         }
-        TargetSpec { nodes: 1, own: Some(Arc::new(description)), ..TargetSpec::named(COMMANDS) }
+        TargetSpec {
+            nodes: 1,
+            role: ProcessRole::Commands,
+            own: Some(Arc::new(description)),
+            ..TargetSpec::named(COMMANDS)
+        }
     }
 }
 

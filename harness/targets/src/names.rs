@@ -60,6 +60,7 @@ impl Names<'_> {
             "cluster.password" => self.topology.password.clone(),
             "nodes" => Some(self.spec.nodes.to_string()),
             "member" => self.member.map(|node| self.topology.own_name(node).to_string()),
+            "backup" => Some(self.topology.backup().display().to_string()),
             "user" => Some(user()),
             "splitbrain" => Some(std::env::current_exe().ok()?.display().to_string()),
             _ => self.service_value(name).or_else(|| self.process_value(name)),

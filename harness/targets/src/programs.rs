@@ -22,6 +22,8 @@ pub(super) struct Programs {
     /// The environment variables that let a process find the installed programs and libraries.
     environment: BTreeMap<String, String>,
     remedy: Remedy,
+    /// The wanted release, if we don't know yet whether the installation has it.
+    unconfirmed: Option<Package>,
 }
 
 /// What the user can do about a missing program.
@@ -45,7 +47,18 @@ impl Programs {
         description: &Description,
     ) -> Result<Programs, Diagnostic> {
         let package = spec.package(description);
-        let installation = package.as_ref().and_then(Package::find);
+        let mut installation = package.as_ref().and_then(Package::find);
+
+        // The default installation may happen to be the wanted release.
+        let mut unconfirmed = None;
+        if installation.is_none()
+            && let Some(package) = &package
+            && package.version.is_some()
+        {
+            installation = Package { version: None, ..package.clone() }.find();
+            unconfirmed = Some(install_argument(spec, package.clone()));
+        }
+
         let needs_installation = package.as_ref().is_some_and(|package| package.version.is_some())
             || description.mentions(|name| name == INSTALLED);
 
@@ -68,7 +81,19 @@ impl Programs {
         }
 
         let environment = installation.as_ref().map(Installation::environment).unwrap_or_default();
-        Ok(Programs { installation, environment, remedy })
+        Ok(Programs { installation, environment, remedy, unconfirmed })
+    }
+
+    /// Checks that a store that reports this version is the release that the target asks for.
+    pub(super) fn confirm_version(&self, reported: &str) -> Result<(), Diagnostic> {
+        let Some(package @ Package { version: Some(wanted), .. }) = &self.unconfirmed else {
+            return Ok(());
+        };
+        let rest = reported.trim_start_matches('v').strip_prefix(wanted.as_str());
+        match rest {
+            Some(rest) if !rest.starts_with(|next: char| next.is_ascii_digit()) => Ok(()),
+            _ => Err(not_installed(package)),
+        }
     }
 
     /// Returns the environment variables that let the target's processes find the installed

@@ -37,6 +37,18 @@ use super::names::Names;
 use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
+use crate::processes::Settings;
+
+/// The occasion on which a node starts, which decides its command line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Occasion {
+    /// The cluster is being formed.
+    Bootstrap,
+    /// An original member starts again.
+    Restart,
+    /// The node joins an existing cluster without any data, or did so earlier.
+    Join,
+}
 
 /// A target description with its settings applied and its programs found.
 pub struct Target {
@@ -52,6 +64,8 @@ pub struct Target {
     offset: u16,
     /// The services that are targets, by name. Their processes are numbered after ours.
     services: BTreeMap<String, Arc<Target>>,
+    /// This target with other settings, each opened once.
+    variants: parking_lot::Mutex<BTreeMap<Settings, Arc<Target>>>,
     /// The HTTP client for the harness's own requests, which go directly to the nodes.
     pub(super) direct_client: reqwest::Client,
 }
@@ -76,7 +90,9 @@ impl Target {
         let version = if SKIPS_VERSION.load(Ordering::Relaxed) {
             String::new()
         } else {
-            read_version(spec, &description, &programs)?
+            let version = read_version(spec, &description, &programs)?;
+            programs.confirm_version(&version)?;
+            version
         };
         if let Some(line) = &description.client.driver {
             find_first_word(line, spec, &programs)?;
@@ -99,6 +115,7 @@ impl Target {
         let mut target = Target {
             offset,
             services: BTreeMap::new(),
+            variants: Default::default(),
             spec: spec.clone(),
             settings: Arc::new(settings),
             description: Arc::new(description),
@@ -118,13 +135,41 @@ impl Target {
         for (name, spec) in
             self.description.service_targets(&self.settings, kinds).map_err(unusable)?
         {
-            let service = catalog::open_after(&spec, self.processes())?;
+            let service = catalog::open_after(&spec, self.offset + self.processes())?;
             self.services.insert(name, service);
         }
         Ok(())
     }
 
-    /// Returns the services that are targets, by name.
+    /// Returns this target with some settings changed. The first call for those settings blocks
+    /// while `version` and `check` run.
+    ///
+    /// # Errors
+    ///
+    /// If a program is missing, or the settings would need other processes or ports.
+    pub fn with_settings(self: &Arc<Self>, changed: &Settings) -> Result<Arc<Target>, Diagnostic> {
+        if changed.is_empty() {
+            return Ok(self.clone());
+        }
+        if let Some(known) = self.variants.lock().get(changed) {
+            return Ok(known.clone());
+        }
+
+        let spec = self.spec.with_settings(changed, catalog::embedded_targets());
+        let variant = catalog::open_after(&spec, self.offset)?;
+        if spec.processes(false) != self.spec.processes(false)
+            || variant.description.launch.ports != self.description.launch.ports
+        {
+            let message =
+                format!("a restart cannot add or remove processes or ports, as `{spec}` would");
+            return Err(Diagnostic::new(message, "change members with `membership`"));
+        }
+
+        self.variants.lock().insert(changed.clone(), variant.clone());
+        Ok(variant)
+    }
+
+    /// Returns the services, by name.
     pub fn services(&self) -> &BTreeMap<String, Arc<Target>> {
         &self.services
     }
@@ -167,27 +212,6 @@ impl Target {
         named
     }
 
-    /// Returns the names that reports use for all processes other than this target's nodes.
-    pub fn process_names(&self) -> BTreeMap<NodeId, String> {
-        let sidecars = self.sidecars().into_iter().map(|(id, sidecar)| (id, sidecar.to_string()));
-        let mut names = BTreeMap::from_iter(sidecars);
-
-        for (name, service) in &self.services {
-            let mut within = service.process_names();
-            for (own, id) in NodeId::first(u16::MAX).zip(service.own_processes()) {
-                names.insert(
-                    id,
-                    match within.remove(&id) {
-                        Some(sidecar) => format!("{name}.{sidecar}"),
-                        None if service.nodes() + service.spares() == 1 => name.clone(),
-                        None => format!("{name}.{own}"),
-                    },
-                );
-            }
-        }
-        names
-    }
-
     fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
         Names { topology, node, spec: &self.spec, member: None, routes: None }
     }
@@ -217,10 +241,9 @@ impl Target {
         self.kinds().find(|(member, _)| *member == node).map(|(_, kind)| kind)
     }
 
-    /// Returns the initial members to which clients send operations. There is at least one.
-    pub fn client_nodes(&self) -> Vec<NodeId> {
-        let has_clients = |node: &NodeId| self.kind(*node).is_none_or(|kind| kind.clients);
-        self.initial_nodes().filter(has_clients).collect()
+    /// Returns whether clients send operations to a node while it is a member.
+    pub fn has_clients(&self, node: NodeId) -> bool {
+        self.kind(node).is_none_or(|kind| kind.clients)
     }
 
     /// Returns whether a node holds replicas, unlike a router or a controller.
@@ -252,7 +275,7 @@ impl Target {
         self.own_processes().count() as u16 + of_services
     }
 
-    /// Returns the sidecars, and the services that are single processes. They are numbered after the members and spares.
+    /// Returns the sidecars, and the dependencies in Compose or Kubernetes. They are numbered after the members and spares.
     pub fn sidecars(&self) -> BTreeMap<NodeId, Sidecar> {
         let in_run = |process: NodeId| NodeId(self.offset + process.0);
         let sidecars = self.description.numbered_sidecars(self.nodes() + self.spares());
@@ -304,14 +327,14 @@ impl Target {
         &self,
         node: NodeId,
         topology: &Topology,
-        is_first_start: bool,
+        occasion: Occasion,
     ) -> anyhow::Result<Vec<String>> {
         let names = self.names(topology, topology.parent(node));
         let mut words = Vec::new();
-        if let Some(line) = self.command_template(node, topology) {
+        if let Some(line) = self.command_template(node, topology, occasion) {
             words.extend(names.words(line).map_err(anyhow::Error::msg)?);
         }
-        if is_first_start
+        if occasion == Occasion::Bootstrap
             && node == topology.first()
             && let Some(arguments) = &self.description.launch.first
         {
@@ -324,13 +347,17 @@ impl Target {
     }
 
     /// Returns the unexpanded command line for a service, sidecar, spare or initial member.
-    fn command_template(&self, process: NodeId, topology: &Topology) -> Option<&String> {
-        let Launch { run, spare, services, sidecars, .. } = &self.description.launch;
+    fn command_template(
+        &self,
+        process: NodeId,
+        topology: &Topology,
+        occasion: Occasion,
+    ) -> Option<&String> {
+        let Launch { run, spare, sidecars, .. } = &self.description.launch;
         match topology.sidecars.get(&process) {
-            Some(Sidecar { name, parent: None }) => Some(&services[name].run),
-            Some(Sidecar { name, .. }) => Some(&sidecars[name]),
+            Some(Sidecar { name, .. }) => sidecars.get(name),
             None if topology.own_name(process).0 > self.spec.nodes => spare.as_ref(),
-            None if topology.has_rejoined(process) => spare.as_ref(),
+            None if occasion == Occasion::Join => spare.as_ref(),
             None => self.kind(process).and_then(|kind| kind.run.as_ref()).or(run.as_ref()),
         }
     }
@@ -422,19 +449,12 @@ impl Target {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), String> {
-        let services = &self.description.launch.services;
-        let request = match topology.sidecars.get(&node) {
-            // We can't probe a sidecar, because it may not listen anywhere.
-            Some(Sidecar { parent: Some(_), .. }) => return Ok(()),
-            Some(Sidecar { name, .. }) => match services.get(name) {
-                Some(service) => service.ready.as_ref(),
-                // This is a container, which has no address on this machine.
-                None => return Ok(()),
-            },
-            None => self.ready_request(node),
-        };
+        // A sidecar may not listen anywhere, and a dependency has no address on this machine.
+        if topology.sidecars.contains_key(&node) {
+            return Ok(());
+        }
 
-        let request = request.cloned().unwrap_or_default();
+        let request = self.ready_request(node).cloned().unwrap_or_default();
         let answer = self.ask(&request, topology, node, None, limit).await;
         answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
     }

@@ -115,9 +115,6 @@ impl Endpoints {
 /// A running cluster's addresses and identity, and its command launcher and driver.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Topology {
-    /// The nodes whose data comes from a crash image. We treat even their first start as a restart.
-    #[serde(skip)]
-    pub restored: Mutex<BTreeSet<NodeId>>,
     /// `{cluster}`: unique per run, so that a node left over from an earlier run cannot join.
     pub token: String,
     /// `{cluster.password}`: random letters and digits, different in every run. `None` if the
@@ -157,15 +154,12 @@ pub struct Topology {
     /// Aliases for nodes, such as generated IDs, that we learned from their status.
     #[serde(skip)]
     pub learned: Mutex<BTreeMap<String, NodeId>>,
-    /// The nodes that were removed and came back without data. They use the `spare` command line.
-    #[serde(skip)]
-    pub rejoined: Mutex<BTreeSet<NodeId>>,
 }
 
 /// The environment variable that gives [`Topology::password`] to every process in a run.
 pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
 
-/// An auxiliary process: a sidecar of one node, or a service that all nodes share.
+/// An auxiliary process: a sidecar of one node, or a dependency in Compose or Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sidecar {
     /// The process's name in the target description.
@@ -214,6 +208,11 @@ impl Topology {
             .expect("a node's directory is RUN/nodes/n1")
     }
 
+    /// Returns the value of `{backup}`.
+    pub fn backup(&self) -> PathBuf {
+        self.nodes[&self.first()].folder.join("backup")
+    }
+
     /// Returns the node that a sidecar belongs to. For any other process, returns that process.
     pub fn parent(&self, process: NodeId) -> NodeId {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)
@@ -237,11 +236,6 @@ impl Topology {
             sidecar.name == name && sidecar.parent.is_none_or(|parent| parent == node)
         };
         self.sidecars.iter().find(|(_, sidecar)| matches(sidecar)).map(|(id, _)| *id)
-    }
-
-    /// Returns whether a node is in [`Topology::rejoined`].
-    pub fn has_rejoined(&self, node: NodeId) -> bool {
-        self.rejoined.lock().contains(&node)
     }
 
     /// Records an alias for a node.

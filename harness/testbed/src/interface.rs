@@ -12,17 +12,21 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Leaders;
+use splitbrain_targets::ProcessRole;
 use splitbrain_targets::description::{FilePattern, FileRole, Request, Task};
 use splitbrain_targets::disk::{DiskControl, DiskReport};
 use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
+use splitbrain_targets::{Membership, Settings};
 use splitbrain_tracer::{ClocksRead, FunctionPattern, Skew, Stall};
 use tokio::sync::watch;
 
 use super::host::breakpoints::Breakpoints;
 use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
-use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program, Replacement};
+use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program};
 use super::network::Links;
 use super::status::ClusterStatus;
+use crate::linux::process_table::ProcessStat;
+use crate::linux::process_table::ProcessTable;
 
 /// A change to one node. Signals and starts include the node's sidecars.
 #[derive(Clone, Debug)]
@@ -44,15 +48,19 @@ pub enum NodeChange {
     AwaitReady,
     /// Start the node, and wait until it is ready.
     Restart,
-    /// Prepare a non-member to be added to the cluster. This starts a spare, or restarts a removed
-    /// member (without its data, if the store requires that).
+    /// Start a spare or a former member, so that it can be added to the cluster. A former member
+    /// loses its data first, if the store requires that.
     Join,
+    /// Treat a joining node as a member from now on.
+    Admit,
+    /// Kill the node for good. Until another `Join`, all other changes to it are ignored.
+    Leave,
     /// From now on, if the node exits with an error, blame the fault instead of counting a crash.
     ExpectExit,
     /// End [`NodeChange::ExpectExit`], start the node if it has exited, and wait until it is ready.
     Revive,
-    /// Use another program the next time the node starts. `None` restores the target's own program.
-    Install(Option<Replacement>),
+    /// Change these settings, for all of the node's later starts.
+    Configure(Settings),
     /// Change or copy the data directory.
     Data(DataChange),
     /// Replace the file layer's orders.
@@ -66,6 +74,46 @@ pub enum NodeChange {
     Stall(FunctionPattern, Duration),
     /// Resume a stalled process's other threads now, and the stalled thread after this delay.
     EndStall(Duration),
+}
+
+/// The outcome of [`Testbed::restore`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Restoration {
+    /// The backup failed for this reason, so the cluster is unchanged.
+    NoBackup(String),
+    /// The cluster now runs on the backup, which took this long to make.
+    Done(Duration),
+}
+
+/// One running execution of a user's command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandProcess {
+    /// The execution's number in the run.
+    pub number: u32,
+    /// The command's name.
+    pub name: String,
+    /// The ID of its first process, and of its process group.
+    pub pid: u32,
+}
+
+impl CommandProcess {
+    /// Returns the command's live processes.
+    pub fn family(&self) -> Vec<ProcessStat> {
+        let mut family = ProcessTable::read().family(self.pid);
+        family.retain(|process| !process.is_dead());
+        family
+    }
+}
+
+/// What a node's settings amount to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Configuration {
+    /// All settings that have a value.
+    pub settings: Settings,
+    /// The output of the target's `version` command; empty if it has none.
+    pub version: String,
+    /// The command lines, environment variables and files that the node and its sidecars start with.
+    pub inputs: Vec<String>,
 }
 
 /// A running cluster. A [`TargetFailure`](splitbrain_record::TargetFailure) error is a finding
@@ -114,7 +162,30 @@ pub trait Testbed: Send + Sync {
         Err(RequestError::Permanent("this testbed has no tasks".to_string()))
     }
 
+    /// Backs up a node, and rebuilds the cluster from that backup.
+    async fn restore(&self, _node: NodeId) -> anyhow::Result<Restoration> {
+        Ok(Restoration::NoBackup("this testbed has no backups".to_string()))
+    }
+
+    /// Signals one of the user's running commands, and its children.
+    fn signal_command(&self, _command: &CommandProcess, _signal: nix::sys::signal::Signal) {}
+
     // Observations.
+
+    /// Returns the user's commands that are running on this machine.
+    fn running_commands(&self) -> Vec<CommandProcess> {
+        Vec::new()
+    }
+
+    /// Returns what a node would start with now.
+    fn configuration(&self, _node: NodeId) -> anyhow::Result<Configuration> {
+        Ok(Configuration::default())
+    }
+
+    /// Returns a process's place in its cluster.
+    fn membership(&self, process: NodeId) -> Membership {
+        if self.spares().contains(&process) { Membership::Outside } else { Membership::Member }
+    }
 
     /// Runs a user's command that changes nothing, and returns its exit code.
     async fn probe(&self, node: NodeId, line: &str) -> anyhow::Result<u16>;
@@ -183,12 +254,18 @@ pub trait Testbed: Send + Sync {
         Timeouts::default()
     }
 
+    /// Returns what this cluster's nodes are in the run.
+    fn role(&self) -> ProcessRole {
+        ProcessRole::Node
+    }
+
     /// Returns how many leaders the store has.
     fn leaders(&self) -> Leaders {
         Leaders::One
     }
 
-    /// Returns the nodes that can be added to the cluster later.
+    /// Returns the nodes that can be added to the cluster: the unused spares, and then any former
+    /// members.
     fn spares(&self) -> Vec<NodeId>;
 
     /// Returns the processes that all nodes share, such as a lock service.

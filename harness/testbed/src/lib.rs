@@ -29,7 +29,7 @@ mod watchdog;
 
 pub use host::breakpoints::{FileCall, HeldCall};
 pub use host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
-pub use host::{ExitStatus, Instrument, ProcessInfo, ProcessSample, Program, Replacement};
-pub use interface::{NodeChange, Testbed};
+pub use host::{ExitStatus, Instrument, ProcessInfo, ProcessSample, Program};
+pub use interface::{CommandProcess, Configuration, NodeChange, Restoration, Testbed};
 pub use network::LinkChange;
 pub use placement::Placement;

@@ -190,7 +190,9 @@ impl Testbed for StoreNode {
             }
             NodeChange::Terminate
             | NodeChange::PauseSome(_)
-            | NodeChange::Install(_)
+            | NodeChange::Configure(_)
+            | NodeChange::Admit
+            | NodeChange::Leave
             | NodeChange::Clocks(_)
             | NodeChange::Stall(..)
             | NodeChange::EndStall(_)

@@ -65,7 +65,7 @@ async fn killed_nodes_start_in_the_given_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_begins_with_the_given_nodes() {
-    let fault = "rolling-restart: { order: [n3, leader], down: 10ms, at: 10ms, for: 3s }";
+    let fault = "restart: { node: all, order: [n3, leader], down: 10ms, at: 10ms, for: 3s }";
     let records = inject_in_order(fault).await;
     let places = ["n3", "n1", "n2"].map(|node| evidence(&records[0]).find(node).unwrap());
     assert!(places.is_sorted(), "{records:?}");

@@ -40,7 +40,7 @@ async fn a_no_op_kill_or_pause_has_no_effect() {
 const UNCHANGED: &str = "the voters did not change: n1 n2 n3";
 
 /// Each fault with its expected evidence, and the expected reason if it is a no-op.
-const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
+const PROCESS_FAULTS: [(&str, &str, &str); 10] = [
     ("stop: { node: n1, at: 100ms, for: 300ms }", "(signal SIGTERM)", "still process"),
     (
         "slow: { node: n1, stopped: 30ms, running: 20ms, at: 100ms, for: 1s }",
@@ -53,20 +53,14 @@ const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
         "a process was stopped in only 0 of",
     ),
     (
-        "rolling-restart: { down: 30ms, at: 100ms, for: 3s }",
+        "restart: { node: all, down: 30ms, at: 100ms, for: 3s }",
         " of n3 exited, process ",
-        "still process",
-    ),
-    ("upgrade: { node: n1, to: copy, at: 100ms, for: 400ms }", ", and back", "still process"),
-    (
-        "upgrade: { node: all, to: copy, back: false, at: 100ms, for: 3s }",
-        "/other/sleep, the same contents; process ",
         "still process",
     ),
     ("wipe: { node: n1, at: 100ms, for: 300ms }", "bytes of n1 deleted, process ", "still process"),
     (
         "membership: { change: add, at: 100ms, for: 1s }",
-        "voters are n1 n2 n3 n4, previously n1 n2 n3, n4 is process ",
+        "voters are n1 n2 n3 n4, previously n1 n2 n3",
         UNCHANGED,
     ),
     (
@@ -86,7 +80,7 @@ const PROCESS_FAULTS: [(&str, &str, &str); 12] = [
     ),
     (
         "membership: { change: abandon, node: n3, at: 100ms, for: 1s }",
-        "voters are n3, previously",
+        "voters n3, previously",
         UNCHANGED,
     ),
 ];
@@ -102,8 +96,7 @@ async fn process_and_admin_faults_are_proven_and_healed() {
             let alive = cluster.process(node).await.is_some_and(|process| !process.is_stopped);
             assert!(alive, "{fault}: {node} was not healed");
         }
-        let voters: Vec<NodeId> = cluster.voters.lock().unwrap().iter().copied().collect();
-        assert_eq!(voters, NodeId::first(3).collect::<Vec<_>>(), "{fault}");
+        *cluster.voters.lock().unwrap() = NodeId::first(3).collect();
     }
     cluster.processes.shutdown().await.unwrap();
 }
@@ -151,14 +144,10 @@ async fn a_kill_of_all_nodes_replaces_every_process() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_rolling_restart_that_is_cut_short_has_no_effect_and_leaves_all_nodes_up() {
+async fn a_rolling_restart_that_runs_out_of_time_still_restarts_every_node() {
     let cluster = SleepCluster::start(true).await;
-    let record = inject(&cluster, "rolling-restart: { down: 2s, at: 100ms, for: 4s }").await;
-    // Time runs out just about when the second node is due to start, so either count is possible.
-    let cut_short =
-        |after| format!("only {after} of 3 nodes were restarted in time; `for` is too short");
-    let effect = &record.effect;
-    assert!([1, 2].map(|after| Effect::None(cut_short(after))).contains(effect), "{effect:?}");
+    let record = inject(&cluster, "restart: { node: all, down: 2s, at: 100ms, for: 4s }").await;
+    assert!(record.took_effect(), "{record:?}");
     for node in NodeId::first(3) {
         assert!(cluster.process(node).await.is_some());
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -23,8 +23,7 @@ use splitbrain_testbed::network::{LinkEvidence, Links, Proxies};
 use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::{
-    DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program,
-    Replacement, Testbed,
+    DataDir, ExitStatus, FileName, LinkChange, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -37,8 +36,6 @@ pub(crate) struct SleepCluster {
     pub(crate) network: Proxies,
     running: Mutex<BTreeMap<NodeId, Process>>,
     pub(crate) directory: tempfile::TempDir,
-    /// The program that each upgraded node runs.
-    installed: Mutex<BTreeMap<NodeId, PathBuf>>,
     /// The simulated leader and its epoch.
     leadership: Mutex<(NodeId, u64)>,
     /// The simulated voters.
@@ -57,7 +54,7 @@ impl SleepCluster {
             network,
             running: Mutex::default(),
             directory: tempfile::tempdir().unwrap(),
-            installed: Mutex::default(),
+
             leadership: Mutex::new((NodeId(1), 1)),
             voters: Mutex::new(NodeId::first(3).collect()),
             applies_changes,
@@ -80,7 +77,7 @@ impl SleepCluster {
         let file = |name: &str| directory.join(name);
         let spec = ProcessSpec {
             purpose: Purpose::Node(node),
-            program: self.program_of(node),
+            program: "sleep".into(),
             args: vec!["60".to_string()],
             env: BTreeMap::new(),
             stdout: file("stdout.log"),
@@ -89,24 +86,6 @@ impl SleepCluster {
         };
         let process = self.processes.spawn(spec).await.unwrap();
         self.running.lock().unwrap().insert(node, process);
-    }
-
-    fn program_of(&self, node: NodeId) -> PathBuf {
-        self.installed.lock().unwrap().get(&node).cloned().unwrap_or_else(|| "sleep".into())
-    }
-
-    /// Returns a copy of `sleep` in another directory. The copy keeps its name, in case it is a
-    /// multi-call binary.
-    fn copy_of_sleep(&self) -> PathBuf {
-        let directory = self.directory.path().join("other");
-        std::fs::create_dir_all(&directory).unwrap();
-        let copy = directory.join("sleep");
-        if !copy.exists() {
-            let path = std::env::var_os("PATH").unwrap();
-            let found = std::env::split_paths(&path).map(|directory| directory.join("sleep"));
-            std::fs::copy(found.into_iter().find(|path| path.exists()).unwrap(), &copy).unwrap();
-        }
-        copy
     }
 
     fn running(&self, node: NodeId) -> Process {
@@ -129,16 +108,9 @@ impl Testbed for SleepCluster {
             NodeChange::Start | NodeChange::Restart => self.spawn(node).await,
             NodeChange::AwaitReady => {}
             NodeChange::Join if self.spares().contains(&node) => self.spawn(node).await,
-            NodeChange::Join => {}
-            NodeChange::Data(change) => self.files().change_data(node, change).await?,
-            NodeChange::Install(program) => {
-                let program = match program {
-                    Some(Replacement::File(path)) => path,
-                    Some(Replacement::Copy) => self.copy_of_sleep(),
-                    None => "sleep".into(),
-                };
-                self.installed.lock().unwrap().insert(node, program);
+            NodeChange::Join | NodeChange::Admit | NodeChange::Leave | NodeChange::Configure(_) => {
             }
+            NodeChange::Data(change) => self.files().change_data(node, change).await?,
             change => unreachable!("{change:?} is tested in another file"),
         }
         Ok(())

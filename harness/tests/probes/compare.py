@@ -133,7 +133,7 @@ def write_compose_file():
         services[f"n{number}"] = {"image": "etcd-example", "command": command, "volumes": [*volumes, f"{HERE}:/shared"]}
 
     Path("probes.yaml").write_text(json.dumps({"services": services}))
-    return {"compose": "probes.yaml", "services": list(services), "client-port": 80}
+    return {"compose": "probes.yaml", "containers": list(services), "client-port": 80}
 
 
 def write_suite(network):

@@ -17,6 +17,7 @@ use splitbrain_record::{
 use crate::checks::network::Network;
 use crate::measure::doubt::Doubt;
 use crate::measure::groups::Groups;
+use crate::measure::members::members_at;
 use crate::measure::starvation::Starvation;
 use crate::measure::{END, Window, convergence};
 
@@ -274,7 +275,8 @@ impl<'a> Facts<'a> {
     /// since otherwise a retired node might have held a write's only copy.
     pub(crate) fn retired(&self) -> BTreeSet<NodeId> {
         let down = self.tolerably_down();
-        let has_majority = 2 * down.len() < usize::from(self.setup.target.nodes);
+        let has_majority =
+            2 * down.len() < members_at(self.setup.target.nodes, self.events, END).len();
         if has_majority && self.setup.leaders.is_one() { down } else { BTreeSet::new() }
     }
 

@@ -94,7 +94,7 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
 }
 
 fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
-    let history = &*without_retired_nodes(events, history);
+    let history = &*with_final_members(events, history);
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
     let expectation = expectation::for_run(&run);
 
@@ -151,15 +151,13 @@ pub fn without_files(run: RunRecord, cause: Cause, why: String) -> RunRecord {
     })
 }
 
-/// Marks the retired nodes in a history as having no clients. The cluster must carry on without
-/// them, so no check should expect them to serve requests or take part in the final reads.
-fn without_retired_nodes<'h>(events: &[EventRecord], history: &'h History) -> Cow<'h, History> {
-    let mut history = Cow::Borrowed(history);
-    let retired = ongoing::retired_nodes(events);
-    if !retired.is_empty() {
-        history.to_mut().header.without_clients.extend(retired);
+/// Returns the history with its [`ongoing::final_header`].
+fn with_final_members<'h>(events: &[EventRecord], history: &'h History) -> Cow<'h, History> {
+    let header = ongoing::final_header(events, &history.header);
+    if header == history.header {
+        return Cow::Borrowed(history);
     }
-    history
+    Cow::Owned(History { header, ..history.clone() })
 }
 
 fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {

@@ -13,6 +13,8 @@ use splitbrain_record::{Cause, Check, CheckName, EventRecord, Metric, Settling, 
 
 use crate::checks::{built_in, evidence};
 use crate::facts::Facts;
+use crate::measure::members::highest_member;
+use crate::measure::members::members_at;
 use crate::measure::serving::{self, Service};
 use crate::{measure, measured_faults, tolerated};
 
@@ -89,6 +91,19 @@ pub fn tolerably_down(events: &[EventRecord]) -> BTreeSet<NodeId> {
 /// cluster without them.
 pub fn retired_nodes(events: &[EventRecord]) -> BTreeSet<NodeId> {
     with_facts(events, |run| run.retired())
+}
+
+/// Updates a history's header, so that its client nodes are those that must serve the final reads.
+/// That includes new members, but neither former members nor retired nodes.
+pub fn final_header(events: &[EventRecord], initial: &Header) -> Header {
+    let members = members_at(initial.nodes, events, measure::END);
+    let mut header = Header { nodes: highest_member(initial.nodes, events), ..initial.clone() };
+
+    header
+        .without_clients
+        .extend(NodeId::first(header.nodes).filter(|node| !members.contains(node)));
+    header.without_clients.extend(retired_nodes(events));
+    header
 }
 
 /// Answers a question that does not depend on the history.

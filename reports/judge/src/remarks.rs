@@ -7,6 +7,7 @@
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
+use splitbrain_record::FaultEnding;
 use splitbrain_record::{ExecutionEnd, FaultRecord, Link, OnLinks, units};
 
 use crate::facts::Facts;
@@ -53,7 +54,8 @@ fn unfinished_test(run: &Facts<'_>) -> Option<String> {
 fn missing_failover(run: &Facts<'_>) -> Option<String> {
     let removes_leader = |fault: &&FaultRecord| {
         let is_removed = |leader: &NodeId| fault.links.is_empty() || isolates(fault, *leader, run);
-        let has_successor = fault.victims.len() < usize::from(run.setup.target.nodes);
+        let has_successor = fault.victims.len() < usize::from(run.setup.target.nodes)
+            && fault.kind.ending() != FaultEnding::Lasting;
         fault.is_blocking() && has_successor && fault.leaders.iter().any(is_removed)
     };
     let faults = run.faults.iter().filter(|fault| fault.took_effect()).filter(removes_leader);

@@ -144,13 +144,14 @@ pub(crate) fn fault_with_victims(fault: &FaultRecord) -> String {
     let name = fault.kind.noun().to_string();
     match fault.kind {
         FaultKind::Command => "your command".to_string(),
+        FaultKind::Membership | FaultKind::Restore => name,
         _ if fault.victims.is_empty() => name,
         FaultKind::Kill
         | FaultKind::Stop
         | FaultKind::Pause
         | FaultKind::Partition
         | FaultKind::Promote
-        | FaultKind::Upgrade
+        | FaultKind::Restart
         | FaultKind::Wipe => {
             format!("{name} of {}", victims(fault))
         }

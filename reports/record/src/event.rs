@@ -186,6 +186,8 @@ pub enum Event {
     StoppedEarly(StopRecord),
     /// The planned backup and its restore ended.
     Backup(Backup),
+    /// A node has joined or left the cluster, whose members are now these.
+    Members(Vec<NodeId>),
     /// All load operations have ended.
     LoadEnded {
         /// The number of arrivals that timed out waiting for a free client.

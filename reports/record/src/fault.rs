@@ -341,6 +341,12 @@ pub struct TargetFailure {
 }
 
 impl TargetFailure {
+    /// Creates a failure whose summary is the first line of `text`.
+    pub fn from_text(text: &str) -> TargetFailure {
+        let (summary, details) = text.split_at(text.find('\n').unwrap_or(text.len()));
+        TargetFailure { summary: summary.to_string(), log_line: None, details: details.to_string() }
+    }
+
     /// Returns a failure without details.
     pub fn new(summary: String) -> TargetFailure {
         TargetFailure { summary, log_line: None, details: String::new() }

@@ -18,10 +18,10 @@ pub enum FaultKind {
     Kill,
     /// Stop nodes with SIGTERM; restart them on the same data.
     Stop,
-    /// Restart every node with SIGTERM, one after the other.
-    RollingRestart,
-    /// Restart nodes with another program on the same data, then downgrade.
-    Upgrade,
+    /// Restart nodes one after the other, optionally with other settings that last.
+    Restart,
+    /// Take a backup, destroy the cluster, and rebuild it from the backup.
+    Restore,
     /// Kill a node and delete its data; restart it with an empty disk.
     Wipe,
     /// Freeze nodes with SIGSTOP; resume them with SIGCONT.
@@ -87,6 +87,8 @@ pub enum FaultEnding {
     RestartIfExited,
     /// The fault is a one-off action, so there is nothing to undo.
     ByItself,
+    /// The step changes the cluster for good, and ends when that change is complete.
+    Lasting,
 }
 
 /// What a fault does to its victims' ability to work.
@@ -98,20 +100,20 @@ enum Impact {
 impl FaultKind {
     /// Returns the fault's name in suites, its noun in reports, how it ends, and its impact.
     const fn about(self) -> (&'static str, &'static str, FaultEnding, Impact) {
-        use FaultEnding::{ByItself, Heal, Restart, RestartIfExited};
+        use FaultEnding::{ByItself, Heal, Lasting, Restart, RestartIfExited};
         use Impact::{Blocks, Degrades};
 
         match self {
             Self::Kill => ("kill", "kill", Restart, Blocks),
             Self::Stop => ("stop", "stop", Restart, Blocks),
-            Self::RollingRestart => ("rolling-restart", "rolling restart", Heal, Blocks),
-            Self::Upgrade => ("upgrade", "upgrade", Heal, Blocks),
+            Self::Restart => ("restart", "restart", Lasting, Blocks),
+            Self::Restore => ("restore", "restore", Lasting, Blocks),
             Self::Wipe => ("wipe", "wipe", Restart, Blocks),
             Self::Pause => ("pause", "pause", Heal, Blocks),
             Self::Slow => ("slow", "slow CPU", Heal, Degrades),
             Self::Stall => ("stall", "stall", Heal, Blocks),
             Self::Promote => ("promote", "promotion", ByItself, Blocks),
-            Self::Membership => ("membership", "membership", ByItself, Blocks),
+            Self::Membership => ("membership", "membership change", Lasting, Blocks),
             Self::Partition => ("partition", "partition", Heal, Blocks),
             Self::Delay => ("delay", "network delay", Heal, Degrades),
             Self::Bandwidth => ("bandwidth", "bandwidth", Heal, Degrades),

@@ -263,7 +263,7 @@ fn fault_step(fault: &FaultRecord, setup: &StoreSetup) -> String {
 
     let Some(end) = fault.heal_requested.map(words::seconds) else { return text + "." };
     match fault.kind.ending() {
-        FaultEnding::ByItself => text + ".",
+        FaultEnding::ByItself | FaultEnding::Lasting => text + ".",
         // Another fault killed the victim, and will restart it.
         FaultEnding::Restart if !fault.killed_by.is_empty() => text + ".",
         FaultEnding::Restart => format!("{text}. Restart at {end}."),
@@ -299,7 +299,9 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
         FaultKind::Partition => format!("partition the network{parameters}"),
         FaultKind::Reset => format!("reset the TCP connections of {victims}{parameters}"),
         FaultKind::Delay => format!("delay the network traffic of {victims}{parameters}"),
-        FaultKind::Membership => format!("change the membership of {victims}{parameters}"),
+        FaultKind::Membership => format!("change the members{parameters}"),
+        FaultKind::Restart => format!("restart {victims} gracefully, one at a time{parameters}"),
+        FaultKind::Restore => format!("rebuild the cluster from a new backup{parameters}"),
         FaultKind::Task => {
             let name = fault.description.split(' ').next().unwrap_or_default();
             let requests = setup

@@ -69,6 +69,7 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     let mut all =
         Vec::from_iter(run.faults.iter().flat_map(|fault| fault_milestones(fault, detail)));
     all.extend(process_milestones(run, detail, &cluster));
+    all.extend(member_changes(run, detail));
     all.extend(final_restart(detail));
 
     // In a sharded store, only show the affected group. Other groups' elections would drown it out.
@@ -105,6 +106,9 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
     match fault.kind {
         FaultKind::Kill => format!("killed {victims}"),
         FaultKind::Stop => format!("shut down {victims}"),
+        FaultKind::Restart => format!("restart of {victims}"),
+        FaultKind::Restore => "backup and restore".to_string(),
+        FaultKind::Membership => fault.kind.noun().to_string(),
         FaultKind::Pause => format!("paused {victims}"),
         FaultKind::Promote => format!("promoted {victims}"),
         FaultKind::Wipe => format!("wiped the disk of {victims}"),
@@ -125,7 +129,9 @@ pub(super) fn parameters(fault: &FaultRecord) -> Option<String> {
         FaultKind::Promote | FaultKind::Command | FaultKind::PowerFailure | FaultKind::DiskTorn => {
             return None;
         }
-        FaultKind::Task | FaultKind::Membership | FaultKind::ClockDrift => false,
+        FaultKind::Task | FaultKind::Restore | FaultKind::Membership | FaultKind::ClockDrift => {
+            false
+        }
         FaultKind::Partition => fault.form == "isolate",
         _ => true,
     };
@@ -165,6 +171,10 @@ fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
     let end = match fault.kind {
         // A restart has its own line.
         kind if kind.ending() == FaultEnding::Restart => None,
+        FaultKind::Restore if fault.took_effect() => {
+            Some("the cluster now runs on the backup".to_string())
+        }
+        kind if kind.ending() == FaultEnding::Lasting => None,
         FaultKind::Promote | FaultKind::Reset | FaultKind::Command => None,
         FaultKind::Pause => Some(format!("resumed {}", words::nodes(&fault.victims))),
         FaultKind::Partition => Some("partition healed".to_string()),
@@ -172,6 +182,23 @@ fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
     };
     let end = fault.heal_requested.zip(end).map(|(at, text)| Subject::Heal(fault.id).at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()
+}
+
+/// Returns a line for each node that joined or left.
+fn member_changes(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
+    let mut before: BTreeSet<NodeId> = NodeId::first(run.target.nodes).collect();
+    let mut lines = Vec::new();
+    for record in &detail.events {
+        let Event::Members(members) = &record.event else { continue };
+        let after: BTreeSet<NodeId> = members.iter().copied().collect();
+
+        for node in before.symmetric_difference(&after) {
+            let verb = if after.contains(node) { "joined" } else { "left" };
+            lines.push(Subject::Cluster.at(record.us, format!("{node} {verb} the cluster")));
+        }
+        before = after;
+    }
+    lines
 }
 
 /// Returns when the first of a fault's victims exited, not counting exits before `since`.

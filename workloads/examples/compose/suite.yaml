@@ -2,7 +2,7 @@ suite: etcd-compose
 target:
   like: etcd
   compose: compose.yaml
-  services: [etcd1, etcd2, etcd3]
+  containers: [etcd1, etcd2, etcd3]
   backup: bash backup.sh {cluster}-{node} {snapshot}
   set: { reads: linearizable }
   when: { reads: { serializable: { consistency: { linearizable: true } } } }

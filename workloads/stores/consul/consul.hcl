@@ -26,4 +26,5 @@ session_ttl_min = "100ms"
 # Otherwise a server that is cut off for a few seconds is removed from the cluster.
 autopilot {
   cleanup_dead_servers = false
+  server_stabilization_time = "1s"
 }

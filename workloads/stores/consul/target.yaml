@@ -19,11 +19,13 @@ set:
     default: checked
     values: [checked, ignored]
     about: "whether the resource behind a lock refuses a write with an old fencing token"
+  spares: { values: ["1", "2"], about: "number of spare nodes that `membership` can add" }
 survives: power-failure
 run: "{program} agent -config-file {folder}/consul.hcl [-retry-join {others.gossip}]..."
+spare: "{program} agent -config-file {folder}/consul.hcl -bootstrap-expect 0"
 ports: [gossip]
 links: namespaces
-include: [consul.hcl, probes.sh]
+include: [consul.hcl, members.sh, probes.sh]
 timeouts: { start: 60s }
 crash: ["panic:", "fatal error:"]
 on-disk: { log: raft/raft.db, snapshot: "raft/snapshots/*/state.bin" }
@@ -37,6 +39,18 @@ leader: /Stats/consul/leader_addr
 epoch: /Stats/raft/term
 applied: /Stats/raft/applied_index
 committed: /Stats/raft/commit_index
+
+# "Add and remove servers" in the manual. Autopilot gives a new server its vote.
+members: { command: "sh {folder}/members.sh list {client}" }
+voters: /voters
+learners: /learners
+add: { PUT: "/v1/agent/join/{member.gossip}" }
+remove: { command: "sh {folder}/members.sh remove {client} {member.client} {member.node}" }
+exits-when-removed: [0]
+rejoin-empty: true
+restore:
+  save: "{program} snapshot save -http-addr {client} {backup}"
+  after: ["{program} snapshot restore -http-addr {client} {backup}"]
 
 driver: >-
   splitbrain-consul --reads {reads} --session-checks {session-checks} --lock-delay {lock-delay} --tokens {tokens}

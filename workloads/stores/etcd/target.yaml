@@ -25,7 +25,8 @@ spare: >-
   sh {folder}/members.sh start {program} --name {node} --data-dir {data}
   --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{advertised}
   --listen-client-urls http://{client} --advertise-client-urls http://{client}
-  --initial-cluster-token {cluster} --initial-cluster-state existing --logger zap [{options}...]
+  --initial-cluster-token {cluster} --initial-cluster-state existing --logger zap
+  [--heartbeat-interval=50 --election-timeout={election-timeout}] [{options}...] [--snapshot-count={snapshot-count}]
 version: "{program} --version"
 package: etcd
 client-port: 2379
@@ -38,6 +39,15 @@ refuses:
   promote: in etcd only the leader can hand over its leadership; no other member can be told to lead
 
 backup: sh {folder}/backup.sh
+# "Disaster recovery" in the manual. A linearizable read succeeds only when the member has all acknowledged writes.
+restore:
+  save: >-
+    sh -c 'etcdctl --endpoints http://{client} get x && etcdctl --endpoints http://{client} snapshot save {backup}'
+  before:
+    - >-
+      sh -c '"$(command -v etcdutl || echo etcdctl)" "$@"' - snapshot restore {backup} --name {node} --data-dir {data}
+      --initial-cluster {all.node}=http://{all.advertised} --initial-cluster-token {cluster}-restored
+      --initial-advertise-peer-urls http://{advertised}
 include: [backup.sh, compact.sh, members.sh]
 vars:
   DIR: "{folder}"

@@ -64,7 +64,9 @@ rejoin() {
 
 case $1 in
 prepare)
-    if [ "$NODE" = n1 ]; then
+    if [ "$NODE" = n1 ] && [ $# = 2 ]; then
+        cp -a "$2" data
+    elif [ "$NODE" = n1 ]; then
         # The method `password` leaves the hashing to the server, so clients reconnect quickly.
         echo "$PGPASSWORD" | initdb -D data -U postgres -A password --pwfile=/dev/stdin \
             -E UTF8 --no-locale --data-checksums --no-sync
@@ -126,6 +128,13 @@ backup)
     psql -X -A -t -F ' ' -h "$copy" -p "$PORT" -U postgres -c 'SELECT * FROM pairs' </dev/null
     pg_ctl stop -s -m immediate -D "$copy/data"
     rm -r "$copy"
+    ;;
+save)
+    # A standby may be behind, so we back up the primary.
+    read -r node host port <<END || true
+$(primary)
+END
+    pg_basebackup -D "$2" -h "${host:-$HOST}" -p "${port:-$PORT}" -U postgres -c fast --no-sync
     ;;
 base-backup)
     rm -rf base

@@ -65,6 +65,9 @@ invariants: []
 seconds-behind: /behind
 promote: { command: "sh {folder}/operator.sh promote {n1.folder}/.." }
 backup: sh {folder}/operator.sh backup
+restore:
+  save: sh {folder}/operator.sh save {backup}
+  before: ["sh {folder}/operator.sh prepare {backup}"]
 refuses:
   wipe: an operator would have to copy the data of the primary again
 

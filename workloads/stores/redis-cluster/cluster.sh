@@ -59,5 +59,22 @@ check)
     at "$ADDRESS" cluster info | grep '^cluster_state:ok'
     [ "$(at "$ADDRESS" cluster nodes | grep -c slave)" = $((NODES - masters)) ]
     ;;
+members)
+    members=$(at "$ADDRESS" cluster nodes | awk '$3 !~ /handshake/ { sub(/@.*/, "", $2); print "\"" $2 "\"" }')
+    echo "{ \"members\": [$(echo "$members" | paste -s -d , -)] }"
+    ;;
+add)
+    # The first spare becomes a master without slots, and the second its replica.
+    "$PROGRAM-cli" --cluster add-node "$1" "$ADDRESS"
+    # The replica must first hear of its master through gossip.
+    [ "$1" = "$2" ] || until at "$1" cluster replicate "$(at "$2" cluster myid)"; do sleep 0.2; done
+    ;;
+remove) "$PROGRAM-cli" --cluster del-node "$ADDRESS" "$(at "$1" cluster myid)" ;;
+rebalance)
+    # An interrupted attempt may have left a slot half moved.
+    "$PROGRAM-cli" --cluster fix "$ADDRESS" --cluster-yes >/dev/null
+    "$PROGRAM-cli" --cluster rebalance "$ADDRESS" --cluster-use-empty-masters
+    ;;
+size) at "$ADDRESS" cluster info | grep '^cluster_size' ;;
 move) for key; do move "$key"; done ;;
 esac

@@ -10,9 +10,17 @@ set:
   options: { about: "extra server options, such as `--cluster-require-full-coverage no`" }
   appendonly: { default: "no", values: ["yes", "no"], about: "whether a server keeps a log" }
   sync: { default: everysec, values: [always, everysec, "no"], about: "when the log is synced (appendfsync)" }
+  spares: { values: ["2"], about: "nodes for a fourth shard; `membership` adds its master, and then its replica" }
 survives: nothing
-when: { appendonly: { "yes": { survives: kill } } }
-run: "{program}-server {folder}/redis.conf [{options}...]"
+when:
+  appendonly: { "yes": { survives: kill } }
+  spares:
+    "*":
+      tasks:
+        # Gives every master the same number of slots.
+        rebalance: { steps: ["sh {folder}/cluster.sh rebalance"], observe: "sh {folder}/cluster.sh size" }
+run: &run "{program}-server {folder}/redis.conf [{options}...]"
+spare: *run
 links: namespaces
 before: ["mkdir -p {data}"]
 after-each:
@@ -47,6 +55,11 @@ committed: /position
 invariants: []
 owner: { driver: owner, group: /shard }
 
+members: { command: "sh {folder}/cluster.sh members" }
+voters: /members
+add: { command: "sh {folder}/cluster.sh add {member.client} {spares.client}..." }
+remove: { command: "sh {folder}/cluster.sh remove {member.client}" }
+
 tasks:
   # Moves the slot of each register to another shard.
   reshard:
@@ -71,3 +84,5 @@ explore:
         "[!t]* of leader": any failover can lose writes, also with WAIT
         disk-torn: &torn a damaged log needs redis-check-aof
         disk-flip: *torn
+      skip:
+        membership: a spare becomes a new shard; the suite redis-cluster-rebalance tests that

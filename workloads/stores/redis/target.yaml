@@ -12,17 +12,9 @@ set:
   rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "which node to back up: the initial master, or the replica n2" }
-  sentinels: { values: [none], about: "with `none`, no Sentinel runs, so there is no failover" }
 survives: nothing
 when:
   appendonly: { "yes": { survives: kill } }
-  sentinels:
-    none:
-      sidecars: null
-      promote: null
-      after: ["sh {folder}/join.sh replicas"]
-      files: { sentinel.conf: "" }
-      vars: { SENTINEL_HOST: "", SENTINEL_PORT: "" }
 run: "{program}-server {folder}/redis.conf [{options}...] [--auto-aof-rewrite-min-size {rewrite-size}]"
 sidecars: { sentinel: "sh {folder}/sentinel.sh" }
 before: ["sh {folder}/prepare.sh"]
@@ -82,7 +74,6 @@ explore:
   guarantees:
     - name: alone
       nodes: [1]
-      set: { sentinels: none }
       except:
         disk-torn: &torn a damaged log needs redis-check-aof
     - name: replicated

@@ -9,7 +9,9 @@ set:
   options: { about: "extra Java options, such as `-Dzookeeper.forceSync=no`" }
   snapshot-count: { about: "the largest number of transactions between two snapshots (snapCount)" }
   value-size: { about: "the number of bytes to which clients pad each value" }
-run: sh {folder}/start.sh [{options}...] [-Dzookeeper.snapCount={snapshot-count}]
+  spares: { values: ["1", "2"], about: "number of spare nodes that `membership` can add" }
+run: &run sh {folder}/start.sh [{options}...] [-Dzookeeper.snapCount={snapshot-count}]
+spare: *run
 ports: [election]
 links: namespaces
 exits: [143]
@@ -22,8 +24,21 @@ version: java -cp {installed}/lib/* org.apache.zookeeper.version.VersionInfoMain
 console: java -cp {installed}/lib/* org.apache.zookeeper.ZooKeeperMain -server {client}
 package: zookeeper
 
-include: [start.sh, zoo.cfg]
-vars: { DIR: "{folder}", DATA: "{data}", ID: "{id}", JARS: "{installed}/lib" }
+include: [start.sh, members.sh, zoo.cfg]
+vars:
+  DIR: "{folder}"
+  DATA: "{data}"
+  ID: "{id}"
+  JARS: "{installed}/lib"
+  CLIENT: "{client}"
+  SERVER: "{peer}:{election.port};{client}"
+
+# "Dynamic Reconfiguration" in the manual.
+when: { spares: { "*": { before: ["bash {folder}/members.sh enable"] } } }
+members: { command: "bash {folder}/members.sh list" }
+voters: /voters
+add: { command: "bash {folder}/members.sh reconfig -add server.{member.id}={member.peer}:{member.election.port};{member.client}" }
+remove: { command: "bash {folder}/members.sh reconfig -remove {member.id}" }
 
 status: { driver: status }
 role: /role

@@ -1,9 +1,9 @@
-//! The `membership` fault: changes the cluster's members under load, through the target's admin
+//! The `membership` step: changes the cluster's members under load, through the target's admin
 //! interface.
 //!
 //! We repeatedly compare the leader's member list with the list we want, and request one change at
 //! a time. For example, to replace n2 with the spare node n4, we add n4, promote it if it joined as
-//! a learner, and then remove n2. The heal restores the original members the same way.
+//! a learner, and then remove n2. The change lasts: clients move to n4, and n2 is shut down.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,12 +14,16 @@ use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
+use splitbrain_config::is_default;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::TargetFailure;
+use splitbrain_targets::Membership::Joining;
 use splitbrain_targets::{GroupId, MemberChange, Members};
-use splitbrain_testbed::{DataChange, DataDir, NodeChange};
+use splitbrain_testbed::NodeChange;
+use tokio::time::sleep;
 
+use super::abandon::{AbandonAction, names};
 use crate::{
     Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
     ResolvedFault, Resource, Selector, Skip,
@@ -28,9 +32,9 @@ use crate::{
 /// How often we poll the voters. A membership change takes several times as long.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// How long we give `abandon`'s removal requests to reach the store. We don't wait for responses,
-/// because a node without a majority never sends one.
-const SEND_TIME: Duration = Duration::from_millis(500);
+/// How long the new list of members must hold before we shut down a removed member. Its clients stay
+/// until then, because it may wrongly keep serving them.
+const LINGER: Duration = Duration::from_secs(1);
 
 /// Adds, removes or replaces a member of the cluster while clients use it.
 #[skip_serializing_none]
@@ -39,8 +43,13 @@ const SEND_TIME: Duration = Duration::from_millis(500);
 pub struct Membership {
     /// The kind of change.
     pub change: ChangeKind,
-    /// The member to remove or replace. With `abandon`, the member that stays.
+    /// The member to remove or replace. With `abandon`, the member that stays. With `add`, a spare
+    /// or a former member; by default the next spare.
     pub node: Option<Selector>,
+    /// Whether the test fails unless the change completes within `for`, or else within the load.
+    /// Without this, a change that the store refuses leaves the test undecided.
+    #[serde(default, rename = "must-succeed", skip_serializing_if = "is_default")]
+    pub must_succeed: bool,
 }
 
 /// A kind of membership change.
@@ -71,19 +80,25 @@ impl fmt::Display for ChangeKind {
 impl Fault for Membership {
     fn examples() -> Vec<Self> {
         Selector::ROLES
-            .map(|node| Membership { change: ChangeKind::Remove, node: Some(node) })
+            .map(|node| Membership {
+                change: ChangeKind::Remove,
+                node: Some(node),
+                must_succeed: false,
+            })
             .into()
     }
 
     fn needs(&self) -> Needs {
         let features: &[Feature] = match self.change {
+            ChangeKind::Add if self.node.is_some() => &[Feature::Membership],
             ChangeKind::Add | ChangeKind::Replace => &[Feature::Membership, Feature::SpareNode],
             ChangeKind::Remove | ChangeKind::Abandon => &[Feature::Membership],
         };
         let blocks_clients = matches!(self.change, ChangeKind::Remove | ChangeKind::Replace);
         Needs {
             blocks_clients,
-            holds: Resource::ProcessesAndDisk,
+            holds: Resource::Membership,
+            ends_early: true,
             ..Needs::from_features(features)
         }
     }
@@ -106,18 +121,19 @@ impl Fault for Membership {
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {
         let (message, help) = match (self.change, &self.node) {
-            (ChangeKind::Add, None) => return Vec::new(),
-            (ChangeKind::Add, Some(_)) => {
-                ("`add` adds a spare node, so it selects no member".to_string(), "remove `node`")
-            }
+            (ChangeKind::Add, None | Some(Selector::Node(_))) => return Vec::new(),
+            (ChangeKind::Add, Some(_)) => (
+                "`add` needs a node that is not a member".to_string(),
+                "remove `node`, or name one such as `n4`",
+            ),
             (change, None) => (format!("`{change}` needs a `node`"), "for example `node: leader`"),
             (change, Some(node)) if node.is_many() => (
                 node.several(&format!("`{change}` needs exactly one")),
                 "members are changed one at a time: name one node or a role",
             ),
-            (ChangeKind::Remove | ChangeKind::Abandon, Some(_)) if nodes < 3 => (
+            (ChangeKind::Remove | ChangeKind::Abandon, Some(_)) if nodes < 2 => (
                 format!("a cluster of {nodes} is too small to lose a member"),
-                "raise the target's `nodes` to 3 or more",
+                "raise the target's `nodes` to 2 or more",
             ),
             (_, Some(_)) => return Vec::new(),
         };
@@ -125,214 +141,161 @@ impl Fault for Membership {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let victim = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
-        let spare = match self.change {
-            ChangeKind::Add | ChangeKind::Replace => Some(view.free_spare()?),
-            ChangeKind::Remove | ChangeKind::Abandon => None,
+        let members: BTreeSet<NodeId> = view.nodes.iter().copied().collect();
+        let selected = self.node.as_ref().map(|node| node.pick_one(view, rng)).transpose()?;
+        let is_added = self.change == ChangeKind::Add;
+        if let Some(node) = selected
+            && members.contains(&node) == is_added
+        {
+            return Err(Skip::wait(format!(
+                "{node} is {} a member",
+                if is_added { "already" } else { "not" }
+            )));
+        }
+
+        let (joining, leaving) = match (self.change, selected) {
+            (ChangeKind::Add, None) => (Some(view.free_spare()?), None),
+            (ChangeKind::Add, named) => (named, None),
+            (ChangeKind::Remove, _) if members.len() == 1 => {
+                return Err(Skip::now("it would remove the last member"));
+            }
+            (ChangeKind::Remove, member) => (None, member),
+            (ChangeKind::Replace, member) => (Some(view.free_spare()?), member),
+            (ChangeKind::Abandon, stays) => {
+                let stays = stays.expect("validation requires `node`");
+                return Ok(ResolvedFault::new(vec![stays], AbandonAction::new(stays, members)));
+            }
         };
 
         // Adding a member changes the quorum for every node, so they all count as victims.
-        let victims = victim.map_or_else(|| view.nodes.clone(), |victim| vec![victim]);
-        let reserves = victim.into_iter().chain(spare).collect();
-
+        let victims = leaving.map_or_else(|| view.nodes.clone(), |node| vec![node]);
         let action = MembershipAction {
-            change: self.change,
-            victim,
-            spare,
-            before: BTreeSet::new(),
-            joined: BTreeSet::new(),
-            seen: None,
-            last_voters: None,
+            must_succeed: self.must_succeed,
+            before: members,
+            joining,
+            leaving,
+            listed: None,
+            is_complete: false,
             refusal: None,
-            failed: None,
         };
-        Ok(ResolvedFault { reserves, ..ResolvedFault::new(victims, action) })
+        Ok(ResolvedFault { reserves: view.nodes.clone(), ..ResolvedFault::new(victims, action) })
     }
 }
 
 struct MembershipAction {
-    change: ChangeKind,
-    victim: Option<NodeId>,
-    spare: Option<NodeId>,
-    /// The voters before the fault.
+    must_succeed: bool,
     before: BTreeSet<NodeId>,
-    /// The nodes that we already prepared for joining.
-    joined: BTreeSet<NodeId>,
-    /// The evidence, once the change is complete.
-    seen: Option<String>,
-    /// The most recently observed voters.
-    last_voters: Option<BTreeSet<NodeId>>,
-    /// The store's latest refusal to list or change its members.
+    joining: Option<NodeId>,
+    leaving: Option<NodeId>,
+    /// The voters that the store listed last.
+    listed: Option<BTreeSet<NodeId>>,
+    is_complete: bool,
+    /// Why the latest request or command failed. We retry both, because a busy store rejects them.
     refusal: Option<String>,
-    /// The latest command's error. We retry commands, because a busy store rejects them.
-    failed: Option<anyhow::Error>,
 }
 
 impl MembershipAction {
-    /// Returns the voters that the cluster should have while the fault is active.
-    fn wanted(&self) -> BTreeSet<NodeId> {
-        let mut wanted = self.before.clone();
-        wanted.extend(self.spare);
-        match (self.change, self.victim) {
-            (ChangeKind::Abandon, Some(victim)) => wanted.retain(|node| *node == victim),
-            (_, Some(victim)) => wanted.retain(|node| *node != victim),
-            (_, None) => {}
-        }
-        wanted
+    /// Returns the node to send requests to, and the members that it lists. That is the leader, if
+    /// the store has one now.
+    async fn list_members(&mut self, ctx: &FaultContext<'_>) -> Option<(NodeId, Members)> {
+        let status = ctx.fresh_status().await;
+        let responding =
+            self.before.iter().find(|node| status.answers(**node) && Some(**node) != self.leaving);
+        let via = status.leader(GroupId::DEFAULT).or(responding.copied())?;
+
+        let members = ctx.members(via).await.map_err(|why| self.refusal = Some(why)).ok()?;
+        self.listed = Some(members.voters.clone());
+        Some((via, members))
     }
 
-    /// Returns the leader and the members that it lists.
-    async fn members(&mut self, ctx: &FaultContext<'_>) -> Option<(NodeId, Members)> {
-        let leader = ctx.fresh_status().await.leader(GroupId::DEFAULT)?;
-        match ctx.members(leader).await {
-            Ok(members) => Some((leader, members)),
-            Err(refusal) => {
-                self.refusal = Some(refusal);
-                None
-            }
-        }
-    }
-
-    /// Sends a change request to the node `via`, and records any refusal or error.
-    async fn request(&mut self, ctx: &FaultContext<'_>, via: NodeId, change: MemberChange) {
-        match ctx.change_members(via, change).await {
-            Ok(refusal) => {
-                self.refusal = refusal;
-                self.failed = None;
-            }
-            Err(error) => self.failed = Some(error),
-        }
-    }
-
-    /// Requests the next change that brings the voters closer to `wanted`. Returns true if they
-    /// already match; the caller repeats this until they do. If the store has learners, a new node
-    /// is first added as a learner, and a later call promotes it.
-    async fn reconcile(
-        &mut self,
-        ctx: &FaultContext<'_>,
-        wanted: &BTreeSet<NodeId>,
-    ) -> anyhow::Result<bool> {
-        let Some((leader, Members { voters, learners })) = self.members(ctx).await else {
+    /// Sends the next request that the change needs. Returns true if it needs no more.
+    async fn reconcile(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<bool> {
+        let Some((via, Members { voters, learners })) = self.list_members(ctx).await else {
             return Ok(false);
         };
-        self.last_voters = Some(voters.clone());
+        for &node in voters.iter().filter(|node| ctx.membership(**node) == Joining) {
+            ctx.change(node, NodeChange::Admit).await?;
+        }
 
-        // Deal with learners first, because some stores allow only one at a time. Remove voters
-        // last, so the cluster never shrinks more than necessary.
-        let change = if let Some(node) = learners.difference(wanted).next() {
-            MemberChange::Remove(*node)
-        } else if let Some(node) = learners.first() {
-            MemberChange::Promote(*node)
-        } else if let Some(node) = wanted.difference(&voters).next() {
-            // We may retry the request, but must prepare the node for joining only once.
-            let is_first_request = self.joined.insert(*node);
-            if is_first_request {
-                ctx.change(*node, NodeChange::Join).await?;
-            }
-            MemberChange::Add(*node)
-        } else if let Some(node) = voters.difference(wanted).next() {
-            MemberChange::Remove(*node)
-        } else {
-            return Ok(true);
+        // We add first, so that the cluster never has fewer copies than before. But a dead member
+        // goes first, because adding another would raise the quorum that the survivors must reach.
+        let leaving = self.leaving.filter(|node| voters.contains(node) || learners.contains(node));
+        let change = match (leaving, self.joining.filter(|node| !voters.contains(node))) {
+            (None, None) => return Ok(true),
+            (Some(node), None) => MemberChange::Remove(node),
+            (Some(node), _) if ctx.process(node).await.is_none() => MemberChange::Remove(node),
+            (_, Some(node)) if learners.contains(&node) => MemberChange::Promote(node),
+            (_, Some(node)) => MemberChange::Add(node),
         };
 
-        self.request(ctx, leader, change).await;
+        self.refusal =
+            ctx.change_members(via, change).await.unwrap_or_else(|error| Some(error.to_string()));
         Ok(false)
     }
 
-    /// Takes one step of the change. Returns whether it is complete.
-    async fn advance(
-        &mut self,
-        ctx: &FaultContext<'_>,
-        wanted: &BTreeSet<NodeId>,
-    ) -> anyhow::Result<bool> {
-        match (self.change, self.victim) {
-            // `inject` already sent the requests. Any change at the remaining node counts, because
-            // a careful store starts only one removal at a time.
-            (ChangeKind::Abandon, Some(stays)) => {
-                self.last_voters = ctx.members(stays).await.ok().map(|members| members.voters);
-                Ok(self.last_voters.as_ref().is_some_and(|last| *last != self.before))
-            }
-            _ => self.reconcile(ctx, wanted).await,
+    /// Takes one step, and notes if the change is complete.
+    async fn advance(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        if !self.reconcile(ctx).await? {
+            return Ok(());
         }
+        sleep(LINGER).await;
+
+        // Under a fault, a leader may list a change that it will never commit.
+        self.is_complete =
+            self.reconcile(ctx).await? && (ctx.is_alone() || self.is_known_to_most(ctx).await);
+        Ok(())
     }
 
-    /// Requests changes until the original voters are back. Does nothing if we never learned who
-    /// they were.
-    async fn restore_voters(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let before = self.before.clone();
-        while !before.is_empty() && !self.reconcile(ctx, &before).await? {
-            tokio::time::sleep(POLL_INTERVAL).await;
+    fn shows_change(&self, voters: &BTreeSet<NodeId>) -> bool {
+        self.joining.is_none_or(|node| voters.contains(&node))
+            && self.leaving.is_none_or(|node| !voters.contains(&node))
+    }
+
+    async fn is_known_to_most(&self, ctx: &FaultContext<'_>) -> bool {
+        let lists = join_all(self.voters().iter().map(|node| ctx.members(*node))).await;
+        let agreeing =
+            lists.into_iter().flatten().filter(|members| self.shows_change(&members.voters));
+        2 * agreeing.count() > self.voters().len()
+    }
+
+    fn voters(&self) -> &BTreeSet<NodeId> {
+        self.listed.as_ref().unwrap_or(&self.before)
+    }
+
+    /// Keeps asking for the change, until the store has refused it for long enough without any other
+    /// fault as an excuse. A member may have to start up and then copy all the data.
+    async fn finish(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let mut undisturbed_since = Instant::now();
+        while !self.is_complete && undisturbed_since.elapsed() < ctx.timeouts().start {
+            self.advance(ctx).await?;
+            sleep(POLL_INTERVAL).await;
+            if !ctx.is_alone() {
+                undisturbed_since = Instant::now();
+            }
         }
         Ok(())
     }
 
-    /// Builds the error for voters that weren't restored within `timeout`. We blame the target,
-    /// unless we couldn't run the latest command.
-    fn take_restore_error(&mut self, timeout: Duration) -> anyhow::Error {
-        if let Some(failed) = self.failed.take() {
-            return failed.context("the original members could not be restored");
-        }
-
-        let before = names(&self.before);
-        let limit = timeout.as_secs();
-        let problem = self.last_problem();
-        let summary =
-            format!("the original members {before} were not restored within {limit} s{problem}");
-        TargetFailure::new(summary).into()
-    }
-
-    /// Returns the latest refusal or error, formatted to be appended to a message.
-    fn last_problem(&self) -> String {
-        match (&self.failed, &self.refusal) {
-            (Some(error), _) => format!("; {error}"),
-            (None, Some(refusal)) => format!("; the last response was: {refusal}"),
-            (None, None) => String::new(),
+    fn why_incomplete(&self) -> String {
+        let state = match &self.listed {
+            None => "no node listed the members".to_string(),
+            Some(listed) if *listed == self.before => {
+                format!("the voters did not change: {}", names(listed))
+            }
+            Some(listed) => format!("the voters changed only partly: {}", names(listed)),
+        };
+        match &self.refusal {
+            Some(refusal) => format!("{state}; the last response was: {refusal}"),
+            None => state,
         }
     }
-
-    async fn describe_voters(&self, ctx: &FaultContext<'_>) -> String {
-        let now = self.last_voters.clone().unwrap_or_default();
-        let mut text =
-            format!("the voters are {}, previously {}", names(&now), names(&self.before));
-        if let Some(spare) = self.spare
-            && let Some(process) = ctx.process(spare).await
-        {
-            text += &format!(", {spare} is process {}", process.pid);
-        }
-        text
-    }
-}
-
-/// Returns the names of `nodes`, separated by spaces.
-fn names(nodes: &BTreeSet<NodeId>) -> String {
-    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
 }
 
 #[async_trait]
 impl Action for MembershipAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        // If no leader lists the voters in time, we change nothing, and the evidence says so.
-        let deadline = Instant::now() + ctx.timeouts().status;
-        self.before = loop {
-            match self.members(ctx).await {
-                Some((_, members)) => break members.voters,
-                None if Instant::now() >= deadline => return Ok(()),
-                None => tokio::time::sleep(POLL_INTERVAL).await,
-            }
-        };
-
-        if let Some(spare) = self.spare {
-            self.joined.insert(spare);
-            ctx.change(spare, NodeChange::Join).await?;
-        }
-
-        if self.change == ChangeKind::Abandon
-            && let Some(stays) = self.victim
-        {
-            let others = self.before.iter().filter(|node| **node != stays);
-            let asked = others.map(|node| ctx.change_members(stays, MemberChange::Remove(*node)));
-            tokio::time::timeout(SEND_TIME, join_all(asked)).await.ok();
+        if let Some(node) = self.joining {
+            ctx.change(node, NodeChange::Join).await?;
         }
         Ok(())
     }
@@ -342,65 +305,38 @@ impl Action for MembershipAction {
         ctx: &FaultContext<'_>,
         period: &mut ActivePeriod,
     ) -> anyhow::Result<()> {
-        if self.before.is_empty() {
-            // There was no leader, so the original members are unknown.
-            return Ok(());
+        while !self.is_complete && period.continues_after(POLL_INTERVAL).await {
+            self.advance(ctx).await?;
         }
-
-        let wanted = self.wanted();
-        loop {
-            let is_complete = self.advance(ctx, &wanted).await?;
-            // Removing a node that is not a voter succeeds at once, but has no effect.
-            if is_complete && self.last_voters.as_ref() != Some(&self.before) {
-                self.seen = Some(self.describe_voters(ctx).await);
-                period.end().await;
-                return Ok(());
-            }
-            if !period.continues_after(POLL_INTERVAL).await {
-                return Ok(());
-            }
-        }
+        Ok(())
     }
 
-    /// Restores the original voters, and then kills the spare node and deletes its data.
+    /// Finishes the change if it may take longer, and shuts down the nodes that ended up outside.
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        // A member that is cut off cannot rejoin.
-        ctx.await_other_faults().await;
-
-        // The evidence is collected after the heal, but must describe the fault. Save the fields
-        // that `restore_voters` overwrites, and put them back below.
-        let voters_under_fault = self.last_voters.clone();
-        let refusal_under_fault = self.refusal.clone();
-
-        // A member may have to start up and then copy all the data.
-        let timeout = ctx.timeouts().start + ctx.timeouts().settle;
-        let restored = tokio::time::timeout(timeout, self.restore_voters(ctx)).await;
-        self.last_voters = voters_under_fault;
-        match restored {
-            Ok(result) => result?,
-            // This error quotes the store's refusal to heal, so don't restore `self.refusal` yet.
-            Err(_) => return Err(self.take_restore_error(timeout)),
+        let has_failed = self.must_succeed && !self.shows_change(self.voters());
+        if !has_failed {
+            self.finish(ctx).await?;
         }
-        self.refusal = refusal_under_fault;
 
-        if let Some(spare) = self.spare {
-            if ctx.process(spare).await.is_some() {
-                ctx.change(spare, NodeChange::Kill).await?;
-            }
-            ctx.change(spare, NodeChange::Data(DataChange::Delete(DataDir::Live))).await?;
+        for node in self
+            .joining
+            .into_iter()
+            .chain(self.leaving)
+            .filter(|node| !self.voters().contains(node))
+        {
+            ctx.change(node, NodeChange::Leave).await?;
+        }
+
+        if has_failed && self.listed.is_some() {
+            return Err(TargetFailure::from_text(&self.why_incomplete()).into());
         }
         Ok(())
     }
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
-        match (&self.seen, &self.last_voters) {
-            (Some(seen), _) => Ok(seen.clone()),
-            (None, Some(last)) => {
-                let last_is_before = *last == self.before;
-                let what = if last_is_before { "did not change" } else { "changed only partly" };
-                Err(format!("the voters {what}: {}{}", names(last), self.last_problem()))
-            }
-            (None, None) => Err(format!("no leader listed the members{}", self.last_problem())),
+        if !self.is_complete {
+            return Err(self.why_incomplete());
         }
+        Ok(format!("the voters are {}, previously {}", names(self.voters()), names(&self.before)))
     }
 }

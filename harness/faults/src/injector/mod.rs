@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::join_all;
+use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
@@ -250,6 +251,7 @@ impl SharedState {
 
         ClusterView {
             nodes,
+            role: self.injector.testbed.role(),
             leaders: self.injector.testbed.leaders(),
             groups,
             group,
@@ -408,7 +410,8 @@ impl FaultTask {
             on_links: fault.needs().links.unwrap_or_default(),
             from_mix: self.fault.drawn,
             on_data: if moves_keys { Some(OnData::Moved) } else { fault.needs().data },
-            may_restart: fault.needs().resource().includes_processes(),
+            may_restart: fault.needs().resource().includes_processes()
+                || fault.needs().resource() == Resource::Membership,
             needs_client_evidence: fault.needs().client_evidence,
             planned: match start {
                 Start::At(at) => Some(micros(at.duration())),
@@ -634,7 +637,9 @@ impl FaultTask {
         let mut sustain = action.sustain(ctx, &mut period);
 
         // Whatever happens first ends the active period.
-        let deadline = activation.instant + self.fault.end.longest().duration();
+        let longest =
+            if self.fault.end == End::Complete { Time::MAX } else { self.fault.end.longest() };
+        let deadline = activation.instant + longest.duration();
         let mut wait = self.end_wait(ctx.victims, activation);
         let (reason, early_result) = tokio::select! {
             result = &mut sustain => (EndReason::Over, Some(result)),

@@ -13,6 +13,7 @@ use splitbrain_targets::GroupId;
 use tokio::time::Instant;
 
 use super::{FaultTask, SkipReason};
+use crate::Resource;
 use crate::occurrences::Occurrence;
 use crate::reservations::{Claim, Occupied};
 use crate::schedule::{Condition, PlannedFault, Start};
@@ -267,6 +268,16 @@ fn choose_victims(
         attempt = planned.fault.resolve(&avoiding_reserved.with_fallback(node), rng);
     }
     let resolved = attempt?;
+
+    // A spare has links from the start, but no process until it joins.
+    let needs_process =
+        !matches!(planned.fault.needs().resource(), Resource::Links | Resource::Membership);
+    if needs_process
+        && let Some(node) =
+            resolved.victims.iter().find(|node| avoiding_faulted.spares.contains(node))
+    {
+        return Err(Skip::wait(format!("{node} is not a member")));
+    }
 
     // With `keep`, wait as long as this fault would leave no healthy majority.
     if planned.keep.is_some_and(|keep| !keep.allows(&avoiding_faulted, &resolved)) {

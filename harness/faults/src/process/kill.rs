@@ -9,6 +9,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_testbed::{HeldCall, NodeChange};
 
+use crate::process::one_command::OneCommandAction;
 use crate::support::process_snapshot::ProcessSnapshot;
 use crate::support::restart_order;
 use crate::{
@@ -86,6 +87,10 @@ impl Fault for Kill {
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
+        if let Some(action) = OneCommandAction::for_selector(&self.node, true, view, rng) {
+            return Ok(ResolvedFault::new(victims, action));
+        }
+
         let order = restart_order::resolve(&self.order, &victims, view, rng)?;
         let action = KillAction { order, apart: self.apart, ..KillAction::default() };
         Ok(ResolvedFault::new(victims, action))

@@ -2,9 +2,9 @@
 //! its heal restarts the node on the same data.
 
 pub(crate) mod kill;
+mod one_command;
 pub(crate) mod pause;
-pub(crate) mod rolling_restart;
+pub(crate) mod restart;
 pub(crate) mod slow;
 pub(crate) mod stall;
 pub(crate) mod stop;
-pub(crate) mod upgrade;

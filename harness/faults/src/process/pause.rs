@@ -7,6 +7,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Stream;
 use splitbrain_testbed::NodeChange;
 
+use crate::process::one_command::OneCommandAction;
 use crate::{
     Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Resource,
     Selector, Skip, VictimKinds,
@@ -35,7 +36,11 @@ impl Fault for Pause {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PauseAction::default()))
+        let victims = self.node.pick(view, rng)?;
+        if let Some(action) = OneCommandAction::for_selector(&self.node, false, view, rng) {
+            return Ok(ResolvedFault::new(victims, action));
+        }
+        Ok(ResolvedFault::new(victims, PauseAction::default()))
     }
 }
 

@@ -97,13 +97,3 @@ pub(crate) async fn evidence_of_restarts(
     }
     Ok(lines)
 }
-
-/// Verifies that a fault had time to restart all `planned` nodes.
-pub(super) fn check_all_restarted(restarted: usize, planned: usize) -> Result<(), String> {
-    if restarted < planned {
-        return Err(format!(
-            "only {restarted} of {planned} nodes were restarted in time; `for` is too short"
-        ));
-    }
-    Ok(())
-}

@@ -31,6 +31,15 @@ impl ProcessSnapshot {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
             let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            if ctx.membership(node) == splitbrain_targets::Membership::Outside
+                && ctx.exit(node).await.is_some()
+            {
+                lines.push(format!(
+                    "process {} of {node} exited, and {node} left the cluster",
+                    old.pid
+                ));
+                continue;
+            }
             let new = ctx.process(node).await.ok_or_else(|| format!("{node} did not restart"))?;
             lines.push(evidence_of_replacement(node, old, new)?);
         }

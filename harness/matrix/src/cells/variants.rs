@@ -34,8 +34,8 @@ pub fn cells() -> Vec<Cell> {
 fn run_with_fault(fault: FaultKind, variant: Variant) -> Result<Json, Exclusion> {
     // A rolling restart needs time to reach every node, and the workload must outlast a slow stop.
     let seconds = match (fault, variant) {
-        (FaultKind::RollingRestart, Variant::SlowStart | Variant::SlowStop) => 42,
-        (FaultKind::RollingRestart | FaultKind::Task, _) => 6,
+        (FaultKind::Restart, Variant::SlowStart | Variant::SlowStop) => 42,
+        (FaultKind::Restart | FaultKind::Task, _) => 6,
         (FaultKind::Stop, Variant::SlowStop) => 14,
         _ => 2,
     };
@@ -72,8 +72,8 @@ fn parameters(fault: FaultKind) -> Result<Json, Exclusion> {
     match fault {
         FaultKind::Kill => on("leader"),
         FaultKind::Stop => on("leader"),
-        FaultKind::RollingRestart => Ok(json!({ "down": "200ms" })),
-        FaultKind::Upgrade => Ok(json!({ "node": "follower", "to": "copy" })),
+        FaultKind::Restart => Ok(json!({ "node": "all", "down": "200ms" })),
+        FaultKind::Restore => Err("the store has no backups"),
         FaultKind::Wipe => on("follower"),
         FaultKind::Pause => on("leader"),
         FaultKind::Slow => Ok(json!({ "node": "leader", "stopped": "40ms", "running": "20ms" })),

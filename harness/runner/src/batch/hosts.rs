@@ -1,15 +1,14 @@
 //! Checks that every run's hosts can execute it, before we start the first run.
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::path::PathBuf;
 
 use anyhow::bail;
 use splitbrain_faults::Feature;
 use splitbrain_faults::schedule::PlannedFault;
 use splitbrain_record::{Diagnostic, TargetRecord};
+use splitbrain_targets::Settings;
 use splitbrain_targets::Target;
 use splitbrain_targets::loading::TargetSpec;
-use splitbrain_testbed::Replacement;
 use splitbrain_testbed::host::ssh::{HostName, Inspection, Inspector};
 use splitbrain_tracer::channel::errors::find_diagnostic;
 
@@ -49,18 +48,14 @@ fn check_all(runs: &[&PlannedRun], targets: &Targets) -> anyhow::Result<()> {
 struct Subject<'a> {
     hosts: &'a [HostName],
     target: &'a TargetSpec,
-    /// The programs that faults upgrade nodes to.
-    upgrades: Vec<PathBuf>,
+    /// The settings that nodes are restarted with.
+    upgrades: Vec<Settings>,
 }
 
 impl<'a> Subject<'a> {
     fn for_run(run: &'a PlannedRun) -> Self {
-        let mut upgrades = Vec::new();
-        for planned in &run.faults {
-            if let Some(Replacement::File(program)) = planned.fault.needs().program {
-                upgrades.push(program);
-            }
-        }
+        let settings = run.faults.iter().map(|planned| planned.fault.needs().settings);
+        let upgrades = settings.filter(|settings| !settings.is_empty()).collect();
         Subject { hosts: &run.hosts, target: &run.target, upgrades }
     }
 }

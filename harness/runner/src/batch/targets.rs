@@ -8,12 +8,10 @@ use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, Refusal};
 use splitbrain_record::{Diagnostic, Gate, Metric, TargetRecord};
 use splitbrain_results::hash::hash;
-use splitbrain_targets::installed::Package;
+use splitbrain_targets::Target;
 use splitbrain_targets::loading::TargetSpec;
-use splitbrain_targets::programs::not_installed;
-use splitbrain_targets::{COMMANDS, Target};
+use splitbrain_testbed::Placement;
 use splitbrain_testbed::linux::limits;
-use splitbrain_testbed::{Placement, Replacement};
 
 use super::{hosts, inputs, machine};
 use crate::pool::parallelism::FILES_PER_CLUSTER;
@@ -41,7 +39,7 @@ impl Targets {
     /// file descriptors.
     pub fn open(runs: &[PlannedRun], jobs: u32) -> Result<Targets, Diagnostic> {
         for planned in runs.iter().flat_map(|run| &run.faults) {
-            check_programs_and_variables(&planned.fault)?;
+            check_variables(&planned.fault)?;
         }
 
         let targets = Targets::open_each_once(runs)?;
@@ -126,13 +124,9 @@ impl Targets {
     }
 }
 
-/// Checks that a fault's upgrade program exists, and that the environment variables in its commands
-/// are set.
-fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
+/// Checks that the environment variables in a fault's commands are set.
+fn check_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
     let needs = fault.needs();
-    if let Some(Replacement::File(program)) = &needs.program {
-        check_executable(program)?;
-    }
 
     for (_, line) in &needs.commands {
         splitbrain_targets::template::require_environment(line)
@@ -143,15 +137,20 @@ fn check_programs_and_variables(fault: &AnyFault) -> Result<(), Diagnostic> {
 
 /// Rejects a run with a fault that the target doesn't support. We check again here, because
 /// settings may have changed the target since the suite was validated.
-fn check_support(run: &PlannedRun, target: &Target) -> Result<(), Diagnostic> {
+fn check_support(run: &PlannedRun, target: &Arc<Target>) -> Result<(), Diagnostic> {
     for planned in &run.faults {
         let fault = &planned.fault;
-        let service = planned.named().and_then(|name| target.services().get(&name));
-        if planned.named().as_deref() == Some(COMMANDS) {
-            continue;
-        }
+        let victims_target = match planned.named() {
+            Some(name) if target.services().contains_key(&name) => &target.services()[&name],
+            // Other clusters, such as the commands, don't depend on the target's settings.
+            Some(name) if !target.named_processes().contains_key(&name) => continue,
+            _ => target,
+        };
 
-        let description = service.map_or(target, |service| service).description();
+        // This reports a missing version before any node starts.
+        victims_target.with_settings(&fault.needs().settings)?;
+
+        let description = victims_target.description();
         let refusal = fault.refusal(&Schedule::default(), description);
         if let Some(Refusal { reason: why, .. }) = refusal {
             return Err(Diagnostic {
@@ -202,27 +201,6 @@ fn open_files_of(run: &PlannedRun, target: &Target) -> u64 {
     PER_RUN + proxies * PER_PROXY + nodes * nodes * PER_PAIR
 }
 
-/// Checks that an upgrade's program is executable.
-fn check_executable(program: &Path) -> Result<(), Diagnostic> {
-    use std::os::unix::fs::PermissionsExt;
-
-    let package = Package::parse(&program.to_string_lossy());
-    let is_package = package.version.is_some() && !package.name.contains('/');
-    if is_package && !program.exists() && package.find().is_none() {
-        return Err(not_installed(&package));
-    }
-
-    let refusal = |why: String| Diagnostic {
-        message: format!("cannot upgrade to {}: {why}", program.display()),
-        help: "give the path of an executable file on this machine, or `copy`".to_string(),
-    };
-    let file = std::fs::metadata(program).map_err(|error| refusal(error.to_string()))?;
-    if !file.is_file() || file.permissions().mode() & 0o111 == 0 {
-        return Err(refusal("it is not an executable file".to_string()));
-    }
-    Ok(())
-}
-
 /// Describes a target for the report. `hashes` caches the programs that we've already hashed.
 fn target_record(
     spec: &TargetSpec,
@@ -242,7 +220,7 @@ fn target_record(
         network: None,
         defaults: settings.keys().filter(|name| is_default(name)).cloned().collect(),
         settings,
-        sidecars: target.process_names(),
+        sidecars: spec.processes(false).names(),
         version: target.version().to_string(),
         binary,
         inputs: inputs::hash_target(target.description(), target.program()),

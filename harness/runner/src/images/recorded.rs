@@ -64,14 +64,14 @@ impl RecordedRun {
         let timeline = Timeline::read(plan, description, directory, &events, &history)?;
 
         // What a `first_` command prepared stands for files that have long been on disk.
-        let is_embedded = description.runs_commands();
+        let is_embedded = plan.target.runs_commands();
         let setup_ended = if is_embedded {
             timeline.zero.to_monotonic(timeline.period.start)
         } else {
             Duration::ZERO
         };
         let mut nodes = BTreeMap::new();
-        for node in NodeId::first(plan.target.nodes) {
+        for node in plan.recorded_processes() {
             let track = Track::open(&directory.recording_of(node), setup_ended);
             nodes.insert(node, track.with_context(|| format!("cannot read {node}'s recording"))?);
         }
@@ -213,6 +213,10 @@ impl RecordedRun {
     fn late_node(&self, moment: &Moment, started: &[NodeId]) -> Option<(NodeId, Micros)> {
         let mut rng = Seed(hash(moment.time)).stream("late");
         let late = if rng.random_ratio(1, 4) { moment.node } else { *started.choose(&mut rng)? };
+        if late.0 > self.history.header.nodes {
+            // A service must start before the nodes.
+            return None;
+        }
         Some((late, self.timeline.head_start?))
     }
 

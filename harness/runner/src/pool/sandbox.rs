@@ -113,7 +113,9 @@ fn serve() -> anyhow::Result<()> {
 
     // The file layers may still be writing, so wait for them before the reaper kills them.
     if plan.is_recorded() {
-        target.initial_nodes().try_for_each(|node| disk::settle(&directory.data(node)))?;
+        plan.recorded_processes()
+            .into_iter()
+            .try_for_each(|node| disk::settle(&directory.data(node)))?;
         disk::settle(&directory.scratch())?;
     }
     pool.shutdown()

@@ -34,7 +34,7 @@ pub fn refusal_of_keys(pool: &Pool, plan: &PlannedRun) -> anyhow::Result<Option<
 
         let write = Op::Write { key: Key::new("r0"), value: Value(1) };
         let mut refusal = None;
-        for node in run.target.client_nodes() {
+        for node in run.cluster.client_nodes() {
             match run.main_workload().clients.direct(node).call(&write).await {
                 Outcome::Fail(reason) => refusal = Some(reason),
                 Outcome::Ok(_) | Outcome::Info(_) => return Ok(None),

@@ -55,7 +55,7 @@ pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<(), Un
     let inspected = cluster::with_running(pool, plan, async |run| {
         let client = http::client(TIMEOUT, &Description::default())?;
         let topology = run.cluster.topology();
-        let store = Store { client, topology: &topology, nodes: run.target.client_nodes() };
+        let store = Store { client, topology: &topology, nodes: run.cluster.client_nodes() };
         Ok(store.inspect(pool, target).await)
     });
     inspected.map_err(|error| Unfinished { key, error })?

@@ -1,13 +1,11 @@
 //! Builds a run's first event from its plan and target.
 
-use std::collections::BTreeMap;
-
 use chrono::{SecondsFormat, Utc};
-use splitbrain_history::operation::{Capability, NodeId};
+use splitbrain_history::operation::Capability;
 use splitbrain_judge as judge;
 use splitbrain_record::{Check, Day, RunSetup, TargetRecord};
+use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::{COMMANDS, Target};
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::clock::micros;
 use splitbrain_workloads::WorkloadSpec;
@@ -25,24 +23,13 @@ pub(super) fn subdirectory(workload: &WorkloadSpec) -> String {
 /// criteria. If the run has several workloads, the clients and rate are the first workload's share.
 pub fn setup(plan: &PlannedRun, target: &Target, record: TargetRecord) -> RunSetup {
     let mut record = record;
-    record.sidecars.extend(process_names(plan, target));
+    record.sidecars.extend(plan.processes().names());
     RunSetup {
         spares: target.spares(),
         guarantees_progress: target.guarantees_progress(),
         invariants: target.invariants(),
         ..described_setup(plan, target.description(), record)
     }
-}
-
-/// Returns names for all processes other than the target's nodes. The user's commands come last.
-pub(super) fn process_names(plan: &PlannedRun, target: &Target) -> BTreeMap<NodeId, String> {
-    let mut names = target.process_names();
-    if target.description().runs_commands() {
-        names.insert(NodeId(1), COMMANDS.to_string());
-    } else if plan.workload.is_commands() {
-        names.insert(NodeId(target.processes() + 1), COMMANDS.to_string());
-    }
-    names
 }
 
 /// Returns the checks that don't apply to this plan and target. The store doesn't have to be

@@ -38,6 +38,14 @@ impl PlannedRun {
         if description.node_commands().next().is_none() {
             return Some("the target has no `run`, so splitbrain does not start its nodes".into());
         }
+        if description.has_services() {
+            return Some(
+                "services run only on this machine; use `kinds` for other kinds of node".into(),
+            );
+        }
+        if self.faults.iter().any(|planned| planned.fault.needs().has(Feature::Restore)) {
+            return Some("`restore` needs all nodes on this machine".into());
+        }
         if let Some(subject) = self.needs_switch(description) {
             return Some(format!(
                 "{subject} needs the packet switch, which works only on one machine"

@@ -29,6 +29,14 @@ pub enum Assignment {
 }
 
 impl Assignment {
+    /// Returns the part after `=`.
+    pub fn value(&self) -> String {
+        match self {
+            Assignment::Nodes(nodes) => nodes.to_string(),
+            Assignment::Setting(_, value) => value.clone(),
+        }
+    }
+
     /// Returns the part before `=`.
     pub fn name(&self) -> &str {
         match self {

@@ -45,7 +45,7 @@ pub(super) struct Args {
     compose: Option<String>,
     /// Compose services that are the nodes [default: those that share an image]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "compose")]
-    services: Vec<String>,
+    containers: Vec<String>,
     /// Client port inside the containers, or one for each node [default: the one that a service publishes]
     #[arg(long, value_name = "PORTS", value_delimiter = ',', requires = "compose")]
     client_port: Vec<u16>,
@@ -275,7 +275,7 @@ fn describe_findings(target: &Json) -> String {
 /// result.
 fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let project = Project::read(file, &Default::default())?;
-    let nodes = match &args.services[..] {
+    let nodes = match &args.containers[..] {
         [] => guess::nodes(&project).map_err(Failure::usage)?,
         given => given.to_vec(),
     };
@@ -321,7 +321,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
         if ports.iter().all(|port| *port == ports[0]) { json!(ports[0]) } else { json!(ports) };
     let path = path_in_suite(Path::new(file), args)?;
     let mut target =
-        json!({ "compose": path, "services": nodes, "nodes": nodes.len(), "client-port": port });
+        json!({ "compose": path, "containers": nodes, "nodes": nodes.len(), "client-port": port });
     if !dependencies.is_empty() {
         target["dependencies"] = json!(dependencies);
     }

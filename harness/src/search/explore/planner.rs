@@ -224,7 +224,7 @@ impl Planner {
 
         let mut shape = self.selected_part(CRASH_POINT)?.clone();
         let mut choices = vec![("large-values", json!(index == 1)), ("outages", json!(!is_brief))];
-        if variant.description.runs_commands() {
+        if variant.base.target.runs_commands() {
             choices.extend([("duration", json!(variant.base.duration)), ("stop", json!("at-end"))]);
         }
         shape

@@ -351,7 +351,7 @@ fn faults_and_partitions_reach_services() {
     let plans = Search::opened(kind, 1, options).plans(20);
 
     let text: String = plans.iter().map(|proposal| to_yaml(&proposal.plan)).collect();
-    assert!(text.contains("peers+services") && text.contains("node: n4"), "{text}");
+    assert!(text.contains("peers+services") && text.contains("node: locks"), "{text}");
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     let mut setup = StoreSetup::default();
 
     // Without a target, the only process is our own, so there is no command line to quote.
-    if !description.runs_commands() {
+    if !run.plan.target.runs_commands() {
         let nodes = NodeId::first(run.plan.target.nodes);
         setup.commands.extend(nodes.filter_map(|node| read(&run.directory.command(node))));
     }

@@ -44,6 +44,12 @@ pub(in crate::search) enum Need {
     ManualFailover,
     /// The cluster has several nodes.
     Peers,
+    /// The user named a previous version.
+    Upgrade,
+    /// The user also asked for a rollback to that version.
+    Rollback,
+    /// The workload is one of ours, so we know what the store should hold.
+    History,
 }
 
 /// Something that must happen in a run for it to count as coverage.
@@ -290,6 +296,14 @@ pub(in crate::search) fn check_need(
             (variant.description.general.leaders != Leaders::One, "the target has one leader")
         }
         Need::NoKnownLeader => (!has_leader, "the target has one leader"),
+        Need::Upgrade => (variant.upgrade.is_some(), "it needs --upgrade-from"),
+        Need::Rollback => (
+            variant.upgrade.as_ref().is_some_and(|upgrade| upgrade.can_roll_back),
+            "it needs --rollback",
+        ),
+        Need::History => {
+            (!variant.base.workload.is_commands(), "the workload is your own commands")
+        }
         Need::Peers => (variant.base.target.nodes > 1, "there is only one node"),
         _ if !has_leader => (false, "the target reports no leader"),
         Need::KnownLeader => return Ok(()),

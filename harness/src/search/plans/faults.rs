@@ -7,6 +7,7 @@ use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, Feature, Selector};
 use splitbrain_history::seed::Stream;
 use splitbrain_record::CommandKind;
+use splitbrain_record::FaultKind;
 use splitbrain_record::{Crash, Restart};
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
@@ -73,13 +74,22 @@ impl<'a> FaultContext<'a> {
             faults = self.random_faults(calibration, draw.rng)?;
         }
 
+        if self.variant.upgrade.is_some() && value(draw, "begins-old")? {
+            faults.extend(draw_list(draw, &json!(["$upgrade"]))?);
+        }
         self.complete(&mut faults)?;
 
         let description = &self.variant.description;
         if parts[0].name == CRASH_POINT {
             self.check_images()?;
             let has_outages = value(draw, "outages")? && self.nodes > 1;
-            let steps = steps::walk(description, has_outages, draw.rng);
+            // The user's writer may run only once. Its recoveries are recorded on crash images instead.
+            let is_embedded = self.variant.base.target.runs_commands();
+            let steps = if is_embedded {
+                Vec::new()
+            } else {
+                steps::walk(description, has_outages, draw.rng)
+            };
             self.add_steps(&mut faults, &steps, json!({ "at": "2s" }), "1E + 500ms..1500ms", draw)?;
         }
         if value(draw, "follow-up")? {
@@ -129,10 +139,11 @@ impl<'a> FaultContext<'a> {
                 .to_string()
                 .into());
         }
-        if !description.numbered_sidecars(self.nodes).is_empty()
-            || description.service_names().next().is_some()
+        // Only a node's own processes see its file layer, as they do for a power failure.
+        if !description.launch.sidecars.is_empty()
+            && let Some(why) = description.general.refuses.get(&FaultKind::PowerFailure)
         {
-            return Err("the files of sidecars and services cannot be recorded".to_string().into());
+            return Err(why.clone().into());
         }
         if let WorkloadSpec::Commands(spec) = &self.variant.base.workload
             && !template::commands(spec)
@@ -155,14 +166,20 @@ impl<'a> FaultContext<'a> {
     }
 
     pub(super) fn crashes(&self) -> Vec<Crash> {
-        if self.variant.description.survives() == Restart::Nothing {
+        let Variant { description, services, .. } = self.variant;
+        if description.survives() == Restart::Nothing && services.is_empty() {
             return Vec::new();
         }
+
+        // The nodes aren't to blame for what their database loses in a power failure.
+        let are_services_durable =
+            services.values().all(|(_, service)| service.survives() == Restart::PowerFailure);
 
         let is_guaranteed = |crash: &Crash| {
             let spec: FaultSpec =
                 read(&json!({ crash.fault().name(): { "node": "all" } })).expect("this is a fault");
-            self.check_target(&spec).is_ok()
+            (are_services_durable || *crash == Crash::Kill)
+                && self.check_target(&spec).is_ok()
                 && exception::check(&self.variant.exceptions, &[&spec.fault], self.nodes).is_ok()
         };
         Crash::ALL.into_iter().take_while(is_guaranteed).collect()

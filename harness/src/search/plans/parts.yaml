@@ -33,6 +33,7 @@
 #   $lag                how long a follower must be away before it needs a snapshot
 #   $drop-old-entries   $restart-others, if the leader sends a snapshot only after a restart
 #   $slow-clock         the keys for a `clock-drift` that stays within `max-drift`
+#   $old, $new          with --upgrade-from, the settings of the two versions
 #   $file-operation     a trigger for one of the recorded file operations
 #
 # In each dimension, the part with the fewest requirements comes first.
@@ -72,6 +73,13 @@ choose:
   # Whether to use the target's `snapshots` settings.
   snapshots: [true, true, true, false]
   spare: [false]
+  # With --upgrade-from, the nodes start on the old version. Either some are upgraded before the plan's faults, or all
+  # are upgraded in the middle of them.
+  begins-old: [true]
+  upgrade:
+    - restart: { node: $replica, set: $new, at: 100ms }
+    - restart: { node: majority, set: $new, at: 100ms }
+    - restart: { node: all, set: $new, apart: 0.5E, at: 1s..3s }
   # Whether values are padded, if the target has the setting `value-size`.
   large-values: [false]
 
@@ -337,6 +345,11 @@ parts:
       only: { state: [healthy, new-leader], victim: [one-node], size: [cluster] }
       choose: { spare: [true], change: [replace, remove, abandon] }
       faults: [{ membership: { change: $change, node: $victim, ...: $start, for: 4E + 7s } }]
+
+    - name: restore
+      needs: [history]
+      only: { state: [healthy, new-leader], victim: [one-node] }
+      faults: [{ restore: { node: $victim, ...: $start } }]
 
     - name: promote
       needs: [failover]

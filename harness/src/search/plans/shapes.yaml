@@ -28,7 +28,7 @@ parts:
     - name: crash-point
       weight: 0
       only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size, 1-node] }
-      choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], outages: [true], timeout: [1s], duration: [4m] }
+      choose: { clients: [6], rate: [2R], keys: [4], snapshots: [true], outages: [true], begins-old: [false], timeout: [1s], duration: [4m] }
 
     # Many transactions wait for each other and for the replicas, while we pause the leader's processes at random.
     # That reorders steps which usually follow each other within microseconds.

@@ -86,6 +86,11 @@ impl Space {
             targets.extend(self.target(variant, nodes, spare, true));
         }
 
+        if let Some(upgrade) = &variant.upgrade {
+            let new = targets.clone();
+            targets.extend(new.iter().map(|target| upgrade.previous(target, &self.subject.kinds)));
+        }
+
         let plan = |target| PlannedRun {
             target,
             clients: CLIENTS_MAX,
@@ -159,6 +164,12 @@ impl Space {
             target = self.with_large_values(variant, &target);
             rate = Rate::PerSecond(LARGE_VALUE_RATE);
         }
+        if let Some(upgrade) = &variant.upgrade
+            && value(draw, "begins-old")?
+        {
+            target = upgrade.previous(&target, &self.subject.kinds);
+        }
+
         let mut clients: u16 = value(draw, "clients")?;
         if let (Rate::PerSecond(rate), others @ 1..) = (&mut rate, alongside.len() as u16) {
             *rate = (*rate).max(u32::from(1 + others) * RATE_PER_WORKLOAD);
@@ -366,7 +377,7 @@ impl Space {
             if variant.description.launch.spare.is_none()
                 || !variant.description.general.set.contains_key(SPARES)
             {
-                return Err("the target has no spare node".to_string());
+                return Err("the target has no `spare`, `add` and `remove`".to_string());
             }
             target.settings.insert(SPARES.to_string(), "1".to_string());
         }

@@ -54,11 +54,6 @@ pub(super) fn walk<'a>(
     has_outages: bool,
     rng: &mut Stream,
 ) -> Vec<Step<'a>> {
-    // The user's writer may run only once. Its recoveries are recorded on crash images instead.
-    if description.runs_commands() {
-        return Vec::new();
-    }
-
     let mut steps = tasks(description, "random");
     steps.extend([Step::Stop("random"), Step::Kill("random"), Step::Kill("all"), Step::SlowDisks]);
 

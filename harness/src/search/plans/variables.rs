@@ -17,7 +17,7 @@ const LAG_MAX: Time = Time::from_secs(12);
 pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibration) -> Choices {
     let description = &variant.description;
     let tasks = description.admin.tasks.keys().map(|name| literal(name.as_str())).collect();
-    let services: Vec<Json> = variant.services(nodes).into_iter().map(Json::from).collect();
+    let services: Vec<Json> = variant.services().into_iter().map(Json::from).collect();
 
     // A scope says which links a network fault affects. If there are services, we list the scope
     // that includes them twice, so that it is drawn twice as often.
@@ -35,7 +35,10 @@ pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibrati
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };
     let replica = if description.reports_leader() && nodes > 1 { "follower" } else { "random" };
 
+    let upgrades = || variant.upgrade.iter();
     let variables = [
+        ("old", upgrades().map(|upgrade| literal(json!(upgrade.old))).collect()),
+        ("new", upgrades().map(|upgrade| literal(json!(upgrade.new))).collect()),
         ("task", tasks),
         ("service", services),
         ("widest-scope", vec![widest_scope]),

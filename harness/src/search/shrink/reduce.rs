@@ -56,8 +56,9 @@ pub(super) fn with_duration(plan: &PlannedRun, duration: Time) -> PlannedRun {
         if let Start::When { at_most, .. } = &mut fault.start {
             *at_most = duration.min(*at_most);
         }
-        let (End::After(lasts) | End::Until { at_most: lasts, .. }) = &mut fault.end;
-        *lasts = duration.min(*lasts);
+        if let End::After(lasts) | End::Until { at_most: lasts, .. } = &mut fault.end {
+            *lasts = duration.min(*lasts);
+        }
     }
     plan
 }
@@ -115,6 +116,6 @@ fn latest_end(fault: &PlannedFault) -> Time {
         Start::At(at) => *at,
         Start::When { from, at_most, .. } => from.plus(*at_most),
     };
-    let (End::After(lasts) | End::Until { at_most: lasts, .. }) = &fault.end;
-    begins.plus(*lasts)
+    let lasts = fault.end.longest();
+    begins.plus(lasts)
 }

@@ -14,6 +14,7 @@ use splitbrain_runner::suite::Run;
 
 use super::list::{Step, Test};
 use crate::search::plans::calibration::Calibration;
+use crate::search::plans::catalog::Need;
 use crate::search::plans::catalog::{Part, check_need, size_name};
 use crate::search::plans::space::Space;
 use crate::search::plans::template::{Choices, Refusal};
@@ -38,6 +39,9 @@ pub(super) struct Fitted {
 
 impl Store<'_> {
     pub(super) fn fit(&self, test: &Test) -> Fitted {
+        if !self.meets(&test.needs) {
+            return Fitted::default();
+        }
         if let Some(obstacle) = self.obstacle_to(test) {
             return Fitted { run: None, obstacle: Some(obstacle) };
         }
@@ -58,6 +62,11 @@ impl Store<'_> {
         let mut run = None;
         let mut obstacles = Vec::new();
         for step in steps {
+            // If a test is about changing the cluster, the rest is pointless without that change.
+            if !test.needs.is_empty() && run.is_none() && !obstacles.is_empty() {
+                break;
+            }
+
             shape.steps.push(step);
             match self.draft(test, &shape) {
                 Ok(longer) => run = Some(longer),
@@ -80,6 +89,10 @@ impl Store<'_> {
         Fitted { run, obstacle }
     }
 
+    fn meets(&self, needs: &[Need]) -> bool {
+        needs.iter().all(|need| check_need(*need, self.variant, self.calibration).is_ok())
+    }
+
     /// Returns what rules out the whole test, if anything does.
     fn obstacle_to(&self, test: &Test) -> Option<Obstacle> {
         if let Some(why) = test.names().find_map(|name| self.variant.guarantee.skip.get(name)) {
@@ -91,8 +104,7 @@ impl Store<'_> {
 
     /// Returns a copy of a step for each process that it hits in turn.
     fn expand(&self, step: &Step) -> Vec<Vec<Json>> {
-        if step.needs.iter().any(|need| check_need(*need, self.variant, self.calibration).is_err())
-        {
+        if !self.meets(&step.needs) {
             return Vec::new();
         }
 
@@ -104,7 +116,7 @@ impl Store<'_> {
 
         let faults = copy_for_each(&step.faults, "$every-node", &nodes);
         let steps = copy_for_each(&[faults], "$each", possible_leaders);
-        copy_for_each(&steps, "$each-service", &self.variant.services(size))
+        copy_for_each(&steps, "$each-service", &self.variant.services())
     }
 
     /// Returns the variables that only the standard tests use.

@@ -38,6 +38,7 @@ pub(in crate::search) struct Test {
     pub name: String,
     is: Vec<String>,
     pub measures: Option<Measurement>,
+    pub(super) needs: Vec<Need>,
     pub(super) uses: Option<Resource>,
     #[schemars(with = "Option<String>")]
     pub(super) any_of: Option<FaultKind>,

@@ -10,7 +10,7 @@
 #   any-of      a kind of fault that only has to take effect once, because it may find nothing to act on
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
 #   images      how long to test crash images, instead of running any steps
-#   needs       what the store must have for a step to make sense
+#   needs       what the store must have for a test or a step to make sense
 #
 #   $leader, $follower    those roles, or n1 and n2 if the store reports no leader
 #   $each                 the leader. If the store reports none, the step is repeated for each node.
@@ -28,6 +28,8 @@ choose:
   timeout: [1E + 500ms]
   duration: [30E + 90s]
   snapshots: [false]
+  begins-old: [false]
+  upgrade: [null]
 
 tests:
   - name: nothing-breaks
@@ -64,6 +66,35 @@ tests:
         faults:
           - kill: { node: leader, ...: $until-failover }
           - promote: { node: follower, for: 2s }
+
+  # The old version writes for a while, and the audit reads from the new one.
+  - name: upgrade
+    needs: [upgrade]
+    choose: &from-old { begins-old: [true], snapshots: [true], warm-up: [3s] }
+    steps:
+      - &finish-upgrade { faults: [restart: { node: all, set: $new, apart: 1E + 500ms }] }
+
+  # A new node restarts beside old ones, and each version must then catch up from the other.
+  - name: mixed-versions
+    needs: [upgrade, peers]
+    choose: *from-old
+    steps:
+      - faults: [restart: { node: $follower, set: $new }]
+      - faults: [kill: { node: source, for: $lag + 1s }]
+      - needs: [failover]
+        faults:
+          - partition: { isolate: other-follower, scope: $peers, action: $hold, for: 600ms }
+          - kill: { node: leader, at: 400ms, for: 2E + $lag }
+      - faults: [partition: { isolate: $follower, scope: $peers, action: $hold, for: 1E + 1s }]
+      - faults: [kill: { node: all, for: 200ms }]
+      - *finish-upgrade
+
+  - name: rollback
+    needs: [rollback]
+    choose: { begins-old: [true], snapshots: [true], warm-up: [2s], rest: [1E + 3s] }
+    steps:
+      - *finish-upgrade
+      - faults: [restart: { node: all, set: $old, apart: 1E + 500ms }]
 
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition
   # outlasts two waits of 5 s, because a read that was sent when it began may legitimately return the old value. The
@@ -139,6 +170,22 @@ tests:
       - faults:
           - partition: { isolate: $leader, scope: $peers, action: $hold, for: 2E + 1500ms }
           - kill: { node: source, at: 1E + 1s, for: 1.5E + 1s }
+
+  # Once the leader is gone too, the cluster depends on the new member.
+  - name: replace-member
+    is: [membership]
+    needs: [peers, history]
+    choose: { spare: [true], snapshots: [true], warm-up: [2s] }
+    steps:
+      - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
+      - needs: [failover]
+        faults: [kill: { node: leader, for: 1.5E + 500ms }]
+
+  - name: restore
+    needs: [history]
+    choose: { if-possible: [[$without-leases]], warm-up: [2s] }
+    steps:
+      - faults: [restore: { node: $leader }]
 
   - name: service-outage
     steps:

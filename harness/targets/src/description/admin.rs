@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_config::Either;
+use splitbrain_config::units::Time;
 use splitbrain_record::Restart;
 
 use super::request::Request;
@@ -18,6 +20,8 @@ pub struct Administration {
     pub console: Option<String>,
     /// The command that backs up the store, restores a copy, and prints the copy's data.
     pub backup: Option<String>,
+    /// How to rebuild the cluster from a backup, for the `restore` step.
+    pub restore: Option<Restore>,
     /// Whether the store guarantees availability while a majority is up and connected. With `leaders:
     /// many` it is true by default, and means that every running node accepts writes.
     pub progress: Option<bool>,
@@ -43,4 +47,23 @@ pub struct Administration {
     pub rejoin_empty: bool,
     /// The operator tasks that the `task` fault can run, by name.
     pub tasks: BTreeMap<String, Task>,
+}
+
+/// How to take a backup, and how to build a new cluster from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// The command that backs up a running node to `{backup}`, which may become a file or a
+    /// directory.
+    pub save: String,
+    /// Replaces the target's `before` when the new cluster is built. Use it to fill `{data}`.
+    #[serde(default)]
+    pub before: Vec<String>,
+    /// Replaces the target's `after` when the new cluster is built. Use it to import a dump.
+    #[serde(default, deserialize_with = "super::request::steps")]
+    #[schemars(with = "Vec<Either<String, Request>>")]
+    pub after: Vec<Request>,
+    /// How far a backup may be behind. By default, it must hold every write that was acknowledged
+    /// before `save` started.
+    pub lag: Option<Time>,
 }

@@ -10,6 +10,9 @@ use splitbrain_history::operation::NodeId;
 pub struct Containers {
     /// The Docker Compose file that starts the nodes; see docs/guides/compose.md.
     pub compose: Option<String>,
+    /// The services in the Compose file that are the nodes `n1`, `n2` and so on.
+    #[serde(rename = "containers")]
+    pub nodes: Vec<String>,
     /// The store's usual port for clients, such as 5432. Nodes keep it for commands and applications with fixed
     /// addresses. With `compose` it is the port inside the container, unless the service has only one.
     /// If the nodes have different ports, list one for each.

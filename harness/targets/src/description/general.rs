@@ -25,7 +25,7 @@ pub struct General {
     /// One line for `splitbrain list targets`.
     pub about: Option<String>,
     /// The number of nodes, from 1 to 9, unless a suite sets it. By default 3, or the number
-    /// implied by `kinds`, `addresses`, `urls` or the Compose `services`.
+    /// implied by `kinds`, `addresses`, `urls` or `containers`.
     pub nodes: Option<u16>,
     /// The number of leaders. With `many` or `none`, roles and positions in the status are ignored.
     pub leaders: Leaders,

@@ -10,8 +10,6 @@
 use serde_json::Value as Json;
 use splitbrain_history::operation::OpKind;
 
-use super::services;
-
 /// The context in which a template is expanded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -70,7 +68,9 @@ pub fn scope(path: &[&str]) -> Scope {
         | ["sidecars" | "env" | "vars" | "files" | "before" | "after" | "after-each" | "urls", _]
         | ["tasks", _, "steps", _]
         | ["tasks", _, "observe"]
-        | ["services" | "kinds", _, "run"] => Scope::Node(&[]),
+        | ["kinds", _, "run"] => Scope::Node(&[]),
+        ["restore", "save"] | ["restore", "before" | "after", _] => Scope::Node(&["backup"]),
+        ["restore", "after", _, key, ..] => scope_in_node_request(key, &["timeout-ms", "backup"]),
         ["process" | "paused"] | ["kubernetes", "url"] => Scope::Node(&[]),
         // Fault commands are like `Node`, plus `{pid}`.
         ["start" | "kill" | "pause" | "resume" | "logs"] => FAULT,
@@ -82,8 +82,7 @@ pub fn scope(path: &[&str]) -> Scope {
         | ["after" | "after-each", _, key, ..]
         | ["tasks", _, "steps", _, key, ..]
         | ["tasks", _, "observe", key, ..]
-        | ["kinds", _, "ready" | "status", key, ..]
-        | ["services", _, "ready", key, ..] => scope_in_node_request(key, &["timeout-ms"]),
+        | ["kinds", _, "ready" | "status", key, ..] => scope_in_node_request(key, &["timeout-ms"]),
         ["http", kind, "create", key, ..] | ["http", kind, key, ..] => {
             scope_in_client_request(key, serde_json::from_value(Json::from(*kind)).ok())
         }
@@ -138,10 +137,8 @@ pub fn visit(description: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut 
 }
 
 fn visit_at(path: &[&str], json: &mut Json, visit: &mut dyn FnMut(&[&str], Scope, &mut String)) {
-    // Skip a service that is itself a target, because it has its own placeholders.
-    if matches!(path, ["services", name] if name.parse::<usize>().is_err())
-        && services::is_target(json)
-    {
+    // A service has its own placeholders.
+    if matches!(path, ["services", _]) {
         return;
     }
 

@@ -43,7 +43,7 @@ pub struct OtherPods {
 }
 
 impl Kubernetes {
-    pub(super) fn service_names(&self) -> impl Iterator<Item = &String> {
+    pub(super) fn dependency_names(&self) -> impl Iterator<Item = &String> {
         static API_SERVER: LazyLock<String> = LazyLock::new(|| "api-server".into());
         std::iter::once(&*API_SERVER).chain(self.dependencies.keys())
     }

@@ -11,7 +11,6 @@ use super::exits::ExitsByDesign;
 use super::files::{FilePattern, FileRole, Snapshots};
 use super::node_kinds::NodeKind;
 use super::request::{self, Request};
-use super::services::Services;
 
 /// How the nodes' processes are started and stopped, and where they keep their data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,17 +25,17 @@ pub struct Launch {
     pub spare: Option<String>,
     /// The kinds of nodes, such as routers and data nodes, in the order in which they are numbered.
     pub kinds: Vec<NodeKind>,
-    /// Names for the ports that each node, sidecar and service has in addition to `{client}` and
+    /// Names for the ports that each node and sidecar has in addition to `{client}` and
     /// `{peer}`, such as `[gossip, bus]`.
     pub ports: Vec<String>,
     /// Command lines for each node's extra processes, such as an agent, by name. A fault on the
     /// node also hits its sidecars.
     pub sidecars: BTreeMap<String, String>,
-    /// Services that all nodes share, by name: a process, or any target, as in `db: store`.
-    /// Services start first. With `compose`, this instead lists the services that are the nodes.
-    #[schemars(with = "Either<BTreeMap<String, Either<Service, serde_json::Value>>, Vec<String>>")]
-    pub services: Services,
-    /// Environment variables for the nodes, sidecars and services, or for the Compose file.
+    /// The targets that the nodes depend on, by name, as in `db: postgres` or `locks: { run: ... }`.
+    /// They start first.
+    #[serde(deserialize_with = "super::services::deserialize")]
+    pub services: BTreeMap<String, serde_json::Value>,
+    /// Environment variables for the nodes and sidecars, or for the Compose file.
     pub env: BTreeMap<String, String>,
     /// Files to write into each node's directory before its first start, from name to contents. The
     /// contents can contain placeholders.
@@ -68,7 +67,7 @@ pub struct Launch {
     pub host: Option<Ipv4Addr>,
     /// How nodes reach each other.
     pub links: Links,
-    /// The signal that the `stop`, `rolling-restart` and `upgrade` faults send for a graceful
+    /// The signal that the `stop` and `restart` faults send for a graceful
     /// shutdown; `SIGTERM` by default.
     pub stop: Option<String>,
     /// The allowed exit codes after the `stop` signal, such as `[0, 143]`. Any other code fails the
@@ -99,16 +98,6 @@ pub enum Links {
     Proxies,
     /// Each node has its own network namespace, and a packet switch connects them.
     Namespaces,
-}
-
-/// A process that all nodes share.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Service {
-    /// The command line.
-    pub run: String,
-    /// The request that succeeds when the service is ready.
-    pub ready: Option<Request>,
 }
 
 /// When nodes start one after the other.

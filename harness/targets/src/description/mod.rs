@@ -54,15 +54,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId, OpKind};
+use splitbrain_record::Diagnostic;
 use splitbrain_record::{Invariant, Leaders, Restart};
 
-pub use self::admin::Administration;
+pub use self::admin::{Administration, Restore};
 pub use self::client::{ClientSpec, Routing};
 pub use self::containers::{ClientPort, Containers};
 pub use self::external::External;
 pub use self::general::{General, Quantity, Setting};
 pub use self::kubernetes::Kubernetes;
-pub use self::launch::{Launch, Links, Service};
+pub use self::launch::{Launch, Links};
 pub use self::status::Status;
 
 use self::merge::merge;
@@ -226,13 +227,35 @@ impl Description {
         template::names_in(&self.own_keys()).into_iter().any(is_wanted)
     }
 
-    /// Returns the keys as JSON, without the services that are targets.
+    /// Returns the keys as JSON, without the services.
     fn own_keys(&self) -> Json {
         let mut keys = to_json(self);
-        if let Some(Json::Object(shared)) = keys.get_mut("services") {
-            shared.retain(|_, service| !services::is_target(service));
-        }
+        keys["services"] = Json::Null;
         keys
+    }
+
+    /// Checks that a node can be restarted with this setting.
+    pub fn check_setting(&self, name: &str, value: &str) -> Result<(), Diagnostic> {
+        let is_switch = self.general.switches.iter().flatten().any(|switch| switch == name);
+        match self.general.set.get(name) {
+            None if !is_switch => Err(Diagnostic::new(
+                format!("the target has no setting `{name}`"),
+                format!(
+                    "declare it with `set: {{ {name}: DEFAULT }}`, and write `{{{name}}}` in `run`"
+                ),
+            )),
+            Some(Setting { values, .. })
+                if !values.is_empty()
+                    && !value.is_empty()
+                    && !values.iter().any(|known| known == value) =>
+            {
+                Err(Diagnostic::new(
+                    format!("`{name}` cannot be `{value}`"),
+                    format!("expected one of {}", values.join(", ")),
+                ))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns whether a template, a patch or the package depends on a setting.
@@ -260,20 +283,25 @@ impl Description {
         format!("{}://{address}", if self.client.tls { "https" } else { "http" })
     }
 
-    /// Returns the services and then the sidecars, numbered after `members` members and spares.
+    /// Returns the dependencies and then the sidecars, numbered after `members` members and spares.
     pub fn numbered_sidecars(&self, members: u16) -> BTreeMap<NodeId, Sidecar> {
         let services =
-            self.service_names().map(|name| Sidecar { name: name.clone(), parent: None });
+            self.dependency_names().map(|name| Sidecar { name: name.clone(), parent: None });
         let sidecars = self.launch.sidecars.keys().flat_map(|name| {
             NodeId::first(members).map(|node| Sidecar { name: name.clone(), parent: Some(node) })
         });
         (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
     }
 
-    /// Returns the names of all shared services, whether processes or containers.
-    pub fn service_names(&self) -> impl Iterator<Item = &String> {
-        let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::service_names);
-        self.launch.services.keys().chain(&self.containers.dependencies).chain(of_pods)
+    /// Returns whether the nodes depend on other targets.
+    pub fn has_services(&self) -> bool {
+        !self.launch.services.is_empty()
+    }
+
+    /// Returns the names of the services that Compose or Kubernetes runs beside the nodes.
+    pub fn dependency_names(&self) -> impl Iterator<Item = &String> {
+        let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::dependency_names);
+        self.containers.dependencies.iter().chain(of_pods)
     }
 
     /// Returns whether the nodes are processes that splitbrain itself starts.
@@ -348,7 +376,7 @@ impl Description {
     /// Returns the default number of nodes, if the target implies one.
     pub fn size(&self) -> Option<u16> {
         let External { addresses, urls, .. } = &self.external;
-        let longest_list = addresses.len().max(urls.len()).max(self.launch.services.nodes().len());
+        let longest_list = addresses.len().max(urls.len()).max(self.containers.nodes.len());
         let listed = u16::try_from(longest_list).ok().filter(|count| *count > 0);
         self.general.nodes.or(listed).or(node_kinds::size(&self.launch.kinds))
     }

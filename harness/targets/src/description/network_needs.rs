@@ -42,8 +42,8 @@ impl Description {
         if let Some(host) = self.launch.host {
             return Some(format!("the target has `host: {host}`"));
         }
-        // If a service is a target, we forward its usual port from each node's localhost.
-        if self.needs_own_networks().is_some() || self.launch.services.targets().next().is_some() {
+        // We forward a service's usual port from each node's localhost.
+        if self.needs_own_networks().is_some() || self.has_services() {
             return None;
         }
         self.localhost_with_port().map(|host| format!("the target names a port at {host}"))

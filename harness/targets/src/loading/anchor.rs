@@ -93,6 +93,8 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
             && let Some(file) = file_named(text, directory)
         {
             *text = template::from_path(&file);
+        } else if let ["set", _] | ["set", _, "default"] = path {
+            anchor_program(text, directory);
         } else if is_command(path) {
             let words = text.split(' ').enumerate();
             let words = words.map(|(position, word)| anchors.rewrite(path, position, word));
@@ -102,6 +104,13 @@ pub(crate) fn anchor_files(description: &mut Json, directory: &Path) {
 
     for (name, file) in anchors.copies {
         description["copies"][name] = file.display().to_string().into();
+    }
+}
+
+/// Makes a setting's value absolute, if it names one of the user's programs or scripts.
+pub(crate) fn anchor_program(value: &mut String, directory: &Path) {
+    if let Some(file) = file_named(value, directory).filter(|file| is_code(file)) {
+        *value = template::from_path(&file);
     }
 }
 

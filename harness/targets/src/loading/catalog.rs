@@ -80,7 +80,12 @@ pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnos
         message: format!("unknown target {}", spec.kind),
         help: "`splitbrain list targets` prints all targets".to_string(),
     })?;
-    Ok(Arc::new(Target::open(spec, description, offset)?))
+
+    let mut spec = spec.clone();
+    for value in spec.settings.values_mut() {
+        super::anchor::anchor_program(value, Path::new(""));
+    }
+    Ok(Arc::new(Target::open(&spec, description, offset)?))
 }
 
 /// Returns the embedded descriptions, including the built-in store's profiles, bugs and switches.

@@ -20,7 +20,7 @@ use crate::{KnownTargets, template};
 /// Further keys that need local processes, besides [`LOCAL_KEYS`], separated by spaces. They
 /// involve scripts that expect the programs and data to be on this machine.
 const MORE_LOCAL_KEYS: &str = "nodes client-port kinds services env files vars before host version check package install console \
-    backup on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
+    backup restore on-disk snapshots members voters learners add promote-learner remove exits-when-removed rejoin-empty";
 
 /// The keys that would reconfigure a cluster that is not ours.
 const OPERATOR_KEYS: [&str; 4] = ["after", "after-each", "tasks", "promote"];
@@ -47,7 +47,7 @@ impl Source<'_> {
             Some(like) => self.inherit(&self.base(like, kinds, including)?)?,
             None => self.resolve_files(to_json(self.own))?,
         };
-        for (name, written) in self.own.launch.services.targets() {
+        for (name, written) in &self.own.launch.services {
             whole["services"][name] = self.resolve_service(name, written, kinds, including)?;
         }
 

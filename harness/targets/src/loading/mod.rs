@@ -14,6 +14,7 @@ pub mod anchor;
 pub mod by_url;
 pub mod catalog;
 pub(crate) mod known_targets;
+mod layout;
 pub mod like;
 mod placeholders;
 pub mod problems;

@@ -191,9 +191,9 @@ impl NameChecker<'_> {
         let Launch { services, sidecars, .. } = &self.description.launch;
         let words: Vec<&str> = name.split('.').collect();
 
-        // If the service is a target, we don't know its processes here, so only check roughly.
+        // We don't know a service's processes here, so only check roughly.
         if let [service, ref rest @ ..] = words[..]
-            && services.is_target(service)
+            && services.contains_key(service)
         {
             return rest.iter().any(|word| ["client", "dial", "folder", "data"].contains(word));
         }
@@ -203,7 +203,7 @@ impl NameChecker<'_> {
             rest = &rest[1..];
         }
         if let Some(&word) = rest.first()
-            && (services.contains_key(word) || sidecars.contains_key(word))
+            && sidecars.contains_key(word)
         {
             rest = &rest[1..];
         }

@@ -178,13 +178,8 @@ impl Validator<'_> {
         let description = self.description;
         let Launch { run, kinds, .. } = &description.launch;
         let has_own_commands = !kinds.is_empty() && kinds.iter().all(|kind| kind.run.is_some());
-        if description.launch.services.targets().next().is_some()
-            && !description.has_own_processes()
-        {
-            self.add(
-                &["services"],
-                "a service can be a target only if the nodes are local processes",
-            );
+        if description.has_services() && !description.has_own_processes() {
+            self.add(&["services"], "`services` needs nodes that are local processes");
         }
         if run.is_none() && !has_own_commands && description.has_own_processes() {
             self.add(&["name"], "a target needs `run`, the command that starts a node");
@@ -323,7 +318,7 @@ impl Validator<'_> {
         for name in sidecars.keys() {
             self.check_file_name("sidecars", name);
         }
-        for name in services.keys().chain(services.targets().map(|(name, _)| name)) {
+        for name in services.keys() {
             self.check_file_name("services", name);
             if name == COMMANDS {
                 self.add(&["services", name], "`commands` is the name of your workload's commands");
@@ -421,13 +416,8 @@ impl Validator<'_> {
 
     /// Checks that a target without `compose` has none of the keys that need it.
     fn check_no_compose_keys(&mut self) {
-        let mut misplaced = given_keys(self.description, &["dependencies"]);
-        if !self.description.launch.services.nodes().is_empty() {
-            misplaced.push("services");
-        }
-
-        for key in misplaced {
-            self.add(&[key], format!("`{key}` in this form needs `compose`, a Compose file"));
+        for key in given_keys(self.description, &["containers", "dependencies"]) {
+            self.add(&[key], format!("`{key}` needs `compose`, a Compose file"));
         }
     }
 
@@ -451,14 +441,14 @@ impl Validator<'_> {
     /// Checks that each node is one service in the Compose file.
     fn check_compose_services(&mut self) {
         let description = self.description;
-        let services = description.launch.services.nodes();
+        let services = &description.containers.nodes;
         let given = services.len();
         let nodes = usize::from(self.nodes);
         if given == 0 {
-            self.add(&["compose"], "`compose` needs `services`, a list of the nodes");
+            self.add(&["compose"], "`compose` needs `containers`, a list of the nodes");
         } else if given != nodes {
             let message = format!("expected one service for each of {nodes} nodes, got {given}");
-            self.add(&["services"], message);
+            self.add(&["containers"], message);
         }
 
         let Containers { dependencies, client_port, .. } = &description.containers;
@@ -474,7 +464,7 @@ impl Validator<'_> {
         let mut seen = BTreeSet::new();
         for name in services.iter().chain(dependencies) {
             if !seen.insert(name) {
-                self.add(&["services"], format!("the service `{name}` is listed twice"));
+                self.add(&["containers"], format!("the service `{name}` is listed twice"));
             }
         }
     }

@@ -19,8 +19,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_config::Either;
 
 use crate::KnownTargets;
+use crate::ProcessRole;
 use crate::description::{Description, to_json};
 use crate::installed::{Package, VERSION};
+use crate::processes::Settings;
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +38,8 @@ pub struct TargetSpec {
     pub set: BTreeMap<String, String>,
     /// The description, if the suite provides it instead of naming an embedded one.
     pub own: Option<Arc<Description>>,
+    /// What the target's nodes are in a run.
+    pub role: ProcessRole,
 }
 
 /// The default cluster size: the smallest that can lose a node and keep a majority.
@@ -64,6 +68,7 @@ impl TargetSpec {
             settings: BTreeMap::new(),
             set: BTreeMap::new(),
             own: None,
+            role: ProcessRole::Node,
         }
     }
 
@@ -158,6 +163,14 @@ impl TargetSpec {
         changed
     }
 
+    /// Returns this target with some settings changed.
+    pub fn with_settings(&self, changed: &Settings, kinds: &KnownTargets) -> TargetSpec {
+        let change = TargetSpec { nodes: 0, set: changed.clone(), ..TargetSpec::named("") };
+        let mut spec = change.over(self, kinds);
+        spec.set.retain(|_, value| !value.is_empty());
+        spec
+    }
+
     /// Returns this target's own description. If it has none, looks it up by name in `kinds`.
     pub fn kind_in<'k>(&'k self, kinds: &'k KnownTargets) -> Option<&'k Description> {
         self.own.as_deref().or_else(|| kinds.get(&self.kind))
@@ -200,6 +213,9 @@ impl fmt::Display for TargetSpec {
 
 impl Serialize for TargetSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.role == ProcessRole::Commands {
+            return serializer.serialize_str(&self.kind);
+        }
         if let Some(own) = &self.own {
             let mut description = Description::clone(own);
             description.general.name = Some(self.kind.clone());
@@ -246,6 +262,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut passes: A) -> Result<TargetSpec, A::Error> {
         let target = match passes.next_element()? {
+            Some(TargetForm::Name(kind)) if kind == crate::COMMANDS => Some(TargetSpec::embedded()),
             Some(TargetForm::Name(kind)) => {
                 Some(TargetSpec { nodes: 0, ..TargetSpec::named_with_version(&kind) })
             }

@@ -10,6 +10,8 @@ use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Leaders, TargetFailure};
 use splitbrain_results::secret;
+use splitbrain_targets::Membership;
+use splitbrain_targets::ProcessRole;
 use splitbrain_targets::description::{FilePattern, FileRole, Request, ResponseCheck, Task};
 use splitbrain_targets::disk::{DiskControl, DiskReport};
 use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
@@ -21,7 +23,10 @@ use super::launch::append;
 use super::replication::ReplicationWait;
 use crate::host::breakpoints::Breakpoints;
 use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
-use crate::host::{ExitStatus, ProcessInfo, Program, Replacement, Signal, run_line, with_pid};
+use crate::host::{ExitStatus, ProcessInfo, Program, Signal, run_line, with_pid};
+use crate::interface::CommandProcess;
+use crate::interface::Configuration;
+use crate::interface::Restoration;
 use crate::interface::{NodeChange, Testbed};
 use crate::network::Links;
 use crate::status::ClusterStatus;
@@ -220,15 +225,43 @@ impl Testbed for Cluster {
         self.target.description().general.leaders
     }
 
+    async fn restore(&self, node: NodeId) -> anyhow::Result<Restoration> {
+        self.restore_from(node).await
+    }
+
+    fn signal_command(&self, command: &CommandProcess, signal: nix::sys::signal::Signal) {
+        self.command_host().executions.lock().signal(command, signal);
+    }
+
+    fn running_commands(&self) -> Vec<CommandProcess> {
+        self.command_host().executions.lock().running()
+    }
+
+    fn configuration(&self, node: NodeId) -> anyhow::Result<Configuration> {
+        self.owner(node).configuration_of(node)
+    }
+
+    fn membership(&self, process: NodeId) -> Membership {
+        self.processes.borrow()[process].membership
+    }
+
     fn spares(&self) -> Vec<NodeId> {
-        self.target.spare_nodes().collect()
+        let mut outside = self.nodes_that_are(Membership::Outside);
+        outside.sort_by_key(|node| self.occasions.lock().contains_key(node));
+        outside
+    }
+
+    fn role(&self) -> ProcessRole {
+        self.target.spec().role
     }
 
     fn services(&self) -> Vec<NodeId> {
-        let shared =
-            self.target.sidecars().into_iter().filter(|(_, process)| process.parent.is_none());
-        let of_targets = self.servers().flat_map(|(_, service)| service.target.initial_nodes());
-        shared.map(|(service, _)| service).chain(of_targets).collect()
+        let mut services =
+            self.processes.borrow().select(|process| process.role == ProcessRole::Service);
+        services.retain(|process| {
+            !self.target.is_node(*process) && self.all_processes().contains(process)
+        });
+        services
     }
 
     fn service(&self, name: &str) -> Option<(Arc<dyn Testbed>, watch::Receiver<ClusterStatus>)> {
@@ -238,8 +271,11 @@ impl Testbed for Cluster {
 
     fn named_processes(&self) -> BTreeMap<String, Vec<NodeId>> {
         let mut named = self.target.named_processes();
+        if self.target.description().launch.kinds.is_empty() {
+            named.insert(self.target.name().to_string(), self.current_members());
+        }
         for (name, service) in &self.services {
-            named.insert(name.clone(), service.target.initial_nodes().collect());
+            named.insert(name.clone(), service.current_members());
         }
         named
     }
@@ -275,6 +311,11 @@ impl Cluster {
     /// A *freeze* pauses all nodes to copy their data, and holds the `activity` write lock while it
     /// does. Any change that must not overlap with a freeze takes the read lock.
     async fn apply(&self, node: NodeId, change: NodeChange) -> anyhow::Result<()> {
+        // A fault may outlast its victim's membership.
+        if self.membership(node) == Membership::Outside && !matches!(change, NodeChange::Join) {
+            return Ok(());
+        }
+
         match change {
             NodeChange::Kill => self.signal(node, Signal::Kill).await?,
             NodeChange::Terminate => self.terminate(node).await?,
@@ -288,8 +329,9 @@ impl Cluster {
             NodeChange::Start => self.start_in_turn(node).await?,
             NodeChange::AwaitReady => self.await_restart(node).await?,
             NodeChange::Restart => self.restart(node).await?,
-            // Get a spare or a removed member ready to be added to the cluster.
             NodeChange::Join => self.join(node).await?,
+            NodeChange::Admit => self.set_membership(node, Membership::Member),
+            NodeChange::Leave => self.leave(node).await?,
             // Until `Revive`, we blame any exit on the fault rather than counting it as a crash.
             NodeChange::ExpectExit => {
                 let pid = self.process(node).await.map(|process| process.pid);
@@ -297,7 +339,7 @@ impl Cluster {
             }
             // Start the node if it has exited, and wait until it is ready.
             NodeChange::Revive => self.revive(node).await?,
-            NodeChange::Install(program) => self.install(node, program),
+            NodeChange::Configure(changed) => self.configure(node, changed).await?,
             NodeChange::Data(change) => self.change_data(node, change).await?,
             NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
@@ -316,16 +358,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sets the program for a node's next start. `None` restores the target's own program.
-    fn install(&self, node: NodeId, program: Option<Replacement>) {
-        let mut replacements = self.replacements.lock();
-        match program {
-            Some(program) => replacements.insert(node, program),
-            None => replacements.remove(&node),
-        };
-    }
-
-    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
+    pub(super) async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         if change.needs_node_down() && self.process(node).await.is_some() {
             bail!("{node} is still running, but its data can only be changed while it is down");
@@ -430,26 +463,6 @@ impl Cluster {
         let status = self.host.exit_status(node, self.timeouts().stop).await;
         let status = status.with_context(|| format!("{node} has no process after its restart"))?;
         bail!(self.describe_exit(node, status, "on restart").await)
-    }
-
-    /// Implements [`NodeChange::Join`].
-    async fn join(&self, node: NodeId) -> anyhow::Result<()> {
-        if !self.target.description().admin.rejoin_empty {
-            let has_left = self.exits.expected().may_have_left(node);
-            let is_down = self.process(node).await.is_none();
-            let must_start = is_down && (has_left || self.spares().contains(&node));
-            return if must_start { self.restart(node).await } else { Ok(()) };
-        }
-
-        if self.process(node).await.is_some() {
-            self.signal(node, Signal::Kill).await?;
-        }
-        self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
-        self.topology.rejoined.lock().insert(node);
-
-        // Don't wait for the empty node, which may not become ready until it is added to the
-        // cluster.
-        self.start_node(node).await
     }
 
     /// Implements [`NodeChange::Revive`].

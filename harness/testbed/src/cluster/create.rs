@@ -14,10 +14,13 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::log_index::Indexer;
+use splitbrain_targets::ProcessList;
+use splitbrain_targets::ProcessRole;
 use splitbrain_targets::client::Driver;
 use splitbrain_targets::loading::{TargetSpec, catalog};
 use splitbrain_targets::{COMMANDS, Target, Topology};
 use tokio::sync::RwLock;
+use tokio::sync::watch;
 
 use super::addresses::{self, Site};
 use super::exits::ExitLog;
@@ -51,6 +54,7 @@ struct Shared {
     assertions: Arc<Assertions>,
     reaper: Arc<Processes>,
     proxies: Proxies,
+    processes: watch::Sender<ProcessList>,
     /// Everything that carries traffic. Each kind of host adds its own links.
     links: AllLinks,
 }
@@ -61,7 +65,6 @@ struct Parts {
     shared: Shared,
     exits: Arc<ExitLog>,
     instruments: BTreeSet<Instrument>,
-    instrumented_services: BTreeSet<NodeId>,
     commands: Commands,
 }
 
@@ -86,20 +89,19 @@ impl Cluster {
         let assertions =
             Arc::new(Assertions::new(events.clone(), spec.required_assertions.clone()));
         let links = local_links(&proxies)?;
-        let shared = Shared { directory, events, assertions, reaper, proxies, links };
-        let services = create_services(services, &topology, &spec, &shared, &placement).await?;
-        for (name, service) in &services {
-            topology.services.insert(name.clone(), service.topology.clone());
-        }
+        let processes = watch::Sender::new(target.spec().processes(spec.has_commands));
+        let shared = Shared { directory, events, assertions, reaper, proxies, processes, links };
+        let services = create_services(services, &mut topology, &spec, &shared, &placement).await?;
 
         let mut parts = Parts::new(target, &mut topology, spec.instruments.clone(), shared);
         parts.instrument_named(&spec);
         parts.shared.proxies.set_commands(parts.commands.clone());
-        parts
-            .shared
-            .links
-            .callers
-            .extend(services.get(COMMANDS).map(|commands| commands.topology.first()));
+        parts.shared.links.callers.extend(
+            services
+                .values()
+                .filter(|service| service.role() == ProcessRole::Commands)
+                .map(|commands| commands.topology.first()),
+        );
         parts.record_local_exits(&services);
 
         let placed = match placement.0 {
@@ -140,7 +142,7 @@ async fn assign_addresses(
     mut site: Site<'_>,
 ) -> anyhow::Result<(Topology, Vec<Service>)> {
     let mut targets = Vec::from_iter(target.services().clone());
-    if spec.has_commands && !target.description().runs_commands() {
+    if spec.has_commands && !target.spec().runs_commands() {
         let commands = catalog::open_after(&TargetSpec::commands(), target.processes())?;
         targets.push((COMMANDS.to_string(), commands));
         site.keeps_usual_ports = true;
@@ -159,7 +161,7 @@ async fn assign_addresses(
     if site.placement.0 == Kind::Namespaces && !services.is_empty() {
         let file = site.root.join("hosts");
         fixed_addresses::write_hosts(&file, target, &topology, &services)?;
-        for commands in services.iter_mut().filter(|service| service.name == COMMANDS) {
+        for commands in services.iter_mut().filter(|service| service.runs_commands()) {
             commands.topology.hosts_file = Some(file.clone());
         }
         topology.hosts_file = Some(file);
@@ -183,7 +185,7 @@ fn local_links(proxies: &Proxies) -> anyhow::Result<AllLinks> {
 /// Creates a local cluster for each service. `main` is the target's topology.
 async fn create_services(
     services: Vec<Service>,
-    main: &Topology,
+    main: &mut Topology,
     spec: &ClusterSpec,
     shared: &Shared,
     placement: &Placement,
@@ -191,19 +193,25 @@ async fn create_services(
     // The commands can use every process. The other services are used by the target's processes and
     // by the commands.
     let (commands, servers): (Vec<_>, Vec<_>) =
-        services.iter().partition(|service| service.name == COMMANDS);
+        services.iter().partition(|service| service.runs_commands());
     let with_main = |others: Vec<&Service>| -> Vec<NodeId> {
         let topologies =
-            std::iter::once(main).chain(others.iter().map(|service| &service.topology));
+            std::iter::once(&*main).chain(others.iter().map(|service| &service.topology));
         topologies.flat_map(Topology::link_ends).collect()
     };
     let (used_by_commands, users) = (with_main(servers), with_main(commands));
 
     let is_local = matches!(placement.0, Kind::Namespaces | Kind::Loopback(_));
     let mut clusters = BTreeMap::new();
-    for Service { name, target, mut topology } in services {
-        let neighbors = if name == COMMANDS { &used_by_commands } else { &users };
-        let instruments = spec.named_instruments.get(&name).cloned().unwrap_or_default();
+    for Service { name, target, mut topology, services } in services {
+        let runs_commands = target.spec().runs_commands();
+        let neighbors = if runs_commands { &used_by_commands } else { &users };
+        let services =
+            Box::pin(create_services(services, &mut topology, spec, shared, placement)).await?;
+
+        // A crash image holds every process's files.
+        let mut instruments = spec.named_instruments.get(&name).cloned().unwrap_or_default();
+        instruments.extend(spec.instruments.get(&Instrument::Recording));
         let role_events = shared.events.detached(&topology.run_directory().join("events.jsonl"))?;
 
         let mut parts = Parts::new(target, &mut topology, instruments, shared.clone());
@@ -211,9 +219,14 @@ async fn create_services(
         let placed = parts.place_locally(topology, is_local).await?;
 
         let cluster =
-            parts.into_cluster(placed, if name == COMMANDS { Polling::Slow } else { spec.polling });
-        let cluster =
-            Cluster { neighbors: neighbors.clone(), role_events: Arc::new(role_events), ..cluster };
+            parts.into_cluster(placed, if runs_commands { Polling::Slow } else { spec.polling });
+        let cluster = Cluster {
+            services,
+            neighbors: neighbors.clone(),
+            role_events: Arc::new(role_events),
+            ..cluster
+        };
+        main.services.insert(name.clone(), cluster.topology.clone());
         clusters.insert(name, Arc::new(cluster));
     }
     Ok(clusters)
@@ -248,49 +261,39 @@ impl Parts {
         let exits =
             Arc::new(ExitLog::new(shared.events.clone(), by_design, shared.directory.path()));
         topology.exits = Some(exits.clone());
-        Parts {
-            target,
-            shared,
-            exits,
-            instruments,
-            instrumented_services: BTreeSet::new(),
-            commands,
-        }
+        Parts { target, shared, exits, instruments, commands }
     }
 
     /// Adds the instruments needed by faults that name this cluster's own processes.
     fn instrument_named(&mut self, spec: &ClusterSpec) {
         let mut named = self.target.named_processes();
         named.retain(|name, _| !self.target.services().contains_key(name));
-        let sidecars = self.target.sidecars();
-
         for (name, instruments) in &spec.named_instruments {
-            let Some(processes) = named.get(name) else { continue };
-            let is_service =
-                |id: &&NodeId| sidecars.get(id).is_some_and(|process| process.parent.is_none());
-            self.instrumented_services.extend(processes.iter().filter(is_service));
-            self.instruments.extend(instruments);
+            if named.contains_key(name) {
+                self.instruments.extend(instruments);
+            }
         }
     }
 
     /// Routes each local process's exit to the cluster that owns the process.
     fn record_local_exits(&self, services: &BTreeMap<String, Arc<Cluster>>) {
-        let mut of_services = BTreeMap::new();
-        for service in services.values() {
-            of_services
+        let mut exit_logs = BTreeMap::new();
+        for service in services.values().flat_map(|service| service.with_services()) {
+            exit_logs
                 .extend(service.topology.nodes.keys().map(|node| (*node, service.exits.clone())));
         }
 
         let own = self.exits.clone();
         self.shared.reaper.on_exit(move |exit| {
             if let Purpose::Node(node) | Purpose::Worker(node) = exit.purpose {
-                of_services.get(&node).unwrap_or(&own).record(exit);
+                exit_logs.get(&node).unwrap_or(&own).record(exit);
             }
         });
     }
 
     fn into_cluster(self, (host, topology): Placed, polling: Polling) -> Cluster {
-        let Shared { directory, events, assertions, reaper, proxies, links } = self.shared;
+        let Shared { directory, events, assertions, reaper, proxies, processes, links } =
+            self.shared;
         Cluster {
             poller: StatusPoller::new(polling, self.target.description().timeouts().status),
             target: self.target,
@@ -311,7 +314,10 @@ impl Parts {
             assertion_files: Arc::default(),
             log_indexer: Mutex::default(),
             own_tables: Default::default(),
-            replacements: Mutex::default(),
+            processes,
+            occasions: Mutex::default(),
+            restore_stage: Default::default(),
+            executions: Mutex::default(),
             disk_orders: Mutex::default(),
             watchdog: Default::default(),
             activity: RwLock::default(),
@@ -375,7 +381,6 @@ impl Parts {
             events: self.shared.events.clone(),
             instruments: self.instruments.clone(),
             state: Default::default(),
-            instrumented_services: self.instrumented_services.clone(),
             namespaces: self.shared.proxies.namespaces(),
             reaper: self.shared.reaper.clone(),
         };

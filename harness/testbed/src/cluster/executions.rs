@@ -1,6 +1,7 @@
 //! Starts and signals the user's commands, wherever they run.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -8,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use nix::sys::signal::Signal as UnixSignal;
+use nix::sys::signal::killpg;
+use nix::unistd::Pid;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
-use splitbrain_targets::{COMMANDS, Routes};
+use splitbrain_targets::Routes;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -18,6 +21,7 @@ use tokio::time::sleep;
 
 use super::Cluster;
 use crate::host::{Containers, POLL_INTERVAL, Signal};
+use crate::interface::CommandProcess;
 use crate::network::Links as _;
 use crate::process::command::shell_exit_code;
 use crate::process::command_host::{CONTROL, Invocation, SOCKET};
@@ -44,10 +48,45 @@ pub struct RunningCommand<'a> {
     parent: Option<(Lines<BufReader<OwnedReadHalf>>, OwnedWriteHalf)>,
 }
 
+/// The local commands that a fault can hit one at a time.
+#[derive(Default)]
+pub(super) struct Executions {
+    running: BTreeMap<u32, CommandProcess>,
+    /// The executions that a fault has killed, so that their exit codes mean nothing.
+    killed: BTreeSet<u32>,
+}
+
+impl Executions {
+    pub(super) fn running(&self) -> Vec<CommandProcess> {
+        self.running.values().cloned().collect()
+    }
+
+    pub(super) fn signal(&mut self, command: &CommandProcess, signal: UnixSignal) {
+        // After its exit, another process may have the command's ID.
+        if !self.running.contains_key(&command.number) && signal != UnixSignal::SIGCONT {
+            return;
+        }
+        if signal == UnixSignal::SIGKILL {
+            self.killed.insert(command.number);
+        }
+
+        // The group's signal can't miss a new child, but a child may have left the group.
+        let family = command.family();
+        killpg(Pid::from_raw(command.pid as i32), signal).ok();
+        family.iter().for_each(|process| process.signal(signal));
+    }
+}
+
+impl Drop for RunningCommand<'_> {
+    fn drop(&mut self) {
+        self.cluster.command_host().executions.lock().running.remove(&self.number);
+    }
+}
+
 impl Cluster {
     /// Returns the single-node cluster whose process is the parent of the user's commands.
     pub(super) fn command_host(&self) -> &Cluster {
-        self.services.get(COMMANDS).map_or(self, |commands| commands)
+        self.with_services().find(|cluster| cluster.target.spec().runs_commands()).unwrap_or(self)
     }
 
     /// Returns the process that a fault must target to affect the commands at `place`.
@@ -123,7 +162,16 @@ impl Cluster {
         }
 
         let (reader, writer) = connection.into_split();
-        running.parent = Some((BufReader::new(reader).lines(), writer));
+        let mut replies = BufReader::new(reader).lines();
+        let Ok(Some(pid)) = replies.next_line().await else { return Ok(None) };
+        if place == Place::Local
+            && let Ok(pid) = pid.parse()
+        {
+            let process = CommandProcess { number, name: invocation.name, pid };
+            self.command_host().executions.lock().running.insert(number, process);
+        }
+
+        running.parent = Some((replies, writer));
         Ok(Some(running))
     }
 
@@ -170,7 +218,9 @@ impl RunningCommand<'_> {
         };
         let is_by_fault = (code != 0 || self.parent.is_none())
             && owner.exits.was_ended_since(process, self.began);
-        (!is_by_fault).then_some(code)
+        let was_singled_out = code == 128 + UnixSignal::SIGKILL as u16
+            && owner.executions.lock().killed.contains(&self.number);
+        (!is_by_fault && !was_singled_out).then_some(code)
     }
 
     /// Signals the command and its children. It is not an error if they have exited.

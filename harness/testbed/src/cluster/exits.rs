@@ -20,9 +20,9 @@ use super::Cluster;
 use super::expected_exits::ExpectedExits;
 use super::free_space::FreeSpace;
 use crate::events::EventLog;
+use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::host::log_tail::LogTail;
-use crate::host::{ExitStatus, Replacement};
 use crate::process::handle::{Exit, Purpose};
 
 /// A note that we add when a traced node exits, because the tracer changes how the node starts.
@@ -192,7 +192,7 @@ impl Cluster {
     /// Returns the members that are known to be down. After the last heal, nothing starts them again.
     pub async fn exited_nodes(&self) -> Vec<NodeId> {
         let mut exited = Vec::new();
-        for node in self.target.initial_nodes() {
+        for node in self.current_members() {
             if self.host.owns_nodes()
                 && self.host.main_process(node).await.is_none()
                 && !self.restart_if_declared(node).await.unwrap_or(false)
@@ -233,7 +233,7 @@ impl Cluster {
     /// Says what a process runs: a Compose service, a sidecar, or a program's path.
     fn describe_program(&self, node: NodeId) -> String {
         let description = self.target.description();
-        if let Some(service) = description.launch.services.nodes().get(usize::from(node.0) - 1) {
+        if let Some(service) = description.containers.nodes.get(usize::from(node.0) - 1) {
             return format!("the service {service}");
         }
         if description.containers.compose.is_some() {
@@ -243,11 +243,7 @@ impl Cluster {
             return format!("`{sidecar}`");
         }
 
-        let program = match self.replacements.lock().get(&node) {
-            None => self.target.program().to_path_buf(),
-            Some(Replacement::Copy) => self.directory.copy_of_program(),
-            Some(Replacement::File(path)) => path.clone(),
-        };
-        program.display().to_string()
+        let target = self.target_of(node).unwrap_or_else(|_| self.target.clone());
+        target.program().display().to_string()
     }
 }

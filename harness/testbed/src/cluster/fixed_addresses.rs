@@ -30,7 +30,7 @@ pub(super) fn write_hosts(
     let ip = |topology: &Topology, process| topology.nodes[&process].client.ip();
 
     let mut hosts: Vec<(String, IpAddr)> = Vec::new();
-    for Service { name, target, topology } in services {
+    for Service { name, target, topology, .. } in services {
         hosts.push((name.clone(), ip(topology, topology.first())));
         let numbered = (1..).zip(target.initial_nodes());
         hosts.extend(

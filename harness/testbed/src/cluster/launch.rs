@@ -6,6 +6,7 @@
 //! started, we run each `after` step (such as a request that forms the cluster), retrying until it
 //! succeeds.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -16,6 +17,8 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_results::secret;
+use splitbrain_targets::Membership;
+use splitbrain_targets::Occasion;
 use splitbrain_targets::RequestError;
 use splitbrain_targets::description::{Launch, Request};
 use tokio::time::Instant;
@@ -23,6 +26,7 @@ use tokio::time::Instant;
 use super::Cluster;
 use super::preview::shell_line;
 use crate::host::POLL_INTERVAL;
+use crate::host::Start;
 use crate::host::files::NodeFile;
 use crate::host::log_tail::log_tail;
 use crate::interface::Testbed as _;
@@ -51,7 +55,9 @@ pub struct BeforeFailed(NodeId);
 impl Cluster {
     /// Starts the services and then the members, and runs the steps that form the cluster.
     pub(super) async fn launch_all(&self) -> anyhow::Result<()> {
-        self.launch_services().await?;
+        for (name, service) in &self.services {
+            service.launch_as_service(name).await?;
+        }
         self.forward_service_ports()?;
 
         if !self.target.description().external.urls.is_empty() {
@@ -61,24 +67,32 @@ impl Cluster {
             return self.await_pods().await;
         }
 
-        for (&service, _) in
+        // Compose starts its dependencies together with the nodes.
+        for (&dependency, _) in
             self.topology.sidecars.iter().filter(|(_, process)| process.parent.is_none())
         {
-            self.launch_service(service).await?;
+            self.start_node(dependency).await?;
         }
+
+        let Launch { before, after, .. } = &self.target.description().launch;
         for node in self.target.initial_nodes() {
             let runs_already = !self.host.owns_nodes() && self.is_ready(node).await;
             if !runs_already {
-                self.launch_member(node).await?;
+                self.launch_member(node, before).await?;
             }
         }
         for spare in self.spares() {
-            self.prepare(spare).await?;
+            self.prepare(spare, before).await?;
         }
         self.fetch_logs().await?;
 
+        self.form_cluster(after).await
+    }
+
+    /// Runs the `after` steps, and then the target's `after-each` steps.
+    pub(super) async fn form_cluster(&self, after: &[Request]) -> anyhow::Result<()> {
         tokio::select! {
-            joined = self.run_after_steps() => joined,
+            joined = self.run_after_steps(after) => joined,
             // Nothing would restart that node, so fail now rather than wait for the steps to time
             // out.
             exit = self.exit_before_ready() => bail!(exit),
@@ -96,19 +110,13 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a service, and waits until it is ready.
-    async fn launch_service(&self, service: NodeId) -> anyhow::Result<()> {
-        self.copy_inputs(service).await?;
-        self.start_node(service).await?;
-        if !self.wait_until_ready(service).await? {
-            bail!(self.exit_before_ready().await);
-        }
-        Ok(())
-    }
-
     /// Starts a member for the first time, and waits until the next one may be started.
-    pub(super) async fn launch_member(&self, node: NodeId) -> anyhow::Result<()> {
-        self.prepare(node).await?;
+    pub(super) async fn launch_member(
+        &self,
+        node: NodeId,
+        before: &[String],
+    ) -> anyhow::Result<()> {
+        self.prepare(node, before).await?;
         let starting = self.starting.lock().await;
         self.start_node(node).await?;
         drop(starting);
@@ -130,9 +138,9 @@ impl Cluster {
     }
 
     /// Runs the steps in order, retrying each until it succeeds.
-    async fn run_after_steps(&self) -> anyhow::Result<()> {
+    async fn run_after_steps(&self, after: &[Request]) -> anyhow::Result<()> {
         let mut unready: Vec<NodeId> = self.target.initial_nodes().collect();
-        for step in self.after_steps() {
+        for step in self.after_steps(after) {
             self.repeat_step(&step, &mut unready).await?;
         }
         Ok(())
@@ -140,8 +148,8 @@ impl Cluster {
 
     /// Returns the `after` steps for the first node, followed by each `after-each` step for every
     /// node.
-    fn after_steps(&self) -> Vec<Step<'_>> {
-        let Launch { after, after_each, .. } = &self.target.description().launch;
+    fn after_steps<'a>(&'a self, after: &'a [Request]) -> Vec<Step<'a>> {
+        let after_each = &self.target.description().launch.after_each;
         let mut steps = Vec::new();
 
         for (number, request) in (1..).zip(after) {
@@ -285,25 +293,28 @@ impl Cluster {
     }
 
     /// Writes a node's `files`, saves its command line, and runs its `before` commands.
-    async fn prepare(&self, node: NodeId) -> anyhow::Result<()> {
+    async fn prepare(&self, node: NodeId, before: &[String]) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         self.copy_inputs(node).await?;
-        self.write_files(node).await?;
+        self.write_files(node, self.target_of(node)?.files(node, &self.topology)?).await?;
         if self.target.description().has_own_processes() {
-            let is_first_start = true;
-            let command = self.target.command(node, &self.topology, is_first_start)?;
+            let command = self.target.command(node, &self.topology, Occasion::Bootstrap)?;
             append(&self.directory.command(node), &shell_line(&command)?)?;
         }
 
-        for line in &self.target.description().launch.before {
+        for line in before {
             self.run_before(node, line).await.context(BeforeFailed(node))?;
         }
         Ok(())
     }
 
     /// Writes the target's `files` for a node. Files that contain a secret are made private.
-    async fn write_files(&self, node: NodeId) -> anyhow::Result<()> {
-        for (name, text) in self.target.files(node, &self.topology)? {
+    pub(super) async fn write_files(
+        &self,
+        node: NodeId,
+        files: BTreeMap<String, String>,
+    ) -> anyhow::Result<()> {
+        for (name, text) in files {
             let has_password =
                 self.topology.password.as_ref().is_some_and(|password| text.contains(password));
             let has_secret = has_password || secret::masked(&text) != text;
@@ -354,8 +365,11 @@ impl Cluster {
     pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
         let _guard = self.activity.read().await;
         for process in self.with_sidecars(node) {
-            let program = self.replacements.lock().get(&process).cloned();
-            self.host.start(process, program.as_ref()).await?;
+            let settings = self.processes.borrow()[process].settings.clone();
+            let occasion =
+                self.occasions.lock().get(&process).copied().unwrap_or(Occasion::Bootstrap);
+            self.host.start(process, &Start { settings, occasion }).await?;
+            self.occasions.lock().entry(process).or_insert(Occasion::Restart);
         }
         Ok(())
     }
@@ -366,6 +380,10 @@ impl Cluster {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
         while !self.is_ready(node).await {
+            // A node that is still joining may need to be added first.
+            if self.membership(node) != Membership::Member {
+                return Ok(true);
+            }
             if self.host.main_process(node).await.is_none()
                 && !self.restart_if_declared(node).await?
             {

@@ -18,12 +18,15 @@ mod free_space;
 mod freeze;
 mod launch;
 mod logged_crashes;
+mod members;
 pub mod preview;
 mod recovery;
 mod replication;
 mod restarts;
+mod restore;
 mod seed;
 mod services;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +39,7 @@ use serde::de::DeserializeOwned;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Link};
+use splitbrain_targets::{Occasion, ProcessList};
 use tokio::sync::{RwLock, watch};
 
 pub use executions::{Place, RunningCommand};
@@ -43,6 +47,7 @@ use exits::ExitLog;
 pub use freeze::Frozen;
 pub use launch::BeforeFailed;
 pub use preview::preview;
+pub use restore::RestoreStage;
 
 use splitbrain_tracer::TraceCall;
 
@@ -50,7 +55,7 @@ use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
 use super::host::ssh::HostName;
-use super::host::{Host, Instrument, Replacement, run_line, run_template};
+use super::host::{Host, Instrument, run_line, run_template};
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::process::handle::Processes;
 use super::status::{ClusterStatus, StatusPoller};
@@ -98,7 +103,7 @@ pub struct Cluster {
     assertions: Arc<Assertions>,
     assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
     log_indexer: Mutex<Option<Indexer>>,
-    /// The services that are targets, and the user's commands.
+    /// The services, and the user's commands.
     services: BTreeMap<String, Arc<Cluster>>,
     /// See [`Testbed::neighbors`](crate::Testbed::neighbors).
     neighbors: Vec<NodeId>,
@@ -111,8 +116,12 @@ pub struct Cluster {
     is_traced: bool,
     /// Whether the driver may have created tables or keys in a database at `urls`.
     own_tables: database::OwnTables,
-    /// The nodes that run a different program from the target's own.
-    replacements: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// All processes in the run. The services share this list.
+    processes: watch::Sender<ProcessList>,
+    /// How each node starts next. A node that isn't listed has never been started.
+    occasions: Mutex<BTreeMap<NodeId, Occasion>>,
+    restore_stage: watch::Sender<RestoreStage>,
+    executions: Mutex<executions::Executions>,
     /// The latest orders for each node's file layer.
     disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
     watchdog: Watchdog,
@@ -198,6 +207,11 @@ impl Cluster {
         Ok(proxy)
     }
 
+    /// Closes a proxy that its client no longer needs.
+    pub fn close_proxy(&self, proxy: ClientProxy) {
+        self.proxies.release(&proxy);
+    }
+
     /// Lets programs other than the harness and its driver connect to the client proxies.
     pub fn allow_unknown_clients(&self) {
         self.proxies.allow_unknown_clients();
@@ -231,7 +245,8 @@ impl Cluster {
         line: &str,
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)> {
-        run_template(&*self.host, &self.target, &self.topology, node, line, timeout).await
+        run_template(&*self.host, &*self.target_of(node)?, &self.topology, node, line, timeout)
+            .await
     }
 
     /// Returns whether the nodes run on a file layer.
@@ -318,7 +333,7 @@ impl Cluster {
     /// Returns the members that run on a file layer, including the services' members.
     pub fn nodes_with_file_layer(&self) -> Vec<NodeId> {
         let clusters = self.with_services().filter(|cluster| cluster.has_file_layer());
-        clusters.flat_map(|cluster| cluster.target.initial_nodes()).collect()
+        clusters.flat_map(|cluster| cluster.current_members()).collect()
     }
 
     /// Runs the target's `logs` command for each node, and saves any output since the last call to
@@ -341,7 +356,7 @@ impl Cluster {
     /// them.
     pub async fn read_functions(&self) -> anyhow::Result<()> {
         for cluster in Vec::from_iter(self.with_services().filter(|cluster| cluster.is_traced)) {
-            for node in cluster.target.initial_nodes() {
+            for node in cluster.current_members() {
                 cluster.trace::<()>(node, TraceCall::ReadFunctions).await?;
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use splitbrain_history::operation::NodeId;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::secret;
+use splitbrain_targets::Occasion;
 use splitbrain_targets::description::Request;
 use splitbrain_targets::{Target, Topology};
 
@@ -69,8 +70,7 @@ fn describe_process(target: &Target, topology: &Topology, node: NodeId) -> anyho
         for (name, value) in target.environment(node, topology) {
             text += &format!("env: {name}={value}\n");
         }
-        let is_first_start = true;
-        let command = target.command(node, topology, is_first_start)?;
+        let command = target.command(node, topology, Occasion::Bootstrap)?;
         text += &format!("run: {}\n", shell_line(&command)?);
     }
 

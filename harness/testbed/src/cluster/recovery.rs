@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::GroupId;
+use splitbrain_targets::Occasion;
 use tokio::time::{sleep, timeout};
 
 use super::Cluster;
@@ -35,14 +36,21 @@ impl Cluster {
         // Until all nodes are back, a node may exit because its peers are missing, just as under
         // any fault.
         let _outage = self.exits.begin_shutdown();
-        self.topology.restored.lock().extend(restored);
-        self.launch_services().await?;
+        self.occasions.lock().extend(restored.iter().map(|node| (*node, Occasion::Restart)));
+        for (name, service) in &self.services {
+            if service.current_members().iter().any(|node| restored.contains(node)) {
+                Box::pin(service.recover(restored, None, Duration::ZERO)).await?;
+            } else {
+                service.launch_as_service(name).await?;
+            }
+        }
+        self.forward_service_ports()?;
 
         for node in self.target.initial_nodes().filter(|node| Some(*node) != late) {
             if restored.contains(&node) {
                 self.start_in_turn(node).await?;
             } else {
-                self.launch_member(node).await?;
+                self.launch_member(node, &self.target.description().launch.before).await?;
             }
         }
         self.start_polling().await;
@@ -68,7 +76,7 @@ impl Cluster {
     /// Starts just one node in a newly created cluster. Returns whether it logs `text` before it exits
     /// or runs out of time.
     pub async fn recover_alone(&self, node: NodeId, text: &str) -> anyhow::Result<bool> {
-        self.topology.restored.lock().extend([node]);
+        self.occasions.lock().insert(node, Occasion::Restart);
         self.start_node(node).await?;
 
         let logs = async {

@@ -1,4 +1,4 @@
-//! The clusters that run alongside the target's own: services that are themselves targets, and the
+//! The clusters that run alongside the target's own: its services, and the
 //! user's commands.
 //!
 //! Each is a [`Cluster`] on this machine, with its own target description, status and driver. They
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
-use splitbrain_targets::{COMMANDS, Routes, Target, Topology};
+use splitbrain_targets::{Routes, Target, Topology};
 
 use super::Cluster;
 use super::addresses::{self, Site};
@@ -29,6 +29,8 @@ pub(super) struct Service {
     pub(super) name: String,
     pub(super) target: Arc<Target>,
     pub(super) topology: Topology,
+    /// The service's own services.
+    pub(super) services: Vec<Service>,
 }
 
 /// Returns the directory that a service sees as its run directory.
@@ -46,24 +48,36 @@ impl Service {
         check_network(name, &target, site)?;
 
         let directory = directory(site, name);
-        let topology = addresses::assign(&target, site, &directory).await?;
+        let mut topology = addresses::assign(&target, site, &directory).await?;
         std::fs::create_dir_all(directory.join("nodes"))?;
         for (process, endpoints) in &topology.nodes {
             symlink(Path::new("../../../nodes").join(process.to_string()), &endpoints.folder)
                 .with_context(|| format!("cannot create {}", endpoints.folder.display()))?;
         }
-        Ok(Service { name: name.to_string(), target, topology })
+        let mut services = Vec::new();
+        for (inner, target) in target.services() {
+            let service =
+                Box::pin(Service::assign(&format!("{name}.{inner}"), target.clone(), site)).await?;
+            services.push(Service { name: inner.clone(), ..service });
+        }
+        connect(site, &mut topology, &mut services, true)?;
+
+        Ok(Service { name: name.to_string(), target, topology, services })
+    }
+
+    pub(super) fn runs_commands(&self) -> bool {
+        self.target.spec().runs_commands()
     }
 }
 
 /// Checks that a service can run on the target's network.
 fn check_network(name: &str, service: &Target, site: &Site<'_>) -> anyhow::Result<()> {
     let description = service.description();
-    if name != COMMANDS && !site.placement.is_on_this_machine() {
-        let message = format!("the service `{name}` is a target, which cannot run on other hosts");
+    if !service.spec().runs_commands() && !site.placement.is_on_this_machine() {
+        let message = format!("the service `{name}` cannot run on other hosts");
         bail!(Diagnostic::new(
             message,
-            "remove `hosts`, or describe the service with `run` and `ready`"
+            "remove `hosts`, or make the service a kind of node, with `kinds`"
         ));
     }
     if site.placement.0 == Kind::Namespaces
@@ -90,7 +104,7 @@ pub(super) fn connect(
         return Ok(());
     }
 
-    let servers = services.iter().filter(|service| service.name != COMMANDS);
+    let servers = services.iter().filter(|service| !service.runs_commands());
     let mut ports = Vec::from_iter(servers.flat_map(|service| all_ports(&service.topology)));
     for caller in Vec::from_iter(main.nodes.keys().copied()) {
         let dialler = main.parent(caller);
@@ -99,7 +113,7 @@ pub(super) fn connect(
     }
 
     ports.extend(all_ports(main).filter(|_| has_proxies));
-    for service in services.iter_mut().filter(|service| service.name == COMMANDS) {
+    for service in services.iter_mut().filter(|service| service.runs_commands()) {
         let commands = service.topology.first();
         let routes =
             route(&ports, |node, port| site.proxies.port_for_commands(commands, node, port))?;
@@ -122,31 +136,37 @@ fn route<E>(
 impl Cluster {
     /// Returns the cluster that a process belongs to.
     pub(super) fn owner(&self, process: NodeId) -> &Cluster {
-        let owns = |service: &&Arc<Cluster>| service.topology.nodes.contains_key(&process);
-        self.services.values().find(owns).map_or(self, |service| service)
+        self.with_services()
+            .find(|cluster| cluster.topology.nodes.contains_key(&process))
+            .unwrap_or(self)
     }
 
-    /// Returns this cluster, and then its services.
-    pub(super) fn with_services(&self) -> impl Iterator<Item = &Cluster> {
-        std::iter::once(self).chain(self.services.values().map(|service| &**service))
+    /// Returns this cluster, and then its services and theirs.
+    pub(super) fn with_services(&self) -> std::vec::IntoIter<&Cluster> {
+        let mut all = vec![self];
+        all.extend(self.services.values().flat_map(|service| service.with_services()));
+        all.into_iter()
+    }
+
+    /// Returns the target and the addresses that a process is started with.
+    pub fn origin_of(&self, process: NodeId) -> (&Target, &Topology) {
+        let owner = self.owner(process);
+        (&owner.target, &owner.topology)
     }
 
     /// Returns the services other than the user's commands, with their names.
     pub(super) fn servers(&self) -> impl Iterator<Item = (&String, &Arc<Cluster>)> {
-        self.services.iter().filter(|(name, _)| *name != COMMANDS)
+        self.services.iter().filter(|(_, service)| !service.target.spec().runs_commands())
     }
 
-    /// Starts the services, and waits until each has a leader if it needs one.
-    pub(super) async fn launch_services(&self) -> anyhow::Result<()> {
-        for (name, service) in &self.services {
-            let launched = async {
-                Box::pin(service.launch_all()).await?;
-                service.start_polling().await;
-                service.await_service().await
-            };
-            launched.await.with_context(|| format!("the service `{name}` did not start"))?;
-        }
-        Ok(())
+    /// Starts this service, and waits until it has a leader if it needs one.
+    pub(super) async fn launch_as_service(&self, name: &str) -> anyhow::Result<()> {
+        let launched = async {
+            Box::pin(self.launch_all()).await?;
+            self.start_polling().await;
+            self.await_service().await
+        };
+        launched.await.with_context(|| format!("the service `{name}` did not start"))
     }
 
     async fn await_service(&self) -> anyhow::Result<()> {

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::files::NodeFiles;
 use super::local::files::LocalFiles;
 use super::{
-    ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Replacement, Signal, detached, run_line,
+    ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Signal, Start, detached, run_line,
     with_pid,
 };
 use crate::linux::process_table::{ProcessStat, ProcessTable, listening_at};
@@ -58,8 +58,8 @@ impl Host for ExternalHost {
         false
     }
 
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        ensure!(program.is_none(), UNSUPPORTED);
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
+        ensure!(start.settings.is_empty(), UNSUPPORTED);
         self.operate(node, &self.target.description().external.start, |process| process.is_some())
             .await?;
         self.set_undo(node, None).await

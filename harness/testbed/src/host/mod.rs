@@ -34,6 +34,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
+use splitbrain_targets::{Occasion, Settings};
 use splitbrain_tracer::TraceCall;
 
 use crate::process::command_host::Invocation;
@@ -58,8 +59,8 @@ pub trait Host: Send + Sync {
     /// Returns whether the nodes run on a file layer that injects disk faults.
     fn has_file_layer(&self) -> bool;
 
-    /// Starts a node, with the target's own program unless a replacement is given.
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()>;
+    /// Starts a node, unless it is running.
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()>;
 
     /// Signals all of a node's processes, and waits a bounded time for the signal to take effect.
     ///
@@ -245,27 +246,13 @@ impl ProcessInfo {
     }
 }
 
-/// A program that a node runs instead of the target's own.
+/// How to start a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Replacement {
-    /// A copy of the target's own program, in the run directory.
-    Copy,
-    /// The executable that the suite names.
-    File(PathBuf),
-}
-
-impl Replacement {
-    /// The value of `to` that means a copy of the target's own program.
-    pub const COPY: &str = "copy";
-}
-
-impl fmt::Display for Replacement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Replacement::Copy => f.write_str(Self::COPY),
-            Replacement::File(path) => path.display().fmt(f),
-        }
-    }
+pub struct Start {
+    /// The settings that differ from the target's. Only hosts that run our command lines accept any.
+    pub settings: Settings,
+    /// Which command line to use.
+    pub occasion: Occasion,
 }
 
 /// A running process's executable.

@@ -9,6 +9,7 @@
 //!
 //! ```text
 //! -> {"name": "buy.py", "argv": [...], ...}    start this command
+//! <- 4711                                      its process ID, or null if it could not start
 //! -> 15                                        send it this signal
 //! <- 143                                       it has exited, with this code as in a shell
 //! ```
@@ -118,7 +119,9 @@ fn execute(mut connection: &UnixStream) -> anyhow::Result<()> {
     let copies = Copies { file, prefix: format!("{}: ", invocation.name), line: Vec::new() };
     let (output, mut writer) = OutputPipe::open(copies)?;
 
-    let code = match spawn(&invocation, &writer) {
+    let spawned = spawn(&invocation, &writer);
+    writeln!(connection, "{}", serde_json::json!(spawned.as_ref().ok().map(Child::id))).ok();
+    let code = match spawned {
         Ok(child) => {
             drop(writer);
             supervise(child, requests.map_while(Result::ok))?

@@ -36,6 +36,8 @@ pub type CommitIndices = BTreeMap<GroupId, u64>;
 #[derive(Clone, Debug, Default)]
 pub struct ClusterStatus {
     samples: BTreeMap<NodeId, StatusSample>,
+    /// The nodes that are not members.
+    outside: BTreeSet<NodeId>,
     /// The groups in each node's last response, so that a node remains a member while it isn't
     /// responding.
     hosted: BTreeMap<NodeId, Vec<GroupId>>,
@@ -52,7 +54,6 @@ struct StatusSample {
     asked: Instant,
     /// `None` if the node did not respond.
     status: Option<NodeStatus>,
-    is_spare: bool,
 }
 
 /// Builds a current status for a cluster with one replica per node. `None` is a node that isn't
@@ -70,7 +71,7 @@ impl Extend<(NodeId, Option<Replica>)> for ClusterStatus {
     fn extend<I: IntoIterator<Item = (NodeId, Option<Replica>)>>(&mut self, nodes: I) {
         for (node, replica) in nodes {
             let status = replica.map(NodeStatus::from);
-            self.insert(node, StatusSample { asked: Instant::now(), status, is_spare: false });
+            self.insert(node, StatusSample { asked: Instant::now(), status });
         }
     }
 }
@@ -83,12 +84,9 @@ impl ClusterStatus {
         self.samples.insert(node, sample);
     }
 
-    /// Returns the initial members, and the spares that are responding.
+    /// Returns the members.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        let samples = self.samples.iter();
-        samples
-            .filter(|(_, sample)| !sample.is_spare || sample.status.is_some())
-            .map(|(node, _)| *node)
+        self.samples.keys().copied().filter(|node| !self.outside.contains(node))
     }
 
     /// Returns whether a node responded to the latest request.
@@ -147,7 +145,7 @@ impl ClusterStatus {
     /// responding now.
     pub fn members(&self) -> BTreeMap<GroupId, Vec<NodeId>> {
         let mut members = BTreeMap::<_, Vec<_>>::new();
-        for (node, groups) in &self.hosted {
+        for (node, groups) in self.hosted.iter().filter(|(node, _)| !self.outside.contains(node)) {
             for group in groups {
                 members.entry(*group).or_default().push(*node);
             }

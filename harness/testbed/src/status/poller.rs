@@ -98,7 +98,6 @@ impl StatusPoller {
             let is_spare = is_spare(target, node);
             let poller = NodePoller {
                 node,
-                is_spare,
                 events: events.clone(),
                 status: self.status.clone(),
                 lags: lags.clone(),
@@ -112,6 +111,17 @@ impl StatusPoller {
             let refresh = self.refresh.subscribe();
             tasks.spawn(poller.run(target.clone(), topology.clone(), refresh, self.polling));
         }
+    }
+
+    /// Makes a node count as a member in the status, or stops that.
+    pub(crate) fn set_member(&self, node: NodeId, is_member: bool) {
+        self.status.send_modify(|status| {
+            if is_member {
+                status.outside.remove(&node);
+            } else {
+                status.outside.insert(node);
+            }
+        });
     }
 
     /// Stops polling. No event is emitted after this returns.
@@ -160,16 +170,15 @@ fn initial_status(target: &Target) -> ClusterStatus {
     }
 
     for node in members_and_spares(target) {
-        let is_spare = is_spare(target, node);
-        status.insert(node, StatusSample { asked: Instant::now(), status: None, is_spare });
+        status.insert(node, StatusSample { asked: Instant::now(), status: None });
     }
+    status.outside = target.spare_nodes().collect();
     status
 }
 
 /// The task that polls one node.
 struct NodePoller {
     node: NodeId,
-    is_spare: bool,
     events: Arc<EventLog>,
     status: watch::Sender<ClusterStatus>,
     lags: Arc<Mutex<BTreeMap<GroupId, LagTracker>>>,
@@ -224,6 +233,10 @@ impl NodePoller {
     }
 
     fn publish(&mut self, answer: Option<NodeStatus>, asked: Instant, asked_at: Micros) {
+        // Until it is admitted, a node may take itself for the leader of a cluster of its own.
+        let is_outside = self.status.borrow().outside.contains(&self.node);
+        let answer = if is_outside { None } else { answer };
+
         if let Some(tracker) = &mut self.invariants {
             for event in tracker.observe(answer.as_ref(), asked_at) {
                 self.events.emit(event);
@@ -236,7 +249,7 @@ impl NodePoller {
             if answer.is_some() {
                 status.hosted.insert(self.node, groups.clone());
             }
-            let sample = StatusSample { asked, status: answer, is_spare: self.is_spare };
+            let sample = StatusSample { asked, status: answer };
             status.insert(self.node, sample);
 
             // Emit inside the closure, so that the events come before any reaction to the new

@@ -16,6 +16,7 @@ use splitbrain_record::{Event, EventRecord, FaultRecord, GroupId, OnLinks, Proce
 
 use super::Window;
 use super::groups::{Groups, role_in};
+use crate::measure::members::highest_member;
 
 /// A node's state at a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,8 +82,12 @@ impl ClusterHistory {
             by_group.insert(group, ClusterHistory::for_group(group, members, events, faults));
         }
 
-        let whole =
-            ClusterHistory::for_group(GroupId::DEFAULT, NodeId::first(nodes), events, faults);
+        let whole = ClusterHistory::for_group(
+            GroupId::DEFAULT,
+            NodeId::first(highest_member(nodes, events)),
+            events,
+            faults,
+        );
         ClusterHistory { by_group, groups, ..whole }
     }
 

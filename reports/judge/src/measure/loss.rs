@@ -126,7 +126,7 @@ pub fn unread_nodes(history: &History, since: Micros) -> Vec<NodeId> {
         history.operations.iter().filter(|read| read.is_final() && read.invoked.at >= since);
     let responses = reads.filter(|read| read.reply().is_some() || read.outcome.is_no_replica());
     let responded: BTreeSet<NodeId> = responses.filter_map(|read| read.node).collect();
-    NodeId::first(history.header.nodes).filter(|node| !responded.contains(node)).collect()
+    history.header.client_nodes().filter(|node| !responded.contains(node)).collect()
 }
 
 /// Returns the values that these operations wrote or appended.

@@ -22,6 +22,7 @@ pub mod latency;
 pub mod leaders;
 pub mod loss;
 pub mod main_anomaly;
+pub mod members;
 pub mod operations;
 pub mod outage;
 pub mod progress;

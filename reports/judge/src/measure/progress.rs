@@ -26,11 +26,14 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{History, Micros};
+use splitbrain_record::FaultKind;
 use splitbrain_record::{Event, EventRecord, FaultRecord, GroupId, Link, OnLinks, ProcessChange};
 
 use super::Window;
 use super::gaps::{self, Gap};
 use super::groups::Groups;
+use crate::measure::members::highest_member;
+use crate::measure::members::members_at;
 
 /// An interval in which a connected majority must accept writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +85,9 @@ pub fn demanded_of_groups(
         let groups_needed = if spans_groups { members.len() } else { members.len() / 2 + 1 };
 
         let is_replica = |node: &NodeId| members.values().any(|replicas| replicas.contains(node));
-        let mut without_data = NodeId::first(nodes).filter(|node| !is_replica(node));
+        let mut without_data = members_at(nodes, events, majority.window.from)
+            .into_iter()
+            .filter(|node| !is_replica(node));
         if able_to_serve.len() >= groups_needed
             && without_data.all(|node| majority.nodes.contains(&node))
         {
@@ -234,8 +239,8 @@ fn servers(
     faults: &[FaultRecord],
 ) -> Option<Servers> {
     let up = running(nodes, at, events);
-    let cut = cut_links(nodes, &up, active(faults, at))?;
-    let majority = connected_majority(nodes, &up, &cut)?;
+    let cut = cut_links(highest_member(nodes, events), &up, active(faults, at))?;
+    let majority = connected_majority(members_at(nodes, events, at).len() as u16, &up, &cut)?;
 
     let is_reachable = |node: &NodeId| {
         !cut.contains(&Link::to_node(*node)) && !cut.contains(&Link::to_clients(*node))
@@ -256,7 +261,9 @@ fn cut_links<'f>(
         // Any node may depend on a service or a sidecar. Their IDs come after the nodes' IDs.
         let hits_service = fault.victims.iter().any(|victim| victim.0 > nodes);
         let is_doubtful = if fault.links.is_empty() {
-            fault.victims.iter().any(|victim| up.contains(victim))
+            // While the members change, we don't know how many nodes are a majority.
+            fault.kind == FaultKind::Membership
+                || fault.victims.iter().any(|victim| up.contains(victim))
         } else {
             fault.on_links != OnLinks::Cut
         };
@@ -301,7 +308,7 @@ fn running(nodes: u16, at: Micros, events: &[EventRecord]) -> Vec<NodeId> {
             ProcessChange::Exited { .. } | ProcessChange::Stopped => up.remove(node),
         };
     }
-    NodeId::first(nodes).filter(|node| up.contains(node)).collect()
+    members_at(nodes, events, at).into_iter().filter(|node| up.contains(node)).collect()
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use super::doubt::Doubt;
 use super::gaps::{self, Gap, OUTAGE_MIN};
 use super::outage::{Outages, STABLE, is_caused_at};
 use super::{END, MeasureInput, Window};
+use crate::measure::members::members_at;
 
 /// Any longer wait may continue an outage, no matter how slow the store was before the faults.
 const USUAL_MAX: Micros = Micros(1_000_000);
@@ -118,9 +119,13 @@ impl<'a> Recoveries<'a> {
             return vec![Moment { earliest: Micros(0), latest }];
         }
 
+        let members = |at| members_at(history.header.nodes, events, at);
+        let mut lasting_members = members(fault.healed.unwrap_or(END));
+        lasting_members.retain(|node| members(END).contains(node));
+
         let never = Moment { earliest: load.to, latest: END };
         let mut moments: BTreeMap<NodeId, Moment> =
-            NodeId::first(history.header.nodes).map(|node| (node, never)).collect();
+            lasting_members.into_iter().map(|node| (node, never)).collect();
         for record in events {
             if let Event::CaughtUp { fault: id, node } = record.event
                 && id == fault.id

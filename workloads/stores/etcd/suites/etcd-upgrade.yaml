@@ -7,13 +7,13 @@ tests:
   - name: one-after-the-other
     workload: { register: { keys: 8 } }
     faults:
-      - upgrade: { node: all, to: etcd@3.5, back: false, apart: 1s, at: 2s, for: 12s }
+      - restart: { node: all, set: { version: "3.5" }, apart: 1s, at: 2s }
     gates: { lost-writes: "= 0", leader-changes: "<= 2", unavailability: "<= 3s" }
 
   # The leader is killed while two versions are running.
   - name: mixed-versions
     workload: { set: { lists: 0 } }
     faults:
-      - upgrade: { node: follower, to: etcd@3.5, back: false, at: 2s, for: 10s }
+      - restart: { node: follower, set: { version: "3.5" }, at: 2s }
       - kill: { node: leader, at: 5s, for: 2s }
     gates: { lost-writes: "= 0" }

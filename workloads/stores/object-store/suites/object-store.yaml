@@ -8,10 +8,10 @@ tests:
   # The object store is the first process after the three nodes.
   - name: object-store-cut-off
     workload: { register: { compare-and-sets: 0 } }
-    faults: [{ partition: { isolate: n4, at: 3s, for: 2s } }]
+    faults: [{ partition: { isolate: objects, at: 3s, for: 2s } }]
   - name: object-store-slow
     workload: { register: { compare-and-sets: 0 } }
-    faults: [{ delay: { node: n4, by: 200ms, at: 3s, for: 3s } }]
+    faults: [{ delay: { node: objects, by: 200ms, at: 3s, for: 3s } }]
   - name: object-store-killed
     workload: { register: { compare-and-sets: 0 } }
-    faults: [{ kill: { node: n4, at: 3s, for: 1s } }]
+    faults: [{ kill: { node: objects, at: 3s, for: 1s } }]

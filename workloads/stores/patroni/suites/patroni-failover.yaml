@@ -1,4 +1,4 @@
-# More failure scenarios for PostgreSQL with Patroni. n4 is etcd, and n5 is the agent of n1, the first primary.
+# More failure scenarios for PostgreSQL with Patroni. n7 is etcd, and agent-1 is the agent of n1, the first primary.
 suite: patroni-failover
 target: patroni
 defaults: { clients: 9, rate: 200, duration: 13s, timeout: 1s }
@@ -9,7 +9,7 @@ tests:
     target: { set: { synchronous-mode: true } }
     workload: { set: { lists: 0 } }
     faults:
-      - kill: { node: n5, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
+      - kill: { node: agent-1, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { synchronous-mode-strict: true } }
 
@@ -26,21 +26,21 @@ tests:
   # The primary reaches the other nodes, but not etcd. It demotes itself before its key expires.
   - name: primary-without-etcd
     workload: { set: { lists: 0 } }
-    faults: [{ partition: { links: [n1->n4, n4->n1], at: 1s, for: 7s } }]
+    faults: [{ partition: { links: [n1->n7, n7->n1], at: 1s, for: 7s } }]
     gates: { lost-writes: "= 0" }
 
   # No node reaches etcd. Without `failsafe_mode` there is no primary until the partition heals.
   - name: etcd-cut-off
     workload: { set: { lists: 0 } }
-    faults: [{ partition: { isolate: n4, at: 1s, for: 7s } }]
+    faults: [{ partition: { isolate: etcd, at: 1s, for: 7s } }]
     gates: { lost-writes: "= 0" }
 
   # The links to etcd get high latency, then low bandwidth. The primary keeps its leader key.
   - name: etcd-slow
     workload: { set: { lists: 0 } }
     faults:
-      - delay: { node: n4, by: 300ms, at: 1s, for: 4s }
-      - bandwidth: { node: n4, limit: 10kB, at: 7s, for: 4s }
+      - delay: { node: etcd, by: 300ms, at: 1s, for: 4s }
+      - bandwidth: { node: etcd, limit: 10kB, at: 7s, for: 4s }
     gates: { lost-writes: "= 0" }
 
   # The operator makes another node the primary.

@@ -1,4 +1,4 @@
-# PostgreSQL with Patroni. Each client uses one node, even if it is not the leader. n5 is the agent of n1,
+# PostgreSQL with Patroni. Each client uses one node, even if it is not the leader. agent-1 is the agent of n1,
 # the first primary. ../README.md explains the results.
 suite: patroni
 target: patroni
@@ -11,6 +11,6 @@ tests:
     target: { set: { synchronous-mode-strict: true } }
     workload: { set: { lists: 0 } }
     faults:
-      - kill: { node: n5, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
+      - kill: { node: agent-1, at: 1s, until: { other-leader: true, acknowledged: 200 }, at-most: 10s }
     expect: { fail: lost-write }
     control: { set: { synchronous-mode: true } }

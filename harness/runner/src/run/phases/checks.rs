@@ -63,7 +63,9 @@ async fn run_command_of(
     let first = NodeId(1);
 
     let directory = topology.run_directory();
-    let addresses: Vec<String> = NodeId::first(target.nodes())
+    let addresses: Vec<String> = cluster
+        .current_members()
+        .into_iter()
         .map(|node| topology.nodes[&node].client.to_string())
         .collect();
     let nodes = addresses.join(",");

@@ -10,7 +10,6 @@ use tokio::sync::watch;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::space;
 use splitbrain_targets::Target;
-use splitbrain_testbed::Replacement;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::cluster::Cluster;
 use splitbrain_testbed::process::Processes;
@@ -106,7 +105,7 @@ pub(crate) async fn begin<'a>(
     Ok((recording, Ok(run)))
 }
 
-/// Creates the run directory, and copies the target's program into it if a fault needs that.
+/// Creates the run directory, with a directory for each process.
 fn prepare_directory(
     directory: &RunDirectory,
     plan: &PlannedRun,
@@ -115,19 +114,12 @@ fn prepare_directory(
     space::require_for_start(directory.path(), target.nodes())?;
 
     let cannot_create = || format!("cannot create {}", directory.path().display());
-    let names = setup::process_names(plan, target);
-    let processes = names.keys().fold(target.processes(), |count, process| count.max(process.0));
-    directory.create(processes).with_context(cannot_create)?;
-    for (process, name) in names {
+    let processes = plan.processes();
+    directory.create(processes.count()).with_context(cannot_create)?;
+    for (process, name) in processes.names() {
         directory.link_name(process, &name).with_context(cannot_create)?;
     }
 
-    if plan.faults.iter().any(|planned| planned.fault.needs().program == Some(Replacement::Copy)) {
-        let program = target.program();
-        directory
-            .copy_program(program)
-            .with_context(|| format!("cannot copy {}", program.display()))?;
-    }
     Ok(())
 }
 

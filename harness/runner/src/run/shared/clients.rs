@@ -25,6 +25,7 @@ use splitbrain_record::Bypass;
 use splitbrain_targets::description::Routing;
 use splitbrain_targets::{Client, Target, Topology};
 use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::cluster::RestoreStage;
 use splitbrain_testbed::network::ClientProxy;
 use splitbrain_testbed::status::Owners;
 use tokio::time::Instant;
@@ -33,10 +34,13 @@ use tokio::time::Instant;
 /// load.
 const OWN_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
+/// How many proxies the auditors at one node may use in one step.
+const AUDIT_PROXIES_PER_NODE: usize = 12;
+
 /// The state shared by all clients in a workload.
 pub(crate) struct ClientPool {
     target: Arc<Target>,
-    cluster: Arc<Cluster>,
+    pub cluster: Arc<Cluster>,
     topology: Arc<Topology>,
     pub recorder: Arc<Recorder>,
     /// Blocks a client whose write triggers a fault, until the fault is injected.
@@ -47,7 +51,7 @@ pub(crate) struct ClientPool {
     timeout: Duration,
     /// The next logical client ID.
     next: AtomicU32,
-    /// Every client proxy opened so far.
+    /// The open client proxies.
     proxies: Mutex<Vec<ClientProxy>>,
     /// The nodes where an operation succeeded even though no bytes passed through its proxy.
     bypassed: Mutex<BTreeSet<NodeId>>,
@@ -55,8 +59,6 @@ pub(crate) struct ClientPool {
     /// cost the store more than its recovery.
     is_frugal: bool,
     idle: Mutex<Vec<Worker>>,
-    /// The proxies of the auditors that have finished, and won't be used again.
-    finished: Mutex<Vec<ClientProxy>>,
 }
 
 /// One of the audit's clients. A frugal pool takes it back when it is dropped.
@@ -81,9 +83,13 @@ impl Drop for Auditor {
         let worker = self.0.take().expect("only `drop` takes it");
         let pool = worker.pool.clone();
         if pool.is_frugal {
-            pool.idle.lock().push(worker);
-        } else {
-            pool.finished.lock().extend(worker.proxies.into_values());
+            return pool.idle.lock().push(worker);
+        }
+
+        // The audit has many steps, whose connections would add up to our limit or the store's.
+        for proxy in worker.proxies.into_values() {
+            pool.proxies.lock().retain(|open| open.addr() != proxy.addr());
+            pool.cluster.close_proxy(proxy);
         }
     }
 }
@@ -110,7 +116,6 @@ impl ClientPool {
             bypassed: Mutex::default(),
             is_frugal,
             idle: Mutex::default(),
-            finished: Mutex::default(),
         }
     }
 
@@ -143,12 +148,6 @@ impl ClientPool {
 
     /// Returns a client for the final audit.
     pub(crate) async fn auditor(self: &Arc<Self>, node: NodeId) -> anyhow::Result<Auditor> {
-        // A driver keeps its connections open, so the audit's steps would add up to the store's limit.
-        let finished = std::mem::take(&mut *self.finished.lock());
-        for proxy in finished {
-            proxy.abandon().await?;
-        }
-
         let idle = self.idle.lock().extract_if(.., |worker| worker.node == node).next();
         let worker = match idle {
             Some(worker) => worker,
@@ -160,7 +159,11 @@ impl ClientPool {
     /// Returns how many auditors should share this many requests. Each costs a connection, so we use
     /// fewer for short lists.
     pub(crate) fn auditors_for(&self, requests: usize) -> usize {
-        if self.is_frugal { (requests / 100).clamp(1, 12) } else { (requests / 8).clamp(4, 12) }
+        let wanted = if self.is_frugal { (requests / 100).max(1) } else { (requests / 8).max(4) };
+
+        // With redirects, each auditor has a proxy to every node.
+        let proxies = self.reachable_from(NodeId(1)).count();
+        wanted.min(AUDIT_PROXIES_PER_NODE.div_ceil(proxies))
     }
 
     /// Divides requests among the auditors.
@@ -196,9 +199,8 @@ impl ClientPool {
     fn reachable_from(&self, node: NodeId) -> impl Iterator<Item = NodeId> + use<> {
         let mut nodes = BTreeSet::from([node]);
         if self.target.description().client.redirect.is_some() {
-            let members = NodeId::first(self.target.nodes() + self.target.spares());
-            let spares = members.skip(self.target.nodes().into());
-            nodes.extend(self.target.client_nodes().into_iter().chain(spares));
+            let all = self.target.initial_nodes().chain(self.target.spare_nodes());
+            nodes.extend(all.filter(|node| self.target.has_clients(*node)));
         }
         nodes.into_iter()
     }
@@ -249,7 +251,7 @@ impl Worker {
         if target.description().client.routing == Routing::Stay {
             return Vec::new();
         }
-        target.client_nodes().into_iter().filter(|node| *node != self.node).collect()
+        self.pool.cluster.client_nodes().into_iter().filter(|node| *node != self.node).collect()
     }
 
     /// Executes one operation on `node` as part of the current session. A session without a token
@@ -337,6 +339,9 @@ impl Worker {
             op.keys().into_iter().for_each(|key| owners.request(key));
         }
 
+        let mut restore = self.pool.cluster.restore_stage();
+        let stage =
+            restore.wait_for(|stage| *stage != RestoreStage::Rebuilding).await.map(|stage| *stage);
         self.pool.recorder.invoke(self.id, self.node, origin, op);
         // The client reaches each node through a proxy, whose byte count shows whether a request went
         // there.
@@ -352,6 +357,14 @@ impl Worker {
         // after an unknown outcome (`Info`). If closing it shows that the request never reached
         // that node, the outcome becomes a definite failure.
         let route = self.route(&bytes_before, &outcome);
+
+        // A restore may undo whatever this operation did or saw.
+        let overlaps_backup =
+            matches!(stage, Ok(RestoreStage::Saving)) || matches!(restore.has_changed(), Ok(true));
+        if overlaps_backup && (matches!(outcome, Outcome::Ok(_)) || outcome.is_unmet_condition()) {
+            outcome = Outcome::Info(Reason::new("served during the backup"));
+        }
+
         let must_reconnect = matches!(outcome, Outcome::Info(_));
         if must_reconnect {
             let may_have_arrived =

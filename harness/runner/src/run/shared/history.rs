@@ -3,10 +3,10 @@
 use splitbrain_history::History;
 use splitbrain_history::Operations;
 use splitbrain_history::Timestamp;
+use splitbrain_judge::ongoing;
 use tokio::task::spawn_blocking;
 
 use crate::evaluate::read_history;
-use crate::run::shared::tolerated::retired_nodes;
 use crate::run::shared::workload::Workload;
 
 /// Calls a function with the history so far, on a thread where it's safe to block.
@@ -16,11 +16,11 @@ pub(crate) async fn with_history<T: Send + 'static>(
 ) -> anyhow::Result<T> {
     let recorder = workload.clients.recorder.clone();
     let path = workload.directory.history();
-    let retired = retired_nodes(&workload.events);
+    let events = workload.events.records();
     let apply = move || {
         recorder.flush()?;
         let mut history = read_history(&path)?;
-        history.header.without_clients.extend(retired);
+        history.header = ongoing::final_header(&events, &history.header);
         Ok(function(history))
     };
     spawn_blocking(apply).await?

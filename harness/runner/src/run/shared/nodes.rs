@@ -19,7 +19,7 @@ pub(crate) async fn running_nodes(
     if may_lose_nodes(plan, target) {
         exited.extend(cluster.status().borrow().silent_nodes());
     }
-    target.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
+    cluster.client_nodes().into_iter().filter(|node| !exited.contains(node)).collect()
 }
 
 /// Returns the nodes that hold data.

@@ -9,7 +9,6 @@ use crate::run::shared::workload::Workload;
 
 use splitbrain_history::operation::Op;
 use splitbrain_history::operation::Outcome;
-use splitbrain_targets::Target;
 use splitbrain_testbed::cluster::Cluster;
 use tokio::time::sleep;
 
@@ -32,7 +31,7 @@ pub(crate) async fn while_nudging<T>(workload: &Workload<'_>, wait: impl Future<
         let mut pause = FIRST_NUDGE;
         loop {
             sleep(pause).await;
-            write_anywhere(&workload.target, &workload.cluster, &workload.clients, &write).await;
+            write_anywhere(&workload.cluster, &workload.clients, &write).await;
             pause *= 2;
         }
     };
@@ -43,9 +42,9 @@ pub(crate) async fn while_nudging<T>(workload: &Workload<'_>, wait: impl Future<
 }
 
 /// Sends a write to the leader first, and then to the other nodes until one accepts it.
-async fn write_anywhere(target: &Target, cluster: &Cluster, clients: &ClientPool, write: &Op) {
+async fn write_anywhere(cluster: &Cluster, clients: &ClientPool, write: &Op) {
     let leader = cluster.status().borrow().leader_of(write.key());
-    for node in leader.into_iter().chain(target.client_nodes()) {
+    for node in leader.into_iter().chain(cluster.client_nodes()) {
         if let Outcome::Ok(_) = clients.direct(node).call(write).await {
             return;
         }

@@ -22,12 +22,16 @@ use rand::RngExt;
 use splitbrain_config::nearest;
 use splitbrain_config::units::{Rate, Time};
 use splitbrain_history::level::Level;
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
     CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
 };
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::Membership;
+use splitbrain_targets::ProcessList;
+use splitbrain_targets::ProcessRole;
 use splitbrain_targets::loading::TargetSpec;
-use splitbrain_targets::{COMMANDS, KnownTargets};
 use splitbrain_testbed::Instrument;
 use splitbrain_testbed::cluster::ClusterSpec;
 use splitbrain_testbed::host::ssh::HostName;
@@ -140,6 +144,19 @@ impl PlannedRun {
         self.faults.iter().any(|fault| fault.start.is_in_first_start())
     }
 
+    /// Returns the processes that the run starts with.
+    pub fn processes(&self) -> ProcessList {
+        self.target.processes(self.workload.is_commands())
+    }
+
+    /// Returns the processes whose data directories make up a crash image.
+    pub fn recorded_processes(&self) -> Vec<NodeId> {
+        self.target.processes(false).select(|process| {
+            process.membership == Membership::Member
+                && !matches!(process.role, ProcessRole::Sidecar(_))
+        })
+    }
+
     fn polling(&self) -> Polling {
         if self.faults.iter().any(PlannedFault::awaits_role) {
             return Polling::Fast;
@@ -171,6 +188,7 @@ impl PlannedRun {
     /// chosen by the seed.
     pub fn listed_faults(&self) -> Vec<String> {
         let describe = |planned: &PlannedFault| match &planned.end {
+            End::Complete => planned.fault.kind().to_string(),
             End::After(time) => format!("{} for {time}", planned.fault.kind()),
             End::Until { at_most, .. } => format!("{} for at most {at_most}", planned.fault.kind()),
         };
@@ -188,8 +206,6 @@ impl PlannedRun {
         let mut instruments = BTreeSet::from_iter(tracer.into_iter().chain(recording));
 
         let mut named_instruments: BTreeMap<String, BTreeSet<Instrument>> = BTreeMap::new();
-        named_instruments
-            .extend(recording.map(|recording| (COMMANDS.to_string(), [recording].into())));
         for planned in &self.faults {
             for (name, instrument) in planned.instruments() {
                 match name {
@@ -473,7 +489,7 @@ fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
 fn end(schedule: &Schedule) -> End {
     match &schedule.until {
         Some(condition) => End::Until { condition: condition.clone(), at_most: longest(schedule) },
-        None => End::After(longest(schedule)),
+        None => schedule.lasts.map_or(End::Complete, End::After),
     }
 }
 
@@ -607,6 +623,7 @@ fn fault_spec(planned: &PlannedFault) -> FaultSpec {
     }
 
     match &planned.end {
+        End::Complete => {}
         End::After(time) => schedule.lasts = Some(*time),
         End::Until { condition, at_most } => {
             schedule.until = Some(condition.clone());

@@ -32,7 +32,7 @@ tests:
       - partition: { majorities-ring: redrawn, flap: { cut: 200ms, healed: 100ms }, at: 23s, for: 1s }
       - partition: { bridge: leader, at: 24s, for: 1s }
       - stop: { node: minority, at: 24s, for: 1s }
-      - rolling-restart: { down: 100ms, apart: 100ms, at: 25s, for: 2s }
+      - restart: { node: all, down: 100ms, apart: 100ms, at: 25s, for: 2s }
       - wipe: { node: follower, at: 25s, for: 1s }
       - slow: { node: leader, stopped: 40ms, running: 20ms, processes: 50%, at: 26s, for: 1s }
       - delay: { node: majority, by: 20ms, spread: 5ms, direction: outbound, at: 26s, for: 1s }
@@ -51,7 +51,7 @@ tests:
       - disk-rollback: { node: n2, age: 1s, at: 28s, for: 500ms }
       - partition: { groups: [[n1, n2], [n3], [n4, n5]], at: 27s, for: 1s }
       - partition: { links: [n1->n2, client->n3], at: 27s, for: 1s }
-      - upgrade: { node: n4, to: copy, back: false, down: 100ms, apart: 100ms, at: 27s, for: 1s }
+      - restart: { node: n4, down: 100ms, apart: 100ms, at: 27s, for: 1s }
       - half-open: { node: leader, scope: clients, follow: leader, at: 27s, for: 1s }
       - delay: { node: follower, by: 200ms, keep: majority, at: 27s, for: 1s }
       - partition:

@@ -41,15 +41,15 @@ fn an_invalid_membership_change_is_refused_by_validation() {
     for (fault, target, expected) in [
         ("{ change: add, at: 1s, for: 1s }", "store", "needs a spare node"),
         ("{ change: remove, at: 1s, for: 1s }", "store", "`remove` needs a `node`"),
-        ("{ change: add, node: n1, at: 1s, for: 1s }", "store", "`add` adds a spare node"),
+        ("{ change: add, node: leader, at: 1s, for: 1s }", "store", "that is not a member"),
         (
             "{ change: replace, node: all, at: 1s, for: 1s }",
             "store",
             "`all` can select several nodes",
         ),
         (
-            "{ change: remove, node: n2, at: 1s, for: 1s }",
-            "{ store: { nodes: 2 } }",
+            "{ change: remove, node: n1, at: 1s, for: 1s }",
+            "{ store: { nodes: 1 } }",
             "too small to lose a member",
         ),
         ("{ change: remove, node: n4, at: 1s, for: 1s }", "store", "the cluster has no node `n4`"),

@@ -51,8 +51,7 @@ fn check_containers(
     spec: &CommandsSpec,
     description: &Description,
 ) {
-    let members =
-        description.launch.services.nodes().iter().chain(&description.containers.dependencies);
+    let members = description.containers.nodes.iter().chain(&description.containers.dependencies);
     let members = Vec::from_iter(members.map(String::as_str));
 
     match spec.service() {

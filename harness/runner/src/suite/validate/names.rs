@@ -45,8 +45,9 @@ impl Clusters {
     pub(super) fn new(run: &Run, spec: &TargetSpec, kinds: &KnownTargets) -> Clusters {
         let main = Configured::new(spec.clone(), kinds);
         let mut services = main.services(kinds).unwrap_or_default();
-        if run.workload.is_commands() && !main.description.runs_commands() {
-            services.insert(COMMANDS.to_string(), TargetSpec::commands());
+        if run.workload.is_commands() {
+            let commands = if spec.runs_commands() { spec.clone() } else { TargetSpec::commands() };
+            services.insert(COMMANDS.to_string(), commands);
         }
 
         let services =
@@ -91,7 +92,7 @@ impl Clusters {
                 )),
                 (Some(_), _) => Ok(()),
                 (None, _) => Err((
-                    format!("`{name}` is not a service that is a target"),
+                    format!("`{name}` is not a service"),
                     format!("add it to the target, as in `services: {{ {name}: store }}`"),
                 )),
             },
@@ -142,14 +143,10 @@ pub(super) fn check_services(
 
     for (name, service) in services {
         let description = service.kind_in(kinds).expect("it was found");
-        if description.launch.services.targets().next().is_some()
-            || !description.has_own_processes()
-        {
+        if !description.has_own_processes() {
             problems
                 .add(path.key(&name), format!("the target `{}` cannot be a service", service.kind))
-                .help(
-                    "a service must run as local processes, and its own services cannot be targets",
-                );
+                .help("a service must run as local processes");
         } else {
             target::check(problems, &path.key(&name), &service, kinds);
         }

@@ -25,8 +25,7 @@ pub(super) fn check(
             None => Path::root().key("regions"),
         };
         // Each node needs a region. Spares and services, which are numbered after the nodes, may have one.
-        let members = target.nodes + target.spares();
-        let with_services = members + description.service_names().count() as u16;
+        let with_services = target.processes(false).count();
         problems.add_under(&path, regions.problems(target.nodes, with_services));
 
         if !description.has_own_processes() {

@@ -10,6 +10,9 @@ use splitbrain_faults::trigger::During;
 use splitbrain_faults::{ClusterView, Selector, VictimKinds};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
+use splitbrain_record::Diagnostic;
+use splitbrain_record::FaultEnding;
+use splitbrain_targets::ProcessRole;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 
@@ -31,7 +34,8 @@ pub(super) fn check(
         let Configured { spec: target, description } = clusters.hit_by(spec);
         let path = run_path.key("faults").index(index).key(spec.fault.kind().name());
         // Some faults may also name a sidecar or a service, which are numbered after the nodes.
-        check_parameters(problems, &path, spec, last_selectable(spec, target, description));
+        check_parameters(problems, &path, spec, last_selectable(spec, target));
+        check_settings(problems, &path, spec, description);
         check_before(problems, &path, spec);
         check_labels(problems, &path, spec, run);
         if spec.schedule.weight.is_some() {
@@ -53,22 +57,36 @@ pub(super) fn check(
     check_count(problems, run_path, run, duration);
 }
 
+/// Checks that the target has the settings that a `restart` changes.
+fn check_settings(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    description: &Description,
+) {
+    for (name, value) in spec.fault.needs().settings {
+        if let Err(Diagnostic { message, help }) = description.check_setting(&name, &value) {
+            problems.add(path.key("set").key(&name), message).help(help);
+        }
+    }
+}
+
 /// Returns the highest node number that a fault may name.
-fn last_selectable(spec: &FaultSpec, target: &TargetSpec, description: &Description) -> u16 {
+fn last_selectable(spec: &FaultSpec, target: &TargetSpec) -> u16 {
     let members = target.nodes + target.spares();
     let victims = spec.fault.needs().victims;
 
     // Sidecars and services are numbered after the nodes. A sidecar has no links of its own.
-    if let Some(Selector::Node(node)) = spec.fault.selector()
-        && let Some(process) = description.numbered_sidecars(members).get(&node)
-        && (process.parent.is_none() || victims == VictimKinds::Processes)
-    {
-        return node.0;
+    let processes = target.processes(false);
+    let selectable = processes.select(|process| {
+        victims == VictimKinds::Processes || !matches!(process.role, ProcessRole::Sidecar(_))
+    });
+
+    match spec.fault.selector() {
+        Some(Selector::Node(node)) if selectable.contains(&node) => node.0.max(members),
+        _ if victims == VictimKinds::LinkEnds => selectable.last().map_or(members, |last| last.0),
+        _ => members,
     }
-    if victims == VictimKinds::LinkEnds {
-        return members + description.service_names().count() as u16;
-    }
-    target.nodes
 }
 
 /// Returns how many faults a run has, counting all repetitions and the most that its mix can draw.
@@ -358,7 +376,7 @@ pub(super) fn check_end(problems: &mut Problems, path: &Path, spec: &FaultSpec, 
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
     match (schedule.lasts, &schedule.until) {
-        (None, None) => {
+        (None, None) if kind.ending() != FaultEnding::Lasting => {
             problems
                 .add(path.clone(), format!("this {kind} has no end"))
                 .label("expected `for`, or `until` with `at-most`")

@@ -108,7 +108,7 @@ fn limits(
             "the writer exited, and may not expect to run twice, so no recovery was crashed"
                 .to_string(),
         );
-    } else if variant.description.runs_commands() {
+    } else if variant.base.target.runs_commands() {
         limits.push(format!("only the writer's first {} were recorded", plan.duration));
     }
     if plan.workload.is_commands() && !recorded.has_acknowledgements() {

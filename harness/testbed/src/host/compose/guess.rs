@@ -6,7 +6,7 @@
 //!
 //! For example, if `etcd1`, `etcd2` and `etcd3` share an image and run the same program, we take
 //! them as the nodes. But if only `etcd1` publishes a port, their roles may differ, so we ask for
-//! `--services`.
+//! `--containers`.
 
 use std::collections::BTreeMap;
 
@@ -80,7 +80,7 @@ fn largest_alike(project: &Project, services: &[String]) -> Vec<String> {
 
 fn ask_for_services(why: &str, project: &Project, candidates: &[&Vec<String>]) -> Diagnostic {
     let examples =
-        Vec::from_iter(candidates.iter().map(|group| format!("--services {}", group.join(","))));
+        Vec::from_iter(candidates.iter().map(|group| format!("--containers {}", group.join(","))));
     Diagnostic::new(
         format!(
             "cannot tell which services are the nodes: {why}\n  = note: the services are {}",
@@ -183,7 +183,7 @@ mod tests {
             (&[("x", "keeper", "", &[]), ("y", "keeper", "", &[])], "several groups"),
         ] {
             let error = nodes(&project(&[&replicas, others].concat())).unwrap_err().to_string();
-            assert!(error.contains(expected) && error.contains("--services a,b"), "{error}");
+            assert!(error.contains(expected) && error.contains("--containers a,b"), "{error}");
         }
     }
 

@@ -34,7 +34,7 @@ use super::startup::{ProjectPlan, StartedProject, compose_arguments};
 use crate::events::EventLog;
 use crate::host::files::NodeFiles;
 use crate::host::local::files::LocalFiles;
-use crate::host::{Containers, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::host::{Containers, ExitStatus, Host, ProcessInfo, Program, Signal, Start};
 use crate::network::Links;
 use crate::process::command::Commands;
 use crate::process::command_host::Invocation;
@@ -386,8 +386,8 @@ impl Host for ComposeHost {
     }
 
     /// Starts a node's container unless it is running, and follows its output and its exit.
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        ensure!(program.is_none(), "a container's program cannot be replaced");
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
+        ensure!(start.settings.is_empty(), "a container's settings cannot be changed");
 
         // Start the container. Its log includes the output from earlier starts, so note when this
         // start's output begins, for `docker logs --since`. "0" selects all output.

@@ -316,7 +316,7 @@ impl Project {
                 "the service `{other}` runs the same program as `{name}`, but no fault would cut its \
                  links"
             );
-            let help = "add it to `services`, or to `dependencies` if it serves no clients";
+            let help = "add it to `containers`, or to `dependencies` if it serves no clients";
             bail!(Diagnostic::new(message, help));
         }
         Ok(())

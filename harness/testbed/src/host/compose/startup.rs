@@ -43,7 +43,7 @@ impl ProjectPlan {
     pub(super) fn new(target: &Target, topology: &Topology) -> anyhow::Result<ProjectPlan> {
         let description = target.description();
         let containers = &description.containers;
-        let services = description.launch.services.nodes().iter().chain(&containers.dependencies);
+        let services = description.containers.nodes.iter().chain(&containers.dependencies);
 
         let mut members = Vec::new();
         for ((&node, endpoints), service) in topology.nodes.iter().zip(services) {

@@ -22,7 +22,7 @@ use super::survey;
 use crate::events::EventLog;
 use crate::host::files::NodeFiles;
 use crate::host::local::files::LocalFiles;
-use crate::host::{Balancer, ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::host::{Balancer, ExitStatus, Host, ProcessInfo, Program, Signal, Start};
 use crate::network::Links;
 use crate::process::command::Commands;
 use crate::process::handle::Exit;
@@ -152,8 +152,8 @@ impl Host for PodHost {
     /// Waits until the kubelet has started the node. We only wait for the agent on the first start.
     /// After a fault, waiting would delay the heal, and so make the measured recovery time too
     /// short.
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        ensure!(program.is_none(), "a pod's program cannot be replaced");
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
+        ensure!(start.settings.is_empty(), "a pod's settings cannot be changed");
         let Some(member) = self.session.member(node) else { return Ok(()) };
 
         let Some(stopped) = member.stopped else {

@@ -34,7 +34,7 @@ use crate::assertions;
 use crate::events::EventLog;
 use crate::host::breakpoints::{Breakpoints, FileCall};
 use crate::host::files::NodeFiles;
-use crate::host::{ExitStatus, Host, Instrument, ProcessInfo, Program, Replacement, Signal};
+use crate::host::{ExitStatus, Host, Instrument, ProcessInfo, Program, Signal, Start};
 use crate::linux::limits;
 use crate::linux::namespace::Namespace;
 use crate::linux::process_table::{ProcessStat, Root};
@@ -55,8 +55,6 @@ pub(crate) struct LocalHost {
     pub(crate) reaper: Arc<Processes>,
     pub(crate) events: Arc<EventLog>,
     pub(crate) instruments: BTreeSet<Instrument>,
-    /// The services that we also instrument, because a fault names them.
-    pub(crate) instrumented_services: BTreeSet<NodeId>,
     /// The network namespaces, if the nodes have any. A sidecar runs in its node's namespace.
     pub(crate) namespaces: BTreeMap<NodeId, Namespace>,
     pub(crate) on_fork: OnFork,
@@ -85,12 +83,12 @@ impl Host for LocalHost {
         self.needs_file_layer() && (self.has_own_layer() || disk::cannot_mount().is_none())
     }
 
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
         if self.latest(node).is_some_and(|process| process.exit_status().is_none()) {
             return Ok(());
         }
 
-        let spec = self.spec(node, program)?;
+        let spec = self.spec(node, start)?;
         self.topology.nodes[&node].mark_log_start();
         self.supervise_calls(node, &spec.cwd)?;
 
@@ -106,7 +104,7 @@ impl Host for LocalHost {
         let process = prepared.run().await?;
         self.emit_change(node, &process, ProcessChange::Started);
         // When one of the user's commands exits, that is its result rather than a worker crash.
-        if !self.target.description().runs_commands() {
+        if !self.target.spec().runs_commands() {
             self.observer().watch(node, process.clone(), self.topology.nodes[&node].client.port());
         }
         self.state.latest.lock().insert(node, process);
@@ -164,7 +162,7 @@ impl Host for LocalHost {
     async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
         let tracer = self.tracer(node)?.with_context(|| format!("{node} is not traced"))?;
         let description = self.target.description();
-        if description.runs_commands() || description.is_worker() {
+        if self.target.spec().runs_commands() || description.is_worker() {
             return tracer.execute(call, tracers::workers(self.latest(node))).await;
         }
 
@@ -250,8 +248,8 @@ impl LocalHost {
     /// Returns whether the data directories need a file layer. Commands that run alongside a target
     /// have no data of their own.
     fn needs_file_layer(&self) -> bool {
-        self.instruments.contains(&Instrument::Disk)
-            || (self.is_recorded() && self.topology.offset == 0)
+        let has_data = self.topology.offset == 0 || !self.target.spec().runs_commands();
+        self.instruments.contains(&Instrument::Disk) || (self.is_recorded() && has_data)
     }
 
     /// Returns whether the store injects disk faults itself. A recorded run always uses our layer,
@@ -271,7 +269,7 @@ impl LocalHost {
 
     /// Returns whether a process is instrumented. Sidecars never are.
     fn is_instrumented(&self, node: NodeId) -> bool {
-        self.target.is_node(node) || self.instrumented_services.contains(&node)
+        self.target.is_node(node)
     }
 
     fn emit_change(&self, node: NodeId, process: &Process, change: ProcessChange) {
@@ -351,31 +349,17 @@ impl LocalHost {
     }
 
     /// Builds a node's command line and environment, including its instrumentation and namespace.
-    /// With a `replacement`, the node runs that program instead of the target's own, as after an
-    /// upgrade.
-    fn spec(&self, node: NodeId, replacement: Option<&Replacement>) -> anyhow::Result<ProcessSpec> {
+    fn spec(&self, node: NodeId, start: &Start) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has a different working directory.
         let LocalFiles(run) = &self.files;
-        let is_first_start =
-            self.latest(node).is_none() && !self.topology.restored.lock().contains(&node);
-        let mut command = self.target.command(node, &self.topology, is_first_start)?;
-        let mut env = self.target.environment(node, &self.topology);
+        let target = self.target.with_settings(&start.settings)?;
+        let command = target.command(node, &self.topology, start.occasion)?;
+        let mut env = target.environment(node, &self.topology);
         let own = run
             .open_node(node)
             .and_then(|directory| assertions::files::create_for_start(&directory))
             .with_context(|| format!("cannot create {node}'s assertion file"))?;
         env.extend(assertions::files::environment(&absolute(run.node(node).join(own))?));
-        if let Some(replacement) = replacement
-            && let Some(program) = command.first_mut()
-        {
-            let path = match replacement {
-                // The target's own program, but from the copy in the run directory.
-                Replacement::Copy => absolute(run.copy_of_program())?,
-                Replacement::File(path) => absolute(path)?,
-            };
-            *program = path.display().to_string();
-        }
-
         let argv = self.wrap(node, command)?;
         let (program, args) = argv.split_first().context("a node has no program")?;
         let cwd = absolute(run.node(node))?;
@@ -435,7 +419,7 @@ impl LocalHost {
         }
 
         // A check must see the scratch directory as it was at the crash, so we record it too.
-        if self.is_recorded() && self.target.description().runs_commands() {
+        if self.is_recorded() && self.target.spec().runs_commands() {
             let recording = absolute(run.recording_of_scratch())?;
             let orders = recording.with_extension("orders");
             argv = disk::wrap_command(

@@ -26,6 +26,7 @@ use splitbrain_record::{Diagnostic, Event};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::hash::hash;
 use splitbrain_results::space;
+use splitbrain_targets::Settings;
 use splitbrain_targets::{Target, Topology, disk, template};
 use splitbrain_tracer as tracer;
 use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
@@ -43,7 +44,7 @@ use crate::host::breakpoints::HeldCall;
 use crate::host::files::NodeFile;
 use crate::host::local::files::LocalFiles;
 use crate::host::local::{LocalHost, OnFork, intercept};
-use crate::host::{Host as _, Instrument, Replacement, Signal};
+use crate::host::{Host as _, Instrument, Signal};
 use crate::linux::address::RunAddress;
 use crate::linux::limits;
 use crate::network::proxies::{
@@ -126,18 +127,6 @@ struct HostRun {
 }
 
 impl HostRun {
-    async fn start(
-        &self,
-        node: NodeId,
-        program: Option<&Replacement>,
-        has_rejoined: bool,
-    ) -> anyhow::Result<()> {
-        if has_rejoined {
-            self.host.topology.rejoined.lock().insert(node);
-        }
-        self.host.start(node, program).await
-    }
-
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         self.host.signal(node, signal).await?;
         self.proxies.refresh(self.host.topology.parent(node)).await?;
@@ -264,8 +253,8 @@ impl Agent {
     async fn execute(self: &Arc<Self>, call: SshCall, bytes: &mut Vec<u8>) -> anyhow::Result<Json> {
         match call {
             // The run as a whole.
-            SshCall::Inspect(target, programs) => {
-                json(spawn_blocking(move || inspect(target, &programs)).await??)
+            SshCall::Inspect(target, changes) => {
+                json(spawn_blocking(move || inspect(target, &changes)).await??)
             }
             SshCall::Time => json(chrono::Utc::now().timestamp_micros()),
             SshCall::Prepare(setup) => json(self.prepare(*setup).await?),
@@ -274,9 +263,7 @@ impl Agent {
             SshCall::Shutdown => json(self.shutdown().await?),
 
             // Processes.
-            SshCall::Start { node, program, has_rejoined } => {
-                json(self.run()?.start(node, program.as_ref(), has_rejoined).await?)
-            }
+            SshCall::Start(node, start) => json(self.host()?.start(node, &start).await?),
             SshCall::Signal(node, signal) => json(self.run()?.signal(node, signal).await?),
             SshCall::ForbidWrites(node, forbid) => {
                 json(self.host()?.forbid_writes(node, forbid).await?)
@@ -344,9 +331,6 @@ impl Agent {
         let Setup { target, own, instruments, secret, forwarded, .. } = setup;
         let target = spawn_blocking(|| target.open()).await??;
         let directory = self.create_directory(&target, &own)?;
-        if setup.copies_program {
-            block_in_place(|| directory.copy_program(target.program()))?;
-        }
 
         check_peer_identification()?;
         let (proxies, unknown_peers) = Proxies::new(Arc::new(lock_address(*forwarded.ip())?));
@@ -416,7 +400,6 @@ impl Agent {
         self.reaper.on_exit(move |exit| agent.report(Report::Exited(exit)));
 
         Ok(LocalHost {
-            instrumented_services: Default::default(),
             on_fork: self.on_fork(topology.clone(), proxies.clone()),
             namespaces: Default::default(),
             state: Default::default(),
@@ -511,10 +494,10 @@ impl Agent {
     }
 }
 
-fn inspect(target: PortableTarget, programs: &[PathBuf]) -> anyhow::Result<Inspection> {
+fn inspect(target: PortableTarget, changes: &[Settings]) -> anyhow::Result<Inspection> {
     let target = target.open()?;
-    for program in programs {
-        ensure!(program.is_file(), "there is no program {}", program.display());
+    for settings in changes {
+        target.with_settings(settings)?;
     }
     space::require_for_start(&parent_directory(), 1).map_err(full_disk)?;
 

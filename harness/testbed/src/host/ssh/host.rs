@@ -19,7 +19,7 @@ use crate::host::breakpoints::Breakpoints;
 use crate::host::files::{DataChange, DataDir, Listing, LogPosition, NodeFile, NodeFiles};
 use crate::host::local::files::LocalFiles;
 use crate::host::log_tail::LogTail;
-use crate::host::{ExitStatus, Host, ProcessInfo, Program, Replacement, Signal};
+use crate::host::{ExitStatus, Host, ProcessInfo, Program, Signal, Start};
 
 /// A run's nodes, on hosts that we reach with `ssh`.
 pub(crate) struct SshHost {
@@ -51,10 +51,8 @@ impl Host for SshHost {
         self.hosts.has_file_layer
     }
 
-    async fn start(&self, node: NodeId, program: Option<&Replacement>) -> anyhow::Result<()> {
-        let program = program.cloned();
-        let has_rejoined = self.topology.has_rejoined(node);
-        self.call(node, SshCall::Start { node, program, has_rejoined }).await
+    async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
+        self.call(node, SshCall::Start(node, start.clone())).await
     }
 
     async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {

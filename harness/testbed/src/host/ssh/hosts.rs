@@ -105,7 +105,6 @@ impl Hosts {
                 own: plan.nodes.clone(),
                 instruments: spec.instruments.clone(),
                 proxies: proxies.proxy_routes(),
-                copies_program: directory.copy_of_program().exists(),
                 secret: spec.secret.clone(),
                 forwarded,
             };

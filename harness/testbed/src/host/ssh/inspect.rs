@@ -1,7 +1,6 @@
-//! Checks the hosts before the first run: login, architecture, disk space and the store's programs.
+//! Checks the hosts before the first run: login, architecture, disk space and the store's changes.
 
-use std::path::PathBuf;
-
+use splitbrain_targets::Settings;
 use splitbrain_targets::Target;
 
 use super::HostName;
@@ -30,15 +29,15 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// If a host lacks one of the target's programs, one of `programs`, or disk space.
+    /// If a host lacks one of the target's programs, one of `changes`, or disk space.
     pub fn inspect(
         &self,
         target: &Target,
-        programs: &[PathBuf],
+        changes: &[Settings],
     ) -> anyhow::Result<Vec<(HostName, Inspection)>> {
         let mut all = Vec::new();
         for (host, agent) in self.hosts.iter().zip(&self.agents.0) {
-            let call = SshCall::Inspect(PortableTarget::from_target(target), programs.to_vec());
+            let call = SshCall::Inspect(PortableTarget::from_target(target), changes.to_vec());
             all.push((host.clone(), agent.call_blocking(call)?));
         }
         Ok(all)

@@ -11,6 +11,8 @@ use serde_json::Value as Json;
 use splitbrain_config::from_json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
+use splitbrain_targets::ProcessRole;
+use splitbrain_targets::Settings;
 use splitbrain_targets::description::to_json;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{Question, Target};
@@ -18,7 +20,7 @@ use splitbrain_tracer::TraceCall;
 
 use crate::host::breakpoints::FileCall;
 use crate::host::files::{DataChange, DataDir};
-use crate::host::{Instrument, Replacement, Signal};
+use crate::host::{Instrument, Signal, Start};
 use crate::network::proxies::{OtherHost, ProxyRoute};
 use crate::network::remote::LinksCall;
 use crate::process::handle::Exit;
@@ -30,19 +32,15 @@ pub(super) const SILENCE: Duration = Duration::from_secs(3);
 /// A call to an agent. Most calls mirror a `Host` or `NodeFiles` method, and return the same value.
 #[derive(Serialize, Deserialize)]
 pub(super) enum SshCall {
-    /// Returns an [`Inspection`] for a target, and checks that these other programs exist.
-    Inspect(PortableTarget, Vec<PathBuf>),
+    /// Returns an [`Inspection`] for a target, and checks that it works with these other settings.
+    Inspect(PortableTarget, Vec<Settings>),
     /// Returns the wall clock, in microseconds since 1970.
     Time,
     /// Returns [`Prepared`]. This must come before any of the calls below.
     Prepare(Box<Setup>),
     /// Connects to the other hosts' agents.
     Join(Vec<OtherHost>),
-    Start {
-        node: NodeId,
-        program: Option<Replacement>,
-        has_rejoined: bool,
-    },
+    Start(NodeId, Start),
     Signal(NodeId, Signal),
     ForbidWrites(NodeId, bool),
     MainProcess(NodeId),
@@ -129,7 +127,7 @@ pub(super) struct PortableTarget {
 
 impl PortableTarget {
     pub(super) fn from_target(target: &Target) -> PortableTarget {
-        let TargetSpec { kind, nodes, settings, set, own } = target.spec().clone();
+        let TargetSpec { kind, nodes, settings, set, own, .. } = target.spec().clone();
         PortableTarget { kind, nodes, settings, set, own: own.as_deref().map(to_json) }
     }
 
@@ -138,6 +136,7 @@ impl PortableTarget {
         let PortableTarget { kind, nodes, settings, set, own } = self;
         let own = own.as_ref().map(from_json).transpose().map_err(anyhow::Error::msg)?;
         Ok(splitbrain_targets::open(&TargetSpec {
+            role: ProcessRole::Node,
             kind,
             nodes,
             settings,
@@ -171,8 +170,6 @@ pub(super) struct Setup {
     pub(super) own: Vec<NodeId>,
     pub(super) instruments: BTreeSet<Instrument>,
     pub(super) proxies: Vec<ProxyRoute>,
-    /// Whether a node will be upgraded to a copy of its program.
-    pub(super) copies_program: bool,
     /// The secret that the run's machines use to open tunnels.
     pub(super) secret: String,
     /// The port on the run's loopback address that `ssh` forwards the harness's connections to.

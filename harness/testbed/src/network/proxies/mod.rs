@@ -450,6 +450,11 @@ impl Proxies {
         Ok(ClientProxy { node, proxy, forwarded })
     }
 
+    /// Lets a client's proxy close, along with its connections, once its last handle is dropped.
+    pub(crate) fn release(&self, proxy: &ClientProxy) {
+        self.shared.routes().client_proxies.retain(|open| open.address != proxy.addr());
+    }
+
     /// Like [`Proxies::port_to`], for the process `commands` and its children.
     pub(crate) fn port_for_commands(
         &self,

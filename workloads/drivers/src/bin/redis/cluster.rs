@@ -109,11 +109,10 @@ impl Shards {
         Ok(json!({ "shard": self.shard_name(&master)? }))
     }
 
+    /// All nodes that join later belong to one new shard.
     fn shard_name(&self, node: &Node) -> Result<&str, OpError> {
-        let name = self.0.get().and_then(|names| names.get(&node.master)).map(String::as_str);
-        name.ok_or_else(|| {
-            OpError::Failed(format!("the master {} is not in any known shard", node.master))
-        })
+        let names = self.0.get().ok_or_else(|| OpError::Failed("the cluster is not formed yet".to_string()))?;
+        Ok(names.get(&node.master).map_or("new-shard", String::as_str))
     }
 }
 

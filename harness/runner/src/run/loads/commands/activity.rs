@@ -84,7 +84,7 @@ impl Meter {
         senders.sort();
         senders.dedup();
 
-        let source = if description.runs_commands() {
+        let source = if workload.target.spec().runs_commands() {
             let data = workload.directory.data(self.cluster.process_at(Place::Local));
             let watch = FileWatch::start(&[data, workload.directory.path().join(SCRATCH)]);
             Source::Files(watch.context("cannot watch the data directory")?)

@@ -67,7 +67,7 @@ impl Environment {
         let mut directory = spec.directory.clone();
         let names_data =
             spec.env.values().chain(&spec.run).any(|text| template::names(text).contains(&"data"));
-        if workload.target.description().runs_commands() && !names_data {
+        if workload.target.spec().runs_commands() && !names_data {
             directory = expand("{data}").into();
             anchor(&mut line, &spec.directory);
         }
@@ -105,7 +105,7 @@ impl Environment {
 /// Returns the variables that tell a command where the store is, as templates.
 fn addresses(workload: &Workload<'_>) -> Vec<(String, String)> {
     let description = workload.target.description();
-    if description.runs_commands() {
+    if workload.target.spec().runs_commands() {
         return vec![("SPLITBRAIN_DATA".into(), "{data}".into())];
     }
     if !description.external.urls.is_empty() {
@@ -115,8 +115,11 @@ fn addresses(workload: &Workload<'_>) -> Vec<(String, String)> {
             .collect();
     }
 
-    let nodes =
-        workload.target.client_nodes().into_iter().map(|node: NodeId| format!("{{{node}.client}}"));
+    let nodes = workload
+        .cluster
+        .client_nodes()
+        .into_iter()
+        .map(|node: NodeId| format!("{{{node}.client}}"));
     vec![("SPLITBRAIN_NODES".into(), Vec::from_iter(nodes).join(","))]
 }
 
@@ -130,7 +133,7 @@ fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> Stri
         _ if !workload.target.description().has_own_processes() => "a service's name works only inside a container".into(),
         _ => "the host names n1, n2 and so on work too, and so does localhost for a port that only one node has".into(),
     };
-    let services = workload.target.description().service_names();
+    let services = workload.target.description().dependency_names();
     let services = String::from_iter(
         services.map(|name| format!(", and the addresses of {name} as `{{{name}.all.client}}`")),
     );

@@ -20,11 +20,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rand::RngExt;
+use splitbrain_history::operation::NodeId;
 use splitbrain_history::operation::{ClientId, Op, Outcome};
 use splitbrain_history::seed::Stream;
 use splitbrain_history::{Micros, Origin};
 use splitbrain_testbed::clock::micros;
-use splitbrain_workloads::Generator;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -139,11 +139,21 @@ async fn work(
     // If the dispatcher is gone, `turns` is closed too and ends the loop.
     let report = |state| drop(reports.send(state));
     let mut has_failed = false;
+    let mut members = worker.pool.cluster.client_nodes();
+    let mut processes = worker.pool.cluster.process_list();
     let mut roaming = Roaming::new(slot, worker.other_nodes());
 
     loop {
         report(WorkerState::Free(slot));
         let Some(waited) = turns.recv().await else { return };
+
+        if processes.borrow_and_update().has_changed()
+            && members != worker.pool.cluster.client_nodes()
+        {
+            members = worker.pool.cluster.client_nodes();
+            spread_over(&members, slot, &mut worker).await;
+            roaming = Roaming::new(slot, worker.other_nodes());
+        }
 
         // If followers reject operations, some clients move to the leader, either always or after a
         // failure.
@@ -182,6 +192,16 @@ async fn work(
         if has_failed {
             router.back_off(slot, worker.node()).await;
         }
+    }
+}
+
+/// Moves the client in `slot` after the members have changed. We start with the newest member, in case
+/// there are fewer clients than members.
+async fn spread_over(members: &[NodeId], slot: usize, worker: &mut Worker) {
+    if let Some(&node) = members.iter().rev().cycle().nth(slot)
+        && let Err(error) = worker.move_to(node).await
+    {
+        tracing::warn!("a client cannot move to {node}: {error:#}");
     }
 }
 

@@ -81,7 +81,7 @@ async fn connect(workload: &Workload<'_>) -> anyhow::Result<Dispatcher> {
     let mut workers = Vec::new();
     let balancer = workload.cluster.balancer();
     let nodes =
-        balancer.as_ref().map_or_else(|| workload.target.client_nodes(), |selected| selected());
+        balancer.as_ref().map_or_else(|| workload.cluster.client_nodes(), |selected| selected());
     anyhow::ensure!(!nodes.is_empty(), "the Service selects none of the store's pods");
 
     for node in nodes.iter().cycle().take(plan.clients.into()) {
@@ -91,6 +91,8 @@ async fn connect(workload: &Workload<'_>) -> anyhow::Result<Dispatcher> {
     let routing = workload.target.description().client.routing;
     let mut router = Router::new(routing, nodes.len(), workload.cluster.status());
     router.balancer = balancer;
+    router.spares = workload.target.spares().into();
+    let nodes = nodes.into_iter().chain(workload.target.spare_nodes()).collect();
     Ok(Dispatcher {
         workers,
         readers: Arc::new(Readers::new(workload.clients.clone(), nodes)),

@@ -52,6 +52,8 @@ pub(crate) struct Router {
     routing: Routing,
     /// The number of nodes that clients use.
     pub(super) nodes: usize,
+    /// The number of nodes that may join, and then need a client of their own.
+    pub(super) spares: usize,
     /// The number of operations that have succeeded.
     successes: watch::Sender<usize>,
     status: watch::Receiver<ClusterStatus>,
@@ -81,6 +83,7 @@ impl Router {
             followers,
             wake_up: Notify::new(),
             fault_began: Notify::new(),
+            spares: 0,
             balancer: None,
         }
     }
@@ -161,7 +164,7 @@ impl Router {
     /// Returns a client's policy. Each node's first client stays put, and the rest alternate
     /// between the two moving policies.
     fn policy(&self, slot: usize) -> Policy {
-        match slot.checked_sub(self.nodes) {
+        match slot.checked_sub(self.nodes + self.spares) {
             Some(extra) if self.is_mixed() => [Policy::AfterFailure, Policy::Always][extra % 2],
             _ => Policy::Stay,
         }

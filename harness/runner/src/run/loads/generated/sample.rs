@@ -37,9 +37,9 @@ pub(crate) async fn sample_replicas(workload: &Workload<'_>) -> Infallible {
         return std::future::pending().await;
     }
 
-    let nodes = workload.target.client_nodes();
     let pause = PAUSE_MIN.max(workload.plan.duration.duration() / SAMPLES_MAX);
     loop {
+        let nodes = workload.cluster.client_nodes();
         let written = workload.clients.recorder.written_keys();
         let all = workload.plan.workload.final_reads(&written, Consistency::Local);
         let step = all.len().div_ceil(READS).max(1);

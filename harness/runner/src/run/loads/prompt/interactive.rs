@@ -36,7 +36,7 @@ pub(super) fn open_endpoints(
     let leader = cluster.status().borrow().leader(GroupId::DEFAULT);
 
     let mut endpoints = Vec::new();
-    for node in target.client_nodes() {
+    for node in cluster.client_nodes() {
         let address = clients.open_proxy(node)?.addr();
         let is_leader = leader == Some(node);
         let examples = examples(target, cluster, node, address);

@@ -78,7 +78,7 @@ impl<'a> Operations<'a> {
             return Some("this store has no registers; use its own client".to_string());
         }
 
-        let nodes = self.workload.target.client_nodes();
+        let nodes = self.workload.cluster.client_nodes();
         if nodes.contains(&node) {
             return None;
         }

@@ -232,7 +232,7 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
         comparison.advanced = from;
     }
 
-    let has_all_nodes = clients.len() == per_node * workload.target.client_nodes().len();
+    let has_all_nodes = clients.len() == per_node * workload.cluster.client_nodes().len();
     if comparison.is_converging && has_all_nodes {
         workload.events.emit_own(Event::Compared(round.clone()));
     }

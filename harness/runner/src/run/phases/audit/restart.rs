@@ -8,7 +8,6 @@
 use std::time::Instant;
 
 use splitbrain_faults::final_restart;
-use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Phase, Restart, TargetFailure};
 use splitbrain_results::secret;
 use tokio::time::timeout;
@@ -23,7 +22,7 @@ pub(super) async fn restart_all(run: &Run<'_>, restart: Restart) -> anyhow::Resu
     run.events.emit(Event::Phase(Phase::Restart));
 
     let retired = retired_nodes(&run.events);
-    let mut nodes = Vec::from_iter(NodeId::first(run.target.nodes()));
+    let mut nodes = run.cluster.current_members();
     nodes.retain(|node| !retired.contains(node));
 
     if let Err(error) = final_restart(&*run.cluster, nodes, restart).await {

@@ -151,7 +151,7 @@ fn writes_after_image(workload: &Workload<'_>, history: &History) -> Vec<LastWri
         let mut load =
             std::iter::from_fn(|| workload.generator.lock().next(ClientId(0))).take(1_000);
         let first = load.find(|op| !op.is_read());
-        let node = workload.target.client_nodes()[0];
+        let node = workload.cluster.client_nodes()[0];
         writes.extend(first.map(|op| LastWrite::unsent(&history.header.kind, op, node)));
     }
     writes

@@ -222,12 +222,18 @@ fn has_primary(status: &ClusterStatus, began: Instant) -> bool {
     recent.nodes().any(|node| recent.answers(node)) && recent.is_group_ready(GroupId::DEFAULT)
 }
 
-/// Returns whether every group has at least as many replicas as before. A restarted node may be
+/// Returns whether every group has at least as many replicas as before, apart from former members.
+/// A restarted node may be
 /// slow to open its replicas.
 fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
+    let members: Vec<NodeId> = status.nodes().collect();
     let before = before.members();
     let mut groups = status.members().into_iter();
-    groups.all(|(group, nodes)| nodes.len() >= before.get(&group).map_or(0, Vec::len))
+    groups.all(|(group, nodes)| {
+        let remaining =
+            before.get(&group).into_iter().flatten().filter(|node| members.contains(node));
+        nodes.len() >= remaining.count()
+    })
 }
 
 /// Builds the result from the lagging nodes and the reason for each. If several nodes claim to lead,

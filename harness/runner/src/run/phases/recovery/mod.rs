@@ -124,7 +124,7 @@ fn keys_to_delete(workload: &Workload<'_>) -> Vec<Key> {
 
 async fn delete_keys(workload: &Workload<'_>, keys: Vec<Key>) -> anyhow::Result<()> {
     let mut clients = Vec::new();
-    for node in workload.target.client_nodes() {
+    for node in workload.cluster.client_nodes() {
         clients.push(workload.clients.auditor(node).await?);
     }
 

@@ -14,6 +14,8 @@ use std::path::Path;
 use splitbrain_history::operation::{Key, NodeId, Op};
 use splitbrain_record::{CrashImage, Examination};
 use splitbrain_results::directory::write;
+use splitbrain_targets::Occasion;
+use splitbrain_targets::ProcessRole;
 use splitbrain_testbed::linux::sandbox::ROOT;
 
 const OPENING: &str = r#"#!/bin/sh
@@ -65,12 +67,12 @@ pub(super) fn save(load: &dyn Load, image: &CrashImage, deleted: &[Key]) -> anyh
 
 fn start_nodes(workload: &Workload<'_>, image: &CrashImage) -> anyhow::Result<Vec<String>> {
     let Workload { target, cluster, directory, .. } = workload;
-    let topology = cluster.topology();
+    let processes = cluster.process_list().borrow().clone();
     let (late, head_start) = image.late.unzip();
     let head_start = head_start.unwrap_or_default().0.div_ceil(1_000_000);
 
     let mut nodes = image.started.clone();
-    nodes.sort_by_key(|node| Some(*node) == late);
+    nodes.sort_by_key(|node| (target.is_node(*node), Some(*node) == late));
 
     let mut lines = Vec::new();
     for node in nodes {
@@ -79,10 +81,26 @@ fn start_nodes(workload: &Workload<'_>, image: &CrashImage) -> anyhow::Result<Ve
                 "# {node} starts once the others have a leader.\nsleep {head_start}"
             ));
         }
-        let command = target.command(node, &topology, false)?;
-        lines.push(
-            shell_line(&directory.node(node), target.environment(node, &topology), command)? + " &",
-        );
+        let (owner, topology) = cluster.origin_of(node);
+        let sidecars = processes.select(|process| process.role == ProcessRole::Sidecar(node));
+        for process in std::iter::once(node).chain(sidecars) {
+            let folder = &topology.nodes[&process].folder;
+            let home = directory.node(process);
+            lines.push(format!("mkdir -p {}", home.display()));
+            if *folder != home {
+                let link = folder.display();
+                lines.push(format!(
+                    "mkdir -p \"$(dirname {link})\" && ln -s {} {link}",
+                    home.display()
+                ));
+            }
+
+            let command = owner.command(process, topology, Occasion::Restart)?;
+            lines.push(shell_line(&home, owner.environment(process, topology), command)? + " &");
+        }
+        if !target.is_node(node) {
+            lines.push(format!("sleep {START}"));
+        }
     }
 
     if image.examination != Examination::LoneStart && image.started.len() < target.nodes().into() {

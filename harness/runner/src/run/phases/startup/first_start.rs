@@ -197,13 +197,8 @@ fn has_failure(faults: &[FaultRecord]) -> bool {
     faults.iter().any(|fault| fault.failure.is_some())
 }
 
-/// Turns a startup error into a store failure, using the error's first line as the summary.
 fn never_served(error: &anyhow::Error) -> TargetFailure {
-    let text = secret::masked(&format!("{error:#}"));
-    let (first, details) = text.split_at(text.find('\n').unwrap_or(text.len()));
-    TargetFailure {
-        summary: format!("the cluster never became available: {first}"),
-        log_line: None,
-        details: details.to_string(),
-    }
+    TargetFailure::from_text(&secret::masked(&format!(
+        "the cluster never became available: {error:#}"
+    )))
 }

@@ -81,7 +81,8 @@ async fn try_operations(workload: &Workload<'_>) -> anyhow::Result<()> {
     // Each trial attempt has its own keys, named after the attempt number. The loop below uses
     // number 0.
     let first_attempt = 1;
-    let mut runner = Runner::new(&connect, target.client_nodes(), replicas, &usage, first_attempt);
+    let mut runner =
+        Runner::new(&connect, workload.cluster.client_nodes(), replicas, &usage, first_attempt);
 
     for trial in TRIALS.iter().filter(|trial| (trial.is_needed)(&usage)) {
         let probes = (trial.script)(&Scratch { usage: &usage, attempt: 0 });
@@ -179,7 +180,7 @@ async fn driver_fault(cluster: &Cluster) -> String {
 /// fault, we take a failure to mean that the node is down.
 async fn try_process_command(target: &Target, cluster: &Cluster) -> anyhow::Result<()> {
     let Some(line) = &target.description().external.process else { return Ok(()) };
-    for node in target.client_nodes() {
+    for node in cluster.client_nodes() {
         if cluster.process(node).await.is_none() {
             let limit = target.description().timeouts().command;
             let (code, output) = cluster.run_for(node, line, limit).await?;
