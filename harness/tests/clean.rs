@@ -260,7 +260,7 @@ fn services(processes: &BTreeSet<(u32, u64)>) -> BTreeSet<(u32, u64)> {
         let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         // The launcher has the same arguments before it execs, so skip it.
         let line = String::from_utf8_lossy(&line).into_owned();
-        line.contains("nodes/n4/data") && !line.contains("__launch")
+        line.contains("/locks/") && !line.contains("__launch")
     };
     processes.iter().filter(is_one).copied().collect()
 }

@@ -421,13 +421,13 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\ntests:\n\
                  - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
                  stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
-                 - kill: { node: n4, at: 1s, for: 1s }\n  \
-                 - partition: { isolate: n4, at: 2500ms, for: 1s }\n  \
-                 - kill: { node: n5, at: 4s, for: 1s }\n  \
+                 - kill: { node: locks, at: 1s, for: 1s }\n  \
+                 - partition: { isolate: locks, at: 2500ms, for: 1s }\n  \
+                 - kill: { node: agent-2, at: 4s, for: 1s }\n  \
                  - pause: { node: n1, at: 5500ms, for: 1s }\n  \
                  require: [{ fault: kill }, { fault: partition }, { fault: pause }]\n";
-    run(directory.path(), suite, 0, &["of n4 exited", "of n5 exited", "nothing passed"]);
-    let refused = suite.replace("kill: { node: n5", "partition: { isolate: n5");
+    run(directory.path(), suite, 0, &["of n7 exited", "of n5 exited", "nothing passed"]);
+    let refused = suite.replace("kill: { node: agent-2", "partition: { isolate: n5");
     run(directory.path(), &refused, 2, &["no node `n5`"]);
 }
 

@@ -283,7 +283,7 @@ impl Testbed for StoreNode {
     }
 
     fn spares(&self) -> Vec<NodeId> {
-        unreachable!()
+        Vec::new()
     }
 }
 

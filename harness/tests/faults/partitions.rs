@@ -14,11 +14,10 @@ const FORMS: [&str; 21] = [
     "isolate: leader, follow: leader",
     "isolate: all, scope: peers+clients",
     "isolate: n1, action: reject",
-    // The former name of `action: stall`.
     "halves: random, action: stall",
     "halves: [n1, n3], direction: outbound",
     "halves: redrawn, flap: { cut: 60ms, healed: 40ms }",
-    "groups: [[n1, n2], [n3]]",
+    "groups: [[n1, n2], [n3, n4]]",
     "groups: random",
     "groups: redrawn, flap: { cut: 60ms, healed: 40ms }",
     "links: [n1->n2, n3->n2]",

@@ -18,3 +18,5 @@ tests:
       - restart: { node: follower, set: { segment-bytes: 16384 }, at: 1s }
       - kill: { node: leader, at: 3s, for: 500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
+    require:
+      - { fault: restart }

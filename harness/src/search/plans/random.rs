@@ -106,8 +106,8 @@ mod tests {
     fn every_kind_of_fault_has_examples() {
         // These kinds have no examples, because the user defines what they do.
         let names = KINDS.iter().filter(|kind| (kind.examples)().is_empty()).map(|kind| kind.name);
-        let missing: Vec<&str> =
-            names.filter(|name| !["command", "task", "syscall", "stall"].contains(name)).collect();
+        let defined_by_user = ["command", "task", "restore", "syscall", "stall"];
+        let missing: Vec<&str> = names.filter(|name| !defined_by_user.contains(name)).collect();
         assert_eq!(missing, Vec::<&str>::new());
     }
 

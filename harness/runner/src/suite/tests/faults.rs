@@ -13,7 +13,10 @@ fn every_fault_has_a_section_with_its_keys_and_valid_examples() {
             Some(Prerequisite::AnyTask) => {
                 "{ like: store, check: 'true', tasks: { reshard: { steps: [a], observe: b } } }"
             }
-            _ => "{ store: { spares: 1 } }",
+            _ => {
+                "{ like: store, set: { spares: 1, segment-bytes: 1 }, run: 'kv {segment-bytes}', \
+                 restore: { save: 'save {backup}', before: ['load {backup}'] } }"
+            }
         };
         let text = format!(
             "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: set\n  faults:{}",

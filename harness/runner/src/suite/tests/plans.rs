@@ -1,5 +1,7 @@
 //! Tests for planning, and for writing a plan back out as a suite.
 
+use std::sync::LazyLock;
+
 use splitbrain_config::units::Time;
 use splitbrain_faults::AnyFault;
 use splitbrain_history::seed::Seed;
@@ -13,7 +15,8 @@ use crate::suite::{Run, Suite, builtin, limits, parse, write};
 const SEEDS: u64 = 200;
 
 fn everything() -> Suite {
-    parsed(include_str!("everything.yaml"))
+    static SUITE: LazyLock<Suite> = LazyLock::new(|| parsed(include_str!("everything.yaml")));
+    SUITE.clone()
 }
 
 fn plan(suite: &Suite, seed: u64) -> Vec<PlannedRun> {
