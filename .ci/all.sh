@@ -49,22 +49,14 @@ lint_other_workspaces() {
 }
 export -f lint_other_workspaces
 
-try_ticket_shop() {
-  local shop=workloads/examples/ticket-shop
-  "$out/python/bin/pip" install -q -r $shop/requirements.txt || return
+# Runs an example's correct test, and then one that must fail with this text.
+try_example() { # example, correct test, flawed test, text
+  local example=workloads/examples/$1
+  [ ! -e "$example/requirements.txt" ] || "$out/python/bin/pip" install -q -r "$example/requirements.txt" || return
 
-  local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$shop/suite.yaml" --out "$out/shop" --only)
-  "${run[@]}" synchronous || return
-  ! "${run[@]}" asynchronous && grep -q 'assertion failed: no ticket is sold twice' "$out/shop/latest/report.txt"
-}
-
-try_job_queue() {
-  local queue=workloads/examples/job-queue
-  "$out/python/bin/pip" install -q -r $queue/requirements.txt || return
-
-  local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$queue/suite.yaml" --out "$out/queue" --only)
-  "${run[@]}" acks-late || return
-  ! "${run[@]}" acks-early && grep -q 'jobs were never done' "$out/queue/latest/report.txt"
+  local run=(env "PATH=$out/python/bin:$PATH" "$SPLITBRAIN" run "$example/suite.yaml" --out "$out/$1" --only)
+  "${run[@]}" "$2" || return
+  ! "${run[@]}" "$3" && grep -q "$4" "$out/$1/latest/report.txt"
 }
 
 try_kubernetes() {
@@ -104,8 +96,11 @@ suites_step "stores that run alone" 1 "${alone[@]}"
 step "commands in the README" cargo test --workspace --locked --test harness -- --ignored --test-threads 1 readme::
 step "Python" micromamba create -q -y -p "$out/python" --override-channels -c conda-forge python=3.12 pip pymongo
 step "more connection strings" "$out/python/bin/python" scripts/dev/compare-clients.py "$SPLITBRAIN" mysql mongodb
-step "ticket shop" try_ticket_shop
-step "job queue" try_job_queue
+step "ticket shop" try_example ticket-shop synchronous asynchronous 'assertion failed: no ticket is sold twice'
+step "job queue" try_example job-queue acks-late acks-early 'jobs were never done'
+step "two-phase commit" try_example two-phase-commit decisions-on-disk decisions-in-memory 'reached only one bank'
+step "service discovery" try_example service-discovery correct skips-ahead 'n1 sees'
+step "client library" try_example client-library no-retries default-retries 'phantom value'
 step "mutation matrix" scripts/dev/matrix.sh --covering --out "$out/matrix"
 
 collect "other lints"

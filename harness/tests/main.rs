@@ -8,6 +8,7 @@
 mod machine;
 
 mod alongside;
+mod applications;
 mod architecture;
 mod audit;
 mod blame;

@@ -31,6 +31,7 @@ mod occurrences;
 mod process;
 mod reference;
 mod registry;
+mod requests;
 mod reservations;
 pub mod schedule;
 mod selector;
@@ -52,6 +53,7 @@ pub use needs::{
 };
 pub use network::bandwidth::BytesPerSecond;
 pub use registry::{AnyFault, KINDS, Kind};
+pub use requests::Requests;
 pub use reservations::Resource;
 pub use selector::{KEYWORDS, Selector};
 use splitbrain_config::Problem;

@@ -30,6 +30,8 @@ pub struct Needs {
     pub alters_keys: bool,
     /// Whether the fault affects any links between nodes, as opposed to client links only.
     pub has_peers: bool,
+    /// Whether the fault affects no links other than those between nodes.
+    pub only_peers: bool,
     /// Whether the fault does nothing to its links but drop or reject packets.
     pub only_filters: bool,
     /// The settings that the fault changes on its victims.

@@ -3,8 +3,8 @@
 //! For example, for the leader's third `file-sync`, we set a breakpoint on syncs, let the leader's
 //! first two through, and hold the third until the fault is ready for it.
 //!
-//! System calls and acknowledgements have exact timing, because the node or client waits for the
-//! fault. We only notice a role change at the next status poll, and a log line within
+//! System calls, acknowledgements and requests have exact timing, because the node, client or reply
+//! waits for the fault. We only notice a role change at the next status poll, and a log line within
 //! [`POLL_INTERVAL`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,6 +20,7 @@ use splitbrain_record::{
 use splitbrain_results::logs;
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::Subscription;
+use splitbrain_testbed::network::HeldReply;
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::{HeldCall, LogPosition};
 use tokio::sync::{mpsc, watch};
@@ -27,7 +28,7 @@ use tokio::sync::{mpsc, watch};
 use super::acknowledgements::HeldClient;
 use super::schedule::PlannedFault;
 use super::trigger::{Awaited, EventKind, Trigger};
-use super::{Injector, Selector};
+use super::{Injector, Selector, requests};
 
 /// How often logs are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -41,15 +42,18 @@ pub(super) struct Occurrence {
     pub record: TriggerRecord,
     /// The system call, which stays blocked until this is dropped.
     pub call: Option<HeldCall>,
-    /// The client whose write was acknowledged. It stays blocked until this is dropped.
-    pub client: Option<HeldClient>,
+    /// The client whose write was acknowledged, or the reply to a request.
+    pub held: Option<Held>,
 }
+
+/// A client or a reply that waits until this is dropped.
+pub(super) type Held = Box<dyn Send + Sync>;
 
 impl Occurrence {
     /// Creates an event that happens now and blocks nothing.
     fn new(node: NodeId, what: String, clock: Clock) -> Occurrence {
-        let record = TriggerRecord { node, what, at: clock.now(), call: None };
-        Occurrence { record, call: None, client: None }
+        let record = TriggerRecord { node, what, at: clock.now(), call: None, request: None };
+        Occurrence { record, call: None, held: None }
     }
 
     /// Creates the event for a held system call.
@@ -59,6 +63,16 @@ impl Occurrence {
         began.record.call = Some(CallRecord { name: call.call.name().to_string(), files });
 
         Occurrence { call: Some(call), ..began }
+    }
+
+    /// Creates the event for a held reply.
+    fn from_reply(reply: HeldReply, clock: Clock) -> Occurrence {
+        let request = requests::describe(&reply.request);
+        let what = format!("began to reply to {request}");
+        let mut began = Occurrence::new(reply.request.server, what, clock);
+        began.record.request = Some(request);
+
+        Occurrence { held: Some(Box::new(reply)), ..began }
     }
 }
 
@@ -145,6 +159,7 @@ enum Observer {
     Faults(FaultObserver),
     Writes(mpsc::UnboundedReceiver<HeldClient>),
     Calls(mpsc::UnboundedReceiver<HeldCall>),
+    Replies(mpsc::UnboundedReceiver<HeldReply>),
 }
 
 impl Observer {
@@ -172,6 +187,12 @@ impl Observer {
                 victims: BTreeMap::new(),
             }),
             EventKind::AcknowledgedWrite => Observer::Writes(injector.acknowledgements.hold()),
+            EventKind::Request => Observer::Replies(injector.requests.hold_reply(
+                injector.testbed.links(),
+                injector.status.borrow().nodes().collect(),
+                awaited.pattern.clone(),
+                move |server| counter.is_reached(server),
+            )),
             // The remaining events are role or epoch changes. Note the current status first, so
             // that only later changes count.
             event => {
@@ -373,8 +394,9 @@ impl<'a> Occurrences<'a> {
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
             while let Some(occurrence) = self.seen.pop_front() {
-                // System calls are counted in the breakpoint's condition, so do not count them again.
-                if occurrence.call.is_some() || self.counter.is_reached(occurrence.record.node) {
+                // A breakpoint counts the events in its condition, so do not count them again.
+                let is_counted = matches!(self.observer, Observer::Calls(_) | Observer::Replies(_));
+                if is_counted || self.counter.is_reached(occurrence.record.node) {
                     return Some(occurrence);
                 }
             }
@@ -408,11 +430,15 @@ impl<'a> Occurrences<'a> {
             Observer::Writes(clients) => {
                 let client = clients.recv().await?;
                 let write = Occurrence::new(client.node, "acknowledged a write".to_string(), clock);
-                self.seen.push_back(Occurrence { client: Some(client), ..write });
+                self.seen.push_back(Occurrence { held: Some(Box::new(client)), ..write });
             }
             Observer::Calls(calls) => {
                 let call = calls.recv().await?;
                 self.seen.push_back(Occurrence::from_call(call, clock));
+            }
+            Observer::Replies(replies) => {
+                let reply = replies.recv().await?;
+                self.seen.push_back(Occurrence::from_reply(reply, clock));
             }
         }
         Some(())

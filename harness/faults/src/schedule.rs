@@ -28,7 +28,7 @@ pub struct Schedule {
     /// with `when` or `trigger` the earliest; in these cases the default is 1s.
     pub at: Option<Time>,
     /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
-    /// together.
+    /// together. With `trigger`, the fault starts on the first event in each interval, if there is one.
     pub every: Option<Time>,
     /// With `every`: the largest random delay that is added to each start.
     pub jitter: Option<Time>,

@@ -27,8 +27,8 @@ const DELAY_MAX: Time = Time::from_secs(10);
 pub struct Trigger {
     /// The kind of event.
     pub event: EventKind,
-    /// Which events count: a substring of the log line, the other fault's kind, or a glob pattern
-    /// for the file, relative to the data directory.
+    /// Which events count: a substring of the log line, words of the request, the other fault's kind, or
+    /// a glob pattern for the file, relative to the data directory.
     #[serde(rename = "match")]
     pub pattern: Option<String>,
     /// With `fault-active` and `fault-healed`: only the fault with this label counts, even if its
@@ -39,8 +39,8 @@ pub struct Trigger {
     pub node: Option<Selector>,
     /// Which occurrence of the event fires the trigger, counted across all nodes. Default: 1.
     pub nth: Option<u32>,
-    /// The time between the event and the fault; none by default. A system call is held meanwhile, and
-    /// its delay can be at most 10s.
+    /// The time between the event and the fault; none by default. A system call or a reply is held
+    /// meanwhile. The delay for a system call can be at most 10s.
     pub delay: Option<Time>,
     /// Events that must happen first, in this order. Only then are the trigger's own events
     /// counted.
@@ -103,6 +103,9 @@ pub enum EventKind {
     FaultHealed,
     /// A node has acknowledged a write. Its client waits until the fault is active.
     AcknowledgedWrite,
+    /// A request has reached a node or a service, whose reply waits until the fault is active. Without
+    /// `match`, only a kind of request that no fault has hit yet counts.
+    Request,
     /// A node is about to write to a file.
     FileWrite,
     /// A node is about to sync a file or a directory.
@@ -233,7 +236,7 @@ impl Awaited {
             (EventKind::LogLine, None | Some("")) => {
                 Some("`log-line` needs a string in `match`".into())
             }
-            (EventKind::LogLine, _) | (_, None) => None,
+            (EventKind::LogLine | EventKind::Request, _) | (_, None) => None,
             (EventKind::FaultActive | EventKind::FaultHealed, Some(name)) => {
                 let is_known = KINDS.iter().any(|kind| kind.name == name);
                 if is_known { None } else { Some(format!("`{name}` is not a kind of fault")) }
@@ -261,8 +264,7 @@ impl Awaited {
         let mut problems = Vec::new();
         if let Some(message) = self.match_error() {
             let key = if self.pattern.is_some() { "match" } else { "event" };
-            let help =
-                "`match` is a part of a log line, a kind of fault, or a pattern such as `wal/*`";
+            let help = "`match` is a part of a log line or a request, a kind of fault, or a pattern such as `wal/*`";
             problems.push(Problem::at(&[key], message).with_help(help));
         }
         if !is_node_valid {

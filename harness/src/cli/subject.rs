@@ -114,7 +114,7 @@ impl SubjectArgs {
             return Ok((self.upgrade.apply(for_standard_suite(&suite, &self.set, kinds)?)?, seed));
         }
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
-        let given = Given { is_suite: true, settings: names(&self.set) };
+        let given = Given { is_suite: true, settings: names(&self.set), skip: suite.skip };
         Ok((self.upgrade.apply(Subject::new(plan, given, kinds)?)?, seed))
     }
 
@@ -147,11 +147,13 @@ pub(super) fn for_standard_suite(
     kinds: &KnownTargets,
 ) -> Result<Subject, Failure> {
     let mut settings = names(set);
+    let skip = suite.skip.clone();
 
     // The user's commands are the only way to test an application or an embedded database.
-    if suite.tests.first().is_some_and(|first| first.workload.is_commands()) {
-        let plan = sources::plan_one(suite, Seed(0), None)?;
-        return Ok(Subject::new(plan, Given { is_suite: true, settings }, kinds)?);
+    let with_commands = suite.tests.first().filter(|first| first.workload.is_commands());
+    if let Some(test) = suite.baseline().or(with_commands.cloned()) {
+        let plan = sources::plan_one(&Suite { tests: vec![test], ..suite.clone() }, Seed(0), None)?;
+        return Ok(Subject::new(plan, Given { is_suite: true, settings, skip }, kinds)?);
     }
 
     let Some(target) = &suite.target else {
@@ -165,7 +167,7 @@ pub(super) fn for_standard_suite(
     }
 
     let plan = sources::plan_one(&Suite { tests: Vec::new(), ..suite.clone() }, Seed(0), None)?;
-    Ok(Subject::new(plan, Given { is_suite: false, settings }, kinds)?)
+    Ok(Subject::new(plan, Given { is_suite: false, settings, skip }, kinds)?)
 }
 
 /// Returns `suite` with its standard tests written out, if it has any.

@@ -7,6 +7,7 @@
 use glob::Pattern;
 use splitbrain_faults::{AnyFault, KINDS, Selector};
 use splitbrain_record::{Diagnostic, FaultKind, Restart};
+use splitbrain_targets::COMMANDS;
 
 /// One entry in `except`.
 #[derive(Clone, Debug)]
@@ -90,8 +91,11 @@ pub(super) fn check(
     // majority. In a single-node cluster, any victim is a majority.
     let mut has_hit_minority = nodes == 1;
 
-    // The user has asked for any upgrade, so no exception rules it out.
-    for fault in faults.iter().filter(|fault| fault.needs().settings.is_empty()) {
+    // The user has asked for any upgrade, and no guarantee is about the user's own commands.
+    let is_covered = |fault: &&&AnyFault| {
+        fault.needs().settings.is_empty() && fault.named(None).as_deref() != Some(COMMANDS)
+    };
+    for fault in faults.iter().filter(is_covered) {
         let mut hits_minority = false;
         for exception in exceptions.iter().filter(|exception| {
             kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind.name()))

@@ -8,6 +8,7 @@
 //! reduces it to the two faults that matter, and `replay -n 10` measures how often those two
 //! reproduce the loss.
 
+mod application;
 pub mod campaign;
 mod exception;
 pub mod explore;

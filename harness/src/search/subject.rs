@@ -37,6 +37,8 @@ pub struct Given {
     pub is_suite: bool,
     /// The settings that the user gave with `--set`, by name.
     pub settings: BTreeSet<String>,
+    /// The suite's `skip`, which adds to each guarantee's.
+    pub skip: BTreeMap<String, String>,
 }
 
 /// A store under test.
@@ -223,9 +225,10 @@ impl Subject {
     fn variant(
         &self,
         mut base: PlannedRun,
-        guarantee: Guarantee,
+        mut guarantee: Guarantee,
         number: u32,
     ) -> anyhow::Result<Variant> {
+        guarantee.skip.extend(self.given.skip.clone());
         let name = guarantee.name.clone().unwrap_or(format!("guarantee-{number}"));
         base.target = self.with_settings(&base.target, &guarantee.set);
         let description = describe(&base.target, &self.kinds)?;

@@ -56,7 +56,8 @@ impl Target {
             return Ok(Response::new(status, text));
         }
 
-        let names = Names { topology, node, spec: self.spec(), member, routes: None };
+        let names =
+            Names { topology, node, spec: self.spec(), member, routes: None, is_inside: false };
         let endpoints = &topology.nodes[&node];
         // A `log` request sends nothing. It succeeds if its text is in the node's log.
         if let Some(text) = &request.log {
@@ -77,7 +78,14 @@ impl Target {
         topology: &Topology,
         node: NodeId,
     ) -> Option<Vec<String>> {
-        let names = Names { topology, node, spec: self.spec(), member: None, routes: None };
+        let names = Names {
+            topology,
+            node,
+            spec: self.spec(),
+            member: None,
+            routes: None,
+            is_inside: false,
+        };
         if let Some(command) = &step.command {
             return names.words(command).ok();
         }

@@ -34,6 +34,9 @@ pub(super) struct Names<'a> {
     pub(super) member: Option<NodeId>,
     /// The proxies to use in place of real addresses. Defaults to `node`'s own routes.
     pub(super) routes: Option<&'a Routes>,
+    /// Whether the text is for a process in the run's network, rather than for a command that we run
+    /// on this machine.
+    pub(super) is_inside: bool,
 }
 
 /// The suffix that makes a word expand to several arguments.
@@ -68,15 +71,23 @@ impl Names<'_> {
     }
 
     /// Looks up a name such as `db.client` or `db.n2.client.port`, where `db` is a service that is
-    /// a target. If the name gives no node, we use the service's first node.
+    /// a target. If the name gives no node, we use the service's host name if that can move, and otherwise
+    /// its first node.
     fn service_value(&self, name: &str) -> Option<String> {
         let (service, rest) = name.split_once('.')?;
         let topology = self.topology.services.get(service)?;
 
         // Only the service's own nodes may use its peer port, so `dial` means the client port here.
         let words = rest.split('.').map(|word| if word == "dial" { "client" } else { word });
-        let names = Names { topology, node: topology.first(), routes: self.routes(), ..*self };
-        names.process_value(&Vec::from_iter(words).join("."))
+        let rest = Vec::from_iter(words).join(".");
+        let has_host_names = self.is_inside && self.topology.hosts_file.is_some();
+
+        match (rest.as_str(), topology.common_client_port()) {
+            ("client", Some(port)) if has_host_names => Some(format!("{service}:{port}")),
+            ("client.host", Some(_)) if has_host_names => Some(service.to_string()),
+            _ => Names { topology, node: topology.first(), routes: self.routes(), ..*self }
+                .process_value(&rest),
+        }
     }
 
     fn routes(&self) -> Option<&Routes> {
@@ -563,6 +574,7 @@ mod tests {
             spec: &spec,
             member: None,
             routes: None,
+            is_inside: false,
         })
     }
 

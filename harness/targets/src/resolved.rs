@@ -213,7 +213,11 @@ impl Target {
     }
 
     fn names<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
-        Names { topology, node, spec: &self.spec, member: None, routes: None }
+        Names { topology, node, spec: &self.spec, member: None, routes: None, is_inside: false }
+    }
+
+    fn names_inside<'a>(&'a self, topology: &'a Topology, node: NodeId) -> Names<'a> {
+        Names { is_inside: true, ..self.names(topology, node) }
     }
 
     /// Returns the name used in suites and reports.
@@ -329,7 +333,7 @@ impl Target {
         topology: &Topology,
         occasion: Occasion,
     ) -> anyhow::Result<Vec<String>> {
-        let names = self.names(topology, topology.parent(node));
+        let names = self.names_inside(topology, topology.parent(node));
         let mut words = Vec::new();
         if let Some(line) = self.command_template(node, topology, occasion) {
             words.extend(names.words(line).map_err(anyhow::Error::msg)?);
@@ -364,7 +368,7 @@ impl Target {
 
     /// Returns the environment variables for a node, sidecar or service.
     pub fn environment(&self, node: NodeId, topology: &Topology) -> BTreeMap<String, String> {
-        let names = self.names(topology, topology.parent(node));
+        let names = self.names_inside(topology, topology.parent(node));
         let env = self.description.launch.env.iter();
         let own = env.map(|(name, text)| (name.clone(), names.expand(text).join(",")));
         self.command_environment(topology).into_iter().chain(own).collect()
@@ -378,7 +382,7 @@ impl Target {
     /// Expands an environment variable's value for the user's commands, which connect through
     /// `routes`. A word that contains a list is repeated with commas.
     pub fn variable(&self, text: &str, topology: &Topology, routes: &Routes) -> String {
-        Names { routes: Some(routes), ..self.names(topology, NodeId(1)) }.variable(text)
+        Names { routes: Some(routes), ..self.names_inside(topology, NodeId(1)) }.variable(text)
     }
 
     /// Like [`Target::variable`], for a command line.
@@ -388,7 +392,7 @@ impl Target {
         topology: &Topology,
         routes: &Routes,
     ) -> anyhow::Result<Vec<String>> {
-        let names = Names { routes: Some(routes), ..self.names(topology, NodeId(1)) };
+        let names = Names { routes: Some(routes), ..self.names_inside(topology, NodeId(1)) };
         names.words(line).map_err(anyhow::Error::msg)
     }
 
@@ -423,8 +427,10 @@ impl Target {
         let mut expanded = BTreeMap::new();
         for (name, text) in files {
             let is_script = shell::is_script_file(name, text, callers.iter().map(String::as_str));
-            let contents =
-                names.file(text, is_script).map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
+            let contents = self
+                .names_inside(topology, node)
+                .file(text, is_script)
+                .map_err(|why| anyhow::anyhow!("{name}: {why}"))?;
             expanded.insert(name.clone(), contents);
         }
         if !vars.is_empty() {
@@ -688,7 +694,14 @@ fn run_early(
 /// Expands a command line before any node exists, when only settings have values.
 fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
     let topology = Topology::default();
-    let names = Names { topology: &topology, node: NodeId(1), spec, member: None, routes: None };
+    let names = Names {
+        topology: &topology,
+        node: NodeId(1),
+        spec,
+        member: None,
+        routes: None,
+        is_inside: false,
+    };
     names.words(line)
 }
 

@@ -117,7 +117,7 @@ impl Endpoints {
 pub struct Topology {
     /// `{cluster}`: unique per run, so that a node left over from an earlier run cannot join.
     pub token: String,
-    /// `{cluster.password}`: random letters and digits, different in every run. `None` if the
+    /// `{cluster.password}`: the setting `password`, or random letters and digits. `None` if the
     /// target doesn't use it, because a store without a password may reject a client that sends
     /// one.
     pub password: Option<String>,
@@ -216,6 +216,14 @@ impl Topology {
     /// Returns the node that a sidecar belongs to. For any other process, returns that process.
     pub fn parent(&self, process: NodeId) -> NodeId {
         self.sidecars.get(&process).and_then(|sidecar| sidecar.parent).unwrap_or(process)
+    }
+
+    /// Returns the client port if there are several nodes, and they all have the same one.
+    pub fn common_client_port(&self) -> Option<u16> {
+        let ports: Vec<u16> =
+            self.link_ends().map(|node| self.nodes[&node].client.port()).collect();
+        let (first, others) = ports.split_first()?;
+        (!others.is_empty() && others.iter().all(|port| port == first)).then_some(*first)
     }
 
     /// Returns the processes that have their own links: all except sidecars.

@@ -289,6 +289,11 @@ pub trait Testbed: Send + Sync {
         Vec::new()
     }
 
+    /// Returns this cluster's processes that have links of their own, including the spares.
+    fn link_ends(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// If this cluster is a service, returns the outside processes that it communicates with.
     fn neighbors(&self) -> Vec<NodeId> {
         Vec::new()

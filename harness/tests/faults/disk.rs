@@ -12,13 +12,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use splitbrain_faults::{ActivePeriod, ClusterView, Evidence};
 use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Link, NetworkFinding};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_targets::description::{FilePattern, FileRole};
 use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members};
 use splitbrain_testbed::host::{LocalFiles, NodeFile, NodeFiles as _};
 use splitbrain_testbed::linux::{ProcessStat, RunAddress, limits};
-use splitbrain_testbed::network::Links;
+use splitbrain_testbed::network::{LinkChange, LinkEvidence, Links};
 use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
 use splitbrain_testbed::status::ClusterStatus;
 use splitbrain_testbed::{
@@ -236,11 +237,15 @@ impl Testbed for StoreNode {
         self.write("ready", String::new()).await
     }
 
-    // Disk faults use none of the following.
-
     fn links(&self) -> &dyn Links {
-        unreachable!()
+        &DirectLinks
     }
+
+    fn spares(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    // Disk faults use none of the following.
 
     async fn promote(&self, _: NodeId) -> anyhow::Result<Option<String>> {
         unreachable!()
@@ -281,9 +286,27 @@ impl Testbed for StoreNode {
     async fn program(&self, _: NodeId) -> Option<Program> {
         unreachable!()
     }
+}
 
-    fn spares(&self) -> Vec<NodeId> {
-        Vec::new()
+/// The test connects straight to the node, so a power failure has no link to cut.
+struct DirectLinks;
+
+#[async_trait]
+impl Links for DirectLinks {
+    async fn change(&self, _: &[Link], _: LinkChange) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    fn traffic(&self, _: Link) -> Option<LinkEvidence> {
+        None
+    }
+
+    fn backoff(&self) -> anyhow::Result<Duration> {
+        Ok(Duration::ZERO)
+    }
+
+    fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
+        Ok(Vec::new())
     }
 }
 

@@ -308,6 +308,7 @@ pub(crate) fn start_plan(
         parent: None,
         acknowledged: Arc::new(|_| 0),
         acknowledgements: Arc::default(),
+        requests: Default::default(),
         events: events.clone(),
         clock,
     };

@@ -15,18 +15,20 @@ import sys
 import time
 from pathlib import Path
 
-# What n1 sees of a victim. The last three columns are probed after the heal. `far-keepalive` is what the victim
-# sees of n1. "silent" is no answer and no error; "timeout" is ETIMEDOUT from the kernel.
+# What n1 sees of a victim. The last four columns are probed after the heal. `far-keepalive` is what the victim
+# sees of n1, and `waiting` is a connection on which n1 never sends. "silent" is no answer and no error; "timeout" is
+# ETIMEDOUT from the kernel.
 TABLE = """
-fault      connect  keepalive  far-keepalive  user-timeout  udp      late-port  old-bytes  reconnect  udp-again
-drop       silent   timeout    timeout        timeout       silent   silent     works      works      works
-reject     refused  timeout    timeout        timeout       refused  refused    works      works      works
-reset      works    closed     closed         closed        works    works      closed     works      works
-kill       refused  closed     silent         closed        refused  refused    closed     works      works
-stall      works    silent     silent         silent        silent   works      works      works      works
-one-way    silent   timeout    timeout        timeout       silent   silent     works      works      works
-pause      works    silent     silent         silent        silent   works      works      works      works
-half-open  works    timeout    closed         timeout       works    works      closed     works      works
+fault      connect  keepalive  far-keepalive  user-timeout  udp      late-port  old-bytes  reconnect  udp-again  waiting
+drop       silent   timeout    timeout        timeout       silent   silent     works      works      works      silent
+reject     refused  timeout    timeout        timeout       refused  refused    works      works      works      silent
+reset      works    closed     closed         closed        works    works      closed     works      works      closed
+kill       refused  closed     silent         closed        refused  refused    closed     works      works      closed
+stall      works    silent     silent         silent        silent   works      works      works      works      silent
+one-way    silent   timeout    timeout        timeout       silent   silent     works      works      works      silent
+pause      works    silent     silent         silent        silent   works      works      works      works      silent
+half-open  works    timeout    closed         timeout       works    works      closed     works      works      silent
+power      silent   timeout    silent         timeout       silent   silent     closed     works      works      silent
 """
 
 FAULTS = {
@@ -38,28 +40,29 @@ FAULTS = {
     "one-way": ("partition", {"isolate": "n7", "direction": "inbound"}),
     "pause": ("pause", {"node": "n8"}),
     "half-open": ("half-open", {"node": "n9"}),
+    "power": ("power-failure", {"node": "n10"}),
 }
 
 # The faults that a packet filter cannot make. The other networks must still agree on them.
 NOT_ON_BRIDGE = ["reset", "stall", "half-open"]
 
 # The kubelet restarts a killed container before the probes end.
-NOT_ON_KUBERNETES = [*NOT_ON_BRIDGE, "kill"]
+NOT_ON_KUBERNETES = [*NOT_ON_BRIDGE, "kill", "power"]
 
 # The rules of each node on the bridge. Like Jepsen's, they filter what arrives.
 RULES = {
-    1: "ip saddr 10.0.0.2 drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
+    1: "ip saddr { 10.0.0.2, 10.0.0.10 } drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
     2: "ip saddr 10.0.0.1 drop;",
     3: "ip saddr 10.0.0.1 tcp flags != syn drop; ip saddr 10.0.0.1 reject;",
     7: "ip saddr 10.0.0.1 drop;",
 }
 
-NODES = range(1, 10)
+NODES = range(1, 11)
 HERE = Path.cwd()
 
 
 def faults_of(network):
-    missing = {"bridge": NOT_ON_BRIDGE, "kubernetes": NOT_ON_KUBERNETES}.get(network, [])
+    missing = {"bridge": NOT_ON_BRIDGE, "kubernetes": NOT_ON_KUBERNETES, "compose": ["power"]}.get(network, [])
     return {name: fault for name, fault in FAULTS.items() if name not in missing}
 
 
@@ -93,14 +96,20 @@ def start_on_bridge(number):
     return node
 
 
+def plug_in(number):
+    """Gives a node a new network stack, which knows of no connections."""
+    # The rate limit would let most rejections go unanswered.
+    shell(f"""touch net{number}; unshare --net=net{number} true
+        ip link add port{number} up master bridge0 type veth peer name eth0 netns {HERE}/net{number}
+        nsenter --net=net{number} sh -ec 'ip address add 10.0.0.{number}/24 dev eth0
+            ip link set eth0 address 2:0:0:0:0:{number} up
+            ip link set lo up; echo 0 >/proc/sys/net/ipv4/icmp_ratemask'""")
+
+
 def probe_bridge():
     shell("ip link add bridge0 up type bridge")
     for number in NODES:
-        # The rate limit would let most rejections go unanswered.
-        shell(f"""touch net{number}; unshare --net=net{number} true
-            ip link add port{number} up master bridge0 type veth peer name eth0 netns {HERE}/net{number}
-            nsenter --net=net{number} sh -ec 'ip address add 10.0.0.{number}/24 dev eth0; ip link set eth0 up
-                ip link set lo up; echo 0 >/proc/sys/net/ipv4/icmp_ratemask'""")
+        plug_in(number)
     nodes = {number: start_on_bridge(number) for number in NODES}
     Path("loaded").touch()
 
@@ -108,12 +117,16 @@ def probe_bridge():
     for number, rules in RULES.items():
         chain = f"chain input {{ type filter hook input priority 0; ip protocol icmp accept; {rules} }}"
         shell(f"nsenter --net=net{number} nft 'table ip cut {{ {chain}; }}'")
-    nodes[5].kill()
-    nodes[5].wait()
+    for number in (5, 10):
+        nodes[number].kill()
+        nodes[number].wait()
     nodes[8].send_signal(signal.SIGSTOP)
     Path("active").touch()
 
     assert b"heal the faults\n" in nodes[1].stdout
+    shell("ip link delete port10; umount net10")
+    plug_in(10)
+    nodes[10] = start_on_bridge(10)
     for number in RULES:
         shell(f"nsenter --net=net{number} nft delete table ip cut")
     nodes[5] = start_on_bridge(5)

@@ -108,6 +108,7 @@ class Peer:
         self.idle = self.open(b"E")
         self.impatient = self.open(b"E")
         self.patient = self.open(b"E")
+        self.unused = self.open(b"E")
         self.watched = self.open(b"K")
         self.late = self.open(b"L")
         await_published(f"port-{name}")
@@ -150,12 +151,16 @@ class Peer:
     def old_bytes(self):
         return "works" if self.patient.makefile("rb").read(len(BULK)) == BULK else "closed"
 
+    def waiting(self):
+        self.unused.settimeout(GIVE_UP)
+        return receive(self.unused)
+
     def under_fault(self):
         pool.submit(self.patient.sendall, BULK)
         return run_all(self.connect, self.keepalive, self.far_keepalive, self.user_timeout, self.udp, self.late_port)
 
     def after_heal(self):
-        return run_all(self.old_bytes, self.connect, self.udp)
+        return run_all(self.old_bytes, self.connect, self.udp, self.waiting)
 
 
 def run_all(*probes):

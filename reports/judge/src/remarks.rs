@@ -8,7 +8,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
 use splitbrain_record::FaultEnding;
-use splitbrain_record::{ExecutionEnd, FaultRecord, Link, OnLinks, units};
+use splitbrain_record::{CommandKind, ExecutionEnd, FaultRecord, Link, OnLinks, units};
 
 use crate::facts::Facts;
 use crate::measure::{Window, leaders, repeated_write};
@@ -42,6 +42,12 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
 fn unfinished_test(run: &Facts<'_>) -> Option<String> {
     let test =
         run.executions.iter().find(|test| test.kind.is_only_driver() && test.end.is_cut_short())?;
+    // An endless driver leaves the verdict to the `eventually_` commands.
+    let has_final_check = run.commands.iter().any(|(_, kind)| *kind == CommandKind::Eventually);
+    if test.kind == CommandKind::SingletonDriver && has_final_check {
+        return None;
+    }
+
     let how = if test.end == ExecutionEnd::Killed {
         "a fault killed"
     } else {

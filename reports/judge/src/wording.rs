@@ -207,7 +207,7 @@ pub fn messages(messages: &[String]) -> String {
 
 /// Formats a fault's victim: `n1`, `the leader n3`, or `the leader n3 of g1`.
 fn victim(fault: &FaultRecord, node: NodeId) -> String {
-    if !fault.leaders.contains(&node) {
+    if !fault.leaders.contains(&node) || fault.sidecars.contains_key(&node) {
         return process_name(&fault.sidecars, node);
     }
     match groups_led(fault, node) {

@@ -284,6 +284,9 @@ pub struct TriggerRecord {
     pub at: Micros,
     /// The system call, if the event was one.
     pub call: Option<CallRecord>,
+    /// The request whose reply was held, as reports name it, if the event was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
 }
 
 /// A file system call.

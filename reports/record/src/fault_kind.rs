@@ -118,7 +118,7 @@ impl FaultKind {
             Self::Delay => ("delay", "network delay", Heal, Degrades),
             Self::Bandwidth => ("bandwidth", "bandwidth", Heal, Degrades),
             Self::Reset => ("reset", "connection reset", Heal, Blocks),
-            Self::HalfOpen => ("half-open", "half open", Heal, Blocks),
+            Self::HalfOpen => ("half-open", "silent disconnect", Heal, Blocks),
             Self::Packet => ("packet", "unreliable network", Heal, Degrades),
             Self::PowerFailure => ("power-failure", "power failure", Restart, Blocks),
             Self::DiskTorn => ("disk-torn", "power failure with torn writes", Restart, Blocks),

@@ -17,6 +17,16 @@ pub struct Resources {
     pub wall_clock: Use,
 }
 
+impl Resources {
+    /// What we know before any run.
+    pub const UNKNOWN: Resources = Resources {
+        peer_links: Use::Unknown,
+        connections: Use::Unknown,
+        disks: Use::Unknown,
+        wall_clock: Use::Unknown,
+    };
+}
+
 /// Whether a resource was used. To combine several observations, take the greatest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -272,12 +272,9 @@ impl TargetRecord {
     }
 }
 
-/// Returns `n1` for a node, and `sentinel-1 (n4)` for one of `sidecars`.
+/// Returns `n1` for a node, and a name such as `sentinel-1` or `db` for one of `sidecars`.
 pub fn process_name(sidecars: &BTreeMap<NodeId, String>, node: NodeId) -> String {
-    match sidecars.get(&node) {
-        Some(name) => format!("{name} ({node})"),
-        None => node.to_string(),
-    }
+    sidecars.get(&node).cloned().unwrap_or_else(|| node.to_string())
 }
 
 /// Files by name, each with its SHA-256 in hexadecimal. Files in different directories may have the

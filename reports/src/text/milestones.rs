@@ -113,6 +113,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
         FaultKind::Promote => format!("promoted {victims}"),
         FaultKind::Wipe => format!("wiped the disk of {victims}"),
         FaultKind::Reset => format!("reset the connections of {victims}"),
+        FaultKind::HalfOpen => format!("left the connections of {victims} half open"),
         FaultKind::Syscall if !fault.form.is_empty() => format!("I/O error on {victims}"),
         FaultKind::Command => "ran your command".to_string(),
         FaultKind::Partition if fault.form == "isolate" => format!("partition cut off {victims}"),
@@ -149,6 +150,14 @@ fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
 
     let mut text = action(fault);
     text.extend(parameters(fault).map(|parameters| format!(" ({parameters})")));
+    if let Some(request) = fault.trigger.as_ref().and_then(|trigger| trigger.request.as_ref()) {
+        text = match fault.kind {
+            FaultKind::Reset => format!("lost the reply to {request}: {}", action(fault)),
+            FaultKind::HalfOpen => format!("dropped the reply to {request}: {}", action(fault)),
+            FaultKind::Delay => format!("delayed the reply to {request}: {text}"),
+            _ => format!("{text} during the reply to {request}"),
+        };
+    }
     // If a node did not come back, the story's next lines say so.
     if !fault.took_effect() && fault.failure.is_none() {
         text.push_str(", without a proven effect");
@@ -175,13 +184,17 @@ fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
             Some("the cluster now runs on the backup".to_string())
         }
         kind if kind.ending() == FaultEnding::Lasting => None,
-        FaultKind::Promote | FaultKind::Reset | FaultKind::Command => None,
-        FaultKind::Pause => Some(format!("resumed {}", words::nodes(&fault.victims))),
+        FaultKind::Promote | FaultKind::Reset | FaultKind::HalfOpen | FaultKind::Command => None,
+        FaultKind::Pause => Some(format!("resumed {}", resumed(fault))),
         FaultKind::Partition => Some("partition healed".to_string()),
         kind => Some(format!("{} ended", kind.noun())),
     };
     let end = fault.heal_requested.zip(end).map(|(at, text)| Subject::Heal(fault.id).at(at, text));
     [subject.at(began, text)].into_iter().chain(end).collect()
+}
+
+fn resumed(fault: &FaultRecord) -> String {
+    if fault.sidecars.is_empty() { words::nodes(&fault.victims) } else { wording::victims(fault) }
 }
 
 /// Returns a line for each node that joined or left.

@@ -349,7 +349,7 @@ pub(super) fn victims(fault: &FaultRecord) -> String {
 
 /// Names a victim with its role. Only includes the groups that it led if it is the only victim.
 fn victim(fault: &FaultRecord, node: NodeId) -> String {
-    if !fault.leaders.contains(&node) {
+    if !fault.leaders.contains(&node) || fault.sidecars.contains_key(&node) {
         return process_name(&fault.sidecars, node);
     }
 

@@ -255,9 +255,9 @@ pub fn usage(expected: &str) -> ! {
     std::process::exit(2);
 }
 
-/// Returns `{cluster.password}`, if the target uses it.
+/// Returns `{cluster.password}`, if the target uses it and it isn't empty.
 pub fn password() -> Option<String> {
-    std::env::var("SPLITBRAIN_PASSWORD").ok()
+    std::env::var("SPLITBRAIN_PASSWORD").ok().filter(|password| !password.is_empty())
 }
 
 /// Converts an operation's response, such as `{"value": 3}`, to a transaction step's bare result,

@@ -3,7 +3,7 @@ suite: job-queue
 target:
   name: worker
   nodes: 2
-  services: { db: redis }
+  services: { db: { redis: { appendonly: "yes", sync: always } } }
   run: python3 jobs.py
   ready: { log: ready. }
   set: { acks: late }

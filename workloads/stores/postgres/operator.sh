@@ -68,7 +68,8 @@ prepare)
         cp -a "$2" data
     elif [ "$NODE" = n1 ]; then
         # The method `password` leaves the hashing to the server, so clients reconnect quickly.
-        echo "$PGPASSWORD" | initdb -D data -U postgres -A password --pwfile=/dev/stdin \
+        if [ -n "$PASSWORD" ]; then method=password; else method=trust; fi
+        echo "${PASSWORD:-unused}" | initdb -D data -U postgres -A "$method" --pwfile=/dev/stdin \
             -E UTF8 --no-locale --data-checksums --no-sync
         # Under the fault `packet`, standbys connect from addresses of their own.
         sed -i 's|127.0.0.1/32|127.0.0.0/8|' data/pg_hba.conf

@@ -30,6 +30,7 @@ set:
     values: [stay]
     about: "with `stay`, no client moves to the primary, so standbys get their share of the read-only transactions"
   options: { about: "extra server options, such as `-c fsync=off`" }
+  password: { default: random, about: "the password, which may be empty; `random` is a new one for each run" }
 survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
 when:

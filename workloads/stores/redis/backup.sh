@@ -6,7 +6,8 @@ set -eu
 # The path of a Unix socket must be short.
 copy=$(mktemp -d)
 trap 'rm -r "$copy"' EXIT
-REDISCLI_AUTH=$PASSWORD "$PROGRAM-cli" -h "$HOST" -p "$PORT" --rdb "$copy/dump.rdb" >"$DIR/backup.log" 2>&1 ||
+env ${PASSWORD:+"REDISCLI_AUTH=$PASSWORD"} \
+    "$PROGRAM-cli" -h "$HOST" -p "$PORT" --rdb "$copy/dump.rdb" >"$DIR/backup.log" 2>&1 ||
     { cat "$DIR/backup.log"; exit 1; }
 "$PROGRAM-server" --port 0 --unixsocket "$copy/socket" --dir "$copy" --save "" >>"$DIR/backup.log" &
 trap 'kill -9 $!; wait || true; rm -r "$copy"' EXIT

@@ -12,6 +12,7 @@ set:
   rewrite-size: { about: "the size at which the log is rewritten (auto-aof-rewrite-min-size)" }
   min-replicas: { default: "0", counts: others, about: "how many replicas a master needs to accept writes (min-replicas-to-write)" }
   backup-of: { default: master, values: [master, replica], about: "which node to back up: the initial master, or the replica n2" }
+  password: { default: random, about: "the password, which may be empty; `random` is a new one for each run" }
 survives: nothing
 when:
   appendonly: { "yes": { survives: kill } }

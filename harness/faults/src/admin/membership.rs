@@ -46,7 +46,7 @@ pub struct Membership {
     /// The member to remove or replace. With `abandon`, the member that stays. With `add`, a spare
     /// or a former member; by default the next spare.
     pub node: Option<Selector>,
-    /// Whether the test fails unless the change completes within `for`, or else within the load.
+    /// Whether the test fails unless the change completes within `for` or, without `for`, before the load ends.
     /// Without this, a change that the store refuses leaves the test undecided.
     #[serde(default, rename = "must-succeed", skip_serializing_if = "is_default")]
     pub must_succeed: bool,

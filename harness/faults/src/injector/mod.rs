@@ -36,7 +36,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::acknowledgements::{Acknowledgements, HeldClient};
+use super::acknowledgements::Acknowledgements;
+use super::occurrences::Held;
+use super::requests::Requests;
 use super::reservations::{Reservation, Reservations};
 use super::trigger::Awaited;
 use super::wait::{Blocked, Scope, Wait, WriteCounts};
@@ -57,6 +59,8 @@ pub struct Injector {
     pub acknowledged: Arc<dyn Fn(Option<NodeId>) -> u64 + Send + Sync>,
     /// Holds back a client whose write triggers a fault.
     pub acknowledgements: Arc<Acknowledgements>,
+    /// Holds back a reply that triggers a fault.
+    pub requests: Arc<Requests>,
     /// The event log, which receives every step of every fault.
     pub events: Arc<EventLog>,
     /// The run's clock.
@@ -169,7 +173,7 @@ impl Injection {
             rng,
             group: None,
             source: None,
-            client: None,
+            held: None,
             before: ClusterStatus::default(),
             turn,
         };
@@ -290,8 +294,8 @@ struct FaultTask {
     group: Option<GroupId>,
     /// The node where the fault's trigger fired.
     source: Option<NodeId>,
-    /// The client whose write triggered the fault. It waits until the fault is active.
-    client: Option<HeldClient>,
+    /// The client or the reply that triggered the fault. It waits until the fault is active.
+    held: Option<Held>,
     /// The cluster status just before the injection.
     before: ClusterStatus,
     turn: Turn,
@@ -553,7 +557,7 @@ impl FaultTask {
 
     /// Measures how much longer TCP's retransmission backoff will delay traffic after a heal.
     fn backoff(&self, record: &FaultRecord) -> Option<Micros> {
-        if record.links.is_empty() {
+        if record.links.is_empty() && !self.fault.fault.needs().cuts_power() {
             return None;
         }
 
@@ -579,10 +583,10 @@ impl FaultTask {
         let Injector { testbed, clock, .. } = &self.shared.injector;
         let (action, ctx) = fault.on(&**testbed);
 
-        // The client that triggered the fault continues as soon as the injection has returned.
-        let client = self.client.take();
+        // Whatever triggered the fault goes on as soon as the injection has returned.
+        let held = self.held.take();
         action.inject(&ctx).await?;
-        drop(client);
+        drop(held);
 
         // If we only paused the victims, other faults may now kill them without waiting for us.
         if let Some(reservation) = ctx.reservation

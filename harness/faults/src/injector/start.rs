@@ -77,10 +77,9 @@ impl FaultTask {
             Some(fault) => fault,
             None => self.resolve().await?,
         };
-        // Hold on to the system call or client that caused the event, so that it keeps waiting for
-        // the fault.
+        // Hold on to whatever caused the event, so that it keeps waiting for the fault.
         fault.action.triggered(occurrence.call);
-        self.client = occurrence.client;
+        self.held = occurrence.held;
         record.trigger = Some(occurrence.record);
         Ok(fault)
     }

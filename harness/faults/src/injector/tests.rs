@@ -177,6 +177,7 @@ async fn each_injection_of_a_fault_that_follows_the_leader_must_pass_its_control
         parent: None,
         acknowledged: Arc::new(|_| 0),
         acknowledgements: Arc::default(),
+        requests: Default::default(),
         events: Arc::new(events),
         clock,
     };

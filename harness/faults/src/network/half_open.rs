@@ -4,6 +4,9 @@
 //! connection at its end without the knowledge of the other", as after a reboot or when a load
 //! balancer loses its table. This differs from a one-way `partition`, where both ends keep the
 //! connection and one direction is cut.
+//!
+//! While the fault is active, we drop whatever the surviving end sends. Afterwards, its next packet
+//! gets a reset. An end that only waits for a reply therefore waits forever.
 
 use async_trait::async_trait;
 use schemars::JsonSchema;

@@ -103,7 +103,8 @@ impl<'a> LinkSelection<'a> {
             Some(_) => self.scope != Scope::Clients,
             None => self.links.iter().any(Link::is_between_nodes),
         };
-        Needs { victims, ..Needs::for_links(effect, has_peers) }
+        let only_peers = has_peers && self.scope == Scope::Peers;
+        Needs { victims, only_peers, ..Needs::for_links(effect, has_peers) }
     }
 
     pub(crate) fn describe(&self) -> String {

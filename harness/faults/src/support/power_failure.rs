@@ -9,15 +9,20 @@
 //! synced. If the node acknowledges it anyway, it loses an acknowledged write at 4 s.
 //!
 //! A fault with a trigger has already chosen its moment, so it cuts the power at once.
+//!
+//! A host without power sends nothing, whereas a killed process closes its connections. So we drop
+//! the victim's packets until it restarts, and make its kernel forget the connections.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use splitbrain_config::units::Time;
-use splitbrain_record::units;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::{Link, units};
 use splitbrain_targets::disk::{DiskControl, PowerCut};
-use splitbrain_testbed::{HeldCall, NodeChange};
+use splitbrain_testbed::network::CutAction;
+use splitbrain_testbed::{HeldCall, LinkChange, NodeChange};
 
 use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
@@ -63,6 +68,8 @@ pub(crate) struct PowerCutAction {
     is_triggered: bool,
     /// The triggering system call, which we hold until the victims are dead.
     call: Option<HeldCall>,
+    /// The links on which the victims would send, while they have no power.
+    silenced: Vec<Link>,
 }
 
 impl PowerCutAction {
@@ -75,14 +82,18 @@ impl PowerCutAction {
             counters: DiskCounters::default(),
             is_triggered: false,
             call: None,
+            silenced: Vec::new(),
         }
     }
 
     /// Kills the victims, and tells their file layers to discard the unsynced data at the next
     /// start.
     async fn cut(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        self.silenced = outbound_links(ctx);
+        ctx.links().change(&both_ways(&self.silenced), LinkChange::Cut(CutAction::Drop)).await?;
         ctx.change_victims(NodeChange::Kill).await?;
         self.call = None;
+        ctx.links().change(&self.silenced, LinkChange::HalfOpen).await?;
 
         for node in ctx.victims {
             let done = ctx.disk_report(*node).await.unwrap_or_default().power_cuts;
@@ -166,6 +177,10 @@ impl Action for PowerCutAction {
     }
 
     async fn heal(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
+        let silenced = std::mem::take(&mut self.silenced);
+        ctx.links().change(&silenced, LinkChange::EndHalfOpen).await?;
+        ctx.links().change(&both_ways(&silenced), LinkChange::Heal(CutAction::Drop)).await?;
+
         // Restart concurrently: a node may not become ready until a majority is running.
         ctx.change_victims(NodeChange::Restart).await
     }
@@ -186,6 +201,24 @@ impl Action for PowerCutAction {
         seen.extend(self.describe_losses(ctx).await?);
         Ok(seen.join(", "))
     }
+}
+
+/// Returns the links from the victims to their clients, and to all other hosts that they may talk to.
+fn outbound_links(ctx: &FaultContext<'_>) -> Vec<Link> {
+    let hosts: BTreeSet<NodeId> = ctx.link_ends().into_iter().chain(ctx.services()).collect();
+
+    let mut links = Vec::new();
+    for &victim in ctx.victims {
+        let others = hosts.iter().filter(|host| **host != victim);
+        links.extend(others.map(|host| Link::peers(victim, *host)));
+        links.push(Link::to_clients(victim));
+    }
+    links
+}
+
+fn both_ways(links: &[Link]) -> Vec<Link> {
+    let both: BTreeSet<Link> = links.iter().flat_map(|link| [*link, link.reverse()]).collect();
+    both.into_iter().collect()
 }
 
 /// Lists the victims' files that lost bytes or their directory entry.

@@ -39,7 +39,7 @@ pub mod testing;
 mod tests;
 pub mod validate;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -107,6 +107,15 @@ pub struct Suite {
     /// Whether the standard suite runs as well as `tests`. A suite without tests always runs it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standard: bool,
+    /// The standard suite's workload: `commands`, for an application or an embedded database. By
+    /// default, it runs every built-in workload that the target supports.
+    #[serde(default)]
+    #[schemars(schema_with = "schema::workload")]
+    pub workload: Option<WorkloadSpec>,
+    /// The standard tests and the parts of a search to leave out, each with its reason, as in
+    /// `silence: our client has no timeout`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub skip: BTreeMap<String, String>,
     /// Your own tests, at most 200, in the order in which they start.
     #[serde(default)]
     pub tests: Vec<Run>,
@@ -116,6 +125,16 @@ impl Suite {
     /// Returns whether the suite includes the standard tests.
     pub fn has_standard_tests(&self) -> bool {
         self.standard || self.tests.is_empty()
+    }
+
+    /// Returns a test without faults that runs the suite's `workload`, if it has one.
+    pub fn baseline(&self) -> Option<Run> {
+        let workload = self.workload.as_ref()?;
+        let keys = serde_json::json!({ "name": "nothing-breaks", "workload": workload });
+        let run: Run = splitbrain_config::from_json(&keys).expect("this is a test");
+
+        let is_embedded = workload.is_commands() && self.target.is_none();
+        Some(Run { target: is_embedded.then(TargetSpec::embedded), ..run })
     }
 }
 
@@ -364,8 +383,8 @@ pub fn parse(file: &str, text: &str, kinds: &KnownTargets) -> Result<Suite, Docu
 /// Makes the user's command directories absolute, so that a saved plan can find them from anywhere.
 fn anchor_commands(suite: &mut Suite, file: &str) {
     let parent = std::path::Path::new(file).parent().filter(|parent| parent.is_dir());
-    for run in &mut suite.tests {
-        if let WorkloadSpec::Commands(spec) = &mut run.workload
+    for workload in suite.tests.iter_mut().map(|run| &mut run.workload).chain(&mut suite.workload) {
+        if let WorkloadSpec::Commands(spec) = workload
             && spec.service().is_none()
         {
             let directory = parent.unwrap_or(".".as_ref()).join(&spec.directory);

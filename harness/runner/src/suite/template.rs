@@ -35,7 +35,7 @@ pub struct TestCommand {
 ///
 /// # Errors
 ///
-/// If there's no driver, or a command isn't executable.
+/// If there are none, or a command isn't executable.
 pub fn commands(spec: &CommandsSpec) -> Result<Vec<TestCommand>, Diagnostic> {
     let entries = spec.directory.read_dir().map_err(|error| {
         let message = format!("cannot read the directory {}: {error}", spec.directory.display());
@@ -59,15 +59,20 @@ pub fn commands(spec: &CommandsSpec) -> Result<Vec<TestCommand>, Diagnostic> {
         check_line(line, spec, &commands)?;
         commands.extend(in_line(line, spec, Place::Local));
     }
-    if !commands.iter().any(|command| command.kind.is_in_load()) {
-        return Err(Diagnostic::new(
-            format!("{} has no command that generates load", spec.directory.display()),
-            "name an executable `parallel_driver_NAME`, `serial_driver_NAME` or `singleton_driver_NAME`, or give a command line in `run`",
-        ));
+    if commands.is_empty() {
+        return Err(no_load(spec));
     }
 
     commands.sort_by_key(|command| (command.kind, command.name.clone()));
     Ok(commands)
+}
+
+/// Returns the error for a directory without drivers.
+pub(super) fn no_load(spec: &CommandsSpec) -> Diagnostic {
+    Diagnostic::new(
+        format!("{} has no command that generates load", spec.directory.display()),
+        "name an executable `parallel_driver_NAME`, `serial_driver_NAME` or `singleton_driver_NAME`, or give a command line in `run`",
+    )
 }
 
 /// Returns the command for a file, if its name has a known prefix.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::RunResult;
+use splitbrain_record::{Resources, RunResult};
 use splitbrain_runner::batch::selection::Part;
 
 use crate::search::campaign::Proposal;
@@ -15,7 +15,7 @@ use crate::search::campaign::log::Log;
 use crate::search::plans::calibration::Failover;
 use crate::search::plans::catalog::size_name;
 use crate::search::plans::space::Space;
-use crate::search::standard::list::TESTS;
+use crate::search::standard::list::Instance;
 use crate::search::standard::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use crate::search::subject::Variant;
 
@@ -29,6 +29,8 @@ pub(super) struct Opening {
     tests: Vec<Proposal>,
     /// `None` until the measurements have ended.
     pub failover: Option<Failover>,
+    /// What the first guarantee's measurements saw in use.
+    pub resources: Resources,
     /// Whether a baseline failed, in which case faults would teach us nothing.
     pub fails_without_faults: bool,
 }
@@ -49,10 +51,16 @@ impl Opening {
                     failovers.push(Some(Failover::NotMeasurable));
                     continue;
                 }
-                outcomes.insert(test_name(&space.subject, variant, &TESTS[0]), Outcome::assumed());
+                outcomes.insert(
+                    test_name(&space.subject, variant, &Instance::baseline()),
+                    Outcome::assumed(),
+                );
             }
 
             let survey = Survey::new(space, variant, &outcomes, given);
+            if failovers.is_empty() {
+                opening.resources = survey.scope.resources;
+            }
             opening.fails_without_faults |= survey.scope.stopped_by == Some(RunResult::Fail);
             if survey.scope.stopped_by.is_none() {
                 failovers.push(survey.failover);

@@ -166,7 +166,7 @@ impl Planner {
         self.failover = Some(failover);
         self.unusable_now = survey::unusable(
             &self.space,
-            Calibration { failover: Some(failover), ..Calibration::ASSUMED },
+            Calibration { failover: Some(failover), ..self.assumed_calibration() },
         );
     }
 
@@ -197,7 +197,13 @@ impl Planner {
     fn calibration(&self, log: &Log) -> Calibration {
         let latencies = log.trials.iter().filter_map(|trial| trial.latency);
         let rate_limit = log.trials.iter().filter_map(|trial| trial.standard?.rate_limit).min();
-        Calibration { rate_limit, ..Calibration::new(self.failover, latencies) }
+        let resources = self.opening.resources;
+        Calibration { rate_limit, resources, ..Calibration::new(self.failover, latencies) }
+    }
+
+    /// Returns the calibration for deciding which parts are usable.
+    fn assumed_calibration(&self) -> Calibration {
+        Calibration { resources: self.opening.resources, ..Calibration::ASSUMED }
     }
 
     /// Returns a plan to record for crash images, for the guarantee with this index. `earlier` is how
@@ -459,7 +465,7 @@ impl Planner {
         let usable: Vec<&Part> = self.usable().collect();
         let calibration = Calibration {
             failover: self.failover.map(Failover::at_usual_speed),
-            ..Calibration::ASSUMED
+            ..self.assumed_calibration()
         };
         survey::try_part(&self.space, part, &usable, calibration).is_ok()
     }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::Reason;
-use splitbrain_record::{Convergence, FaultRecord, RunRecord, WaitResult};
+use splitbrain_record::{Convergence, FaultRecord, Resources, RunRecord, WaitResult};
 
 use super::template::Units;
 
@@ -135,6 +135,8 @@ pub(in crate::search) struct Calibration {
     pub latency: Micros,
     /// The most operations per second that the store accepts, if the baseline hit such a limit.
     pub rate_limit: Option<u32>,
+    /// What the nodes were seen to use.
+    pub resources: Resources,
     /// The factor by which we stretch this plan's times.
     pub stretch: f64,
 }
@@ -146,6 +148,7 @@ impl Calibration {
         convergence: None,
         latency: LATENCY_ASSUMED,
         rate_limit: None,
+        resources: Resources::UNKNOWN,
         stretch: 1.0,
     };
 

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 pub(in crate::search) use splitbrain_record::Dimension;
-use splitbrain_record::{Diagnostic, Leaders};
+use splitbrain_record::{Diagnostic, Leaders, Use};
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
@@ -50,6 +50,8 @@ pub(in crate::search) enum Need {
     Rollback,
     /// The workload is one of ours, so we know what the store should hold.
     History,
+    /// The nodes are not an application's workers, unless those talk to each other.
+    Store,
 }
 
 /// Something that must happen in a run for it to count as coverage.
@@ -304,6 +306,10 @@ pub(in crate::search) fn check_need(
         Need::History => {
             (!variant.base.workload.is_commands(), "the workload is your own commands")
         }
+        Need::Store => (
+            !variant.description.is_application() || calibration.resources.peer_links == Use::Used,
+            "the workers don't talk to each other",
+        ),
         Need::Peers => (variant.base.target.nodes > 1, "there is only one node"),
         _ if !has_leader => (false, "the target reports no leader"),
         Need::KnownLeader => return Ok(()),

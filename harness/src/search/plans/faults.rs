@@ -8,7 +8,7 @@ use splitbrain_faults::{AnyFault, Feature, Selector};
 use splitbrain_history::seed::Stream;
 use splitbrain_record::CommandKind;
 use splitbrain_record::FaultKind;
-use splitbrain_record::{Crash, Restart};
+use splitbrain_record::{Crash, Resources, Restart, Use};
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -46,6 +46,7 @@ pub(super) struct FaultContext<'a> {
     pub has_leases: bool,
     pub duration: Time,
     pub election: Time,
+    pub resources: Resources,
 }
 
 impl<'a> FaultContext<'a> {
@@ -56,6 +57,7 @@ impl<'a> FaultContext<'a> {
             has_leases: relies_on_leases(&plan.workload),
             duration: plan.duration,
             election: Calibration::ASSUMED.units().election,
+            resources: Resources::UNKNOWN,
         }
     }
 
@@ -167,7 +169,8 @@ impl<'a> FaultContext<'a> {
 
     pub(super) fn crashes(&self) -> Vec<Crash> {
         let Variant { description, services, .. } = self.variant;
-        if description.survives() == Restart::Nothing && services.is_empty() {
+        let mut all = services.values().map(|(_, service)| service).chain([description]);
+        if all.all(|target| target.survives() == Restart::Nothing) {
             return Vec::new();
         }
 
@@ -259,12 +262,20 @@ impl<'a> FaultContext<'a> {
             return false;
         }
         self.check_clocks(fault).is_ok()
+            && self.check_resources(fault).is_ok()
             && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
     }
 
     /// Checks that the target supports a fault, and that the fault makes sense in this plan.
     fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), String> {
-        let description = &self.variant.description;
+        let name = fault.named(schedule.trigger.as_ref());
+        let (description, nodes) = match name.and_then(|name| self.variant.services.get(&name)) {
+            Some((service, description)) => (description, service.nodes),
+            None => {
+                self.check_resources(fault)?;
+                (&self.variant.description, self.nodes)
+            }
+        };
         if let Some(refusal) = fault.refusal(schedule, description) {
             return Err(refusal.reason);
         }
@@ -278,13 +289,13 @@ impl<'a> FaultContext<'a> {
 
         // Services are numbered after the nodes.
         let last = match fault.selector() {
-            Some(Selector::Node(node)) => self.nodes.max(node.0),
-            _ => self.nodes,
+            Some(Selector::Node(node)) => nodes.max(node.0),
+            _ => nodes,
         };
         if let Some(problem) = fault.problems(last).first() {
             return Err(problem.message.clone());
         }
-        if self.nodes == 1 && schedule.needs_leader() {
+        if nodes == 1 && schedule.needs_leader() {
             return Err("a single-node cluster has no other leader".to_string());
         }
         if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
@@ -292,6 +303,24 @@ impl<'a> FaultContext<'a> {
         }
 
         self.check_clocks(fault)
+    }
+
+    /// Checks that an application's workers use what a fault acts on. A store gets no such benefit of
+    /// the doubt, because it may write or replicate only later.
+    fn check_resources(&self, fault: &AnyFault) -> Result<(), String> {
+        let needs = fault.needs();
+        let (usage, why) = if needs.only_peers {
+            (self.resources.peer_links, "the workers don't talk to each other")
+        } else if needs.data.is_some() || needs.held_call {
+            (self.resources.disks, "the workers changed no file in `{data}`")
+        } else if needs.skew != Skew::None {
+            (self.resources.wall_clock, "no worker read its wall clock")
+        } else {
+            return Ok(());
+        };
+
+        let is_unused = self.variant.description.is_application() && usage == Use::Unused;
+        if is_unused { Err(why.to_string()) } else { Ok(()) }
     }
 
     /// Checks that a clock fault is fair. A lease may assume that the monotonic clock's error is

@@ -27,6 +27,7 @@
 # These variables depend on the target:
 #
 #   $task, $service     one of its maintenance tasks, and one of its services
+#   $server             a service, or the store if the workload is commands; the `node` of a request trigger
 #   $scope              the links that a partition cuts, with or without the links to services
 #   $widest-scope       the same, always with the links to services
 #   $replica            a follower, or any node if no leader is known
@@ -365,11 +366,31 @@ parts:
         - kill: { node: leader, ...: $start, until: { trigger: { event: fault-healed, label: promotion } } }
         - promote: { node: follower, label: promotion, trigger: $injected, for: 2E }
 
+    # A client's timeouts have nothing to do with the failover time.
     - name: service-outage
       weight: 6
       only: { victim: [all-nodes] }
-      choose: { how: [kill, pause] }
-      faults: [{ $how: { node: $service, ...: $start, for: $length } }]
+      choose: { how: [kill, pause], lasts: [$length, 1s..12s] }
+      faults: [{ $how: { node: $service, ...: $start, for: $lasts } }]
+
+    - name: lost-reply
+      weight: 6
+      only: &at-request { state: [healthy], victim: [source] }
+      choose: &request
+        request: [{ node: source, scope: clients, label: fault, at: $at, trigger: { event: request, node: $server, nth: 1..5 } }]
+      faults: [{ reset: { ...: $request, for: 10ms } }]
+
+    - name: late-reply
+      weight: 3
+      only: *at-request
+      choose: *request
+      faults: [{ delay: { ...: $request, by: 200ms..6s, direction: outbound, for: 7s } }]
+
+    - name: silence
+      weight: 3
+      only: *at-request
+      choose: *request
+      faults: [{ half-open: { ...: $request, for: 100ms..5s } }]
 
     - name: slow-service
       weight: 3

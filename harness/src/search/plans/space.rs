@@ -193,6 +193,7 @@ impl Space {
             has_leases,
             duration,
             election: calibration.units().election,
+            resources: calibration.resources,
         };
         let faults = context.draw_faults(parts, calibration, draw)?;
         let mix = context.draw_mix(draw)?;

@@ -6,6 +6,7 @@ use splitbrain_targets::description::Description;
 
 use super::calibration::Calibration;
 use super::template::{Choices, literal};
+use crate::search::application::{Role, Victim};
 use crate::search::subject::Variant;
 
 /// The range for how long a lagging follower misses writes.
@@ -41,6 +42,7 @@ pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibrati
         ("new", upgrades().map(|upgrade| literal(json!(upgrade.new))).collect()),
         ("task", tasks),
         ("service", services),
+        ("server", variant.victims(Role::Server).iter().map(Victim::server).collect()),
         ("widest-scope", vec![widest_scope]),
         ("scope", scopes),
         ("lag", vec![json!(lag(description, calibration))]),

@@ -9,10 +9,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Obstacle, Requirement, Resources, Use};
+use splitbrain_record::{Obstacle, Requirement, Use};
 use splitbrain_runner::suite::Run;
 
-use super::list::{Step, Test};
+use super::list::{Instance, Step, Test};
+use crate::search::application::Victim;
 use crate::search::plans::calibration::Calibration;
 use crate::search::plans::catalog::Need;
 use crate::search::plans::catalog::{Part, check_need, size_name};
@@ -25,7 +26,6 @@ pub(super) struct Store<'a> {
     pub space: &'a Space,
     pub variant: &'a Variant,
     pub calibration: Calibration,
-    pub resources: Resources,
 }
 
 /// What remains of a test. If both fields are `None`, the test is for another kind of store, or
@@ -38,11 +38,12 @@ pub(super) struct Fitted {
 }
 
 impl Store<'_> {
-    pub(super) fn fit(&self, test: &Test) -> Fitted {
+    pub(super) fn fit(&self, instance: &Instance) -> Fitted {
+        let test = instance.template;
         if !self.meets(&test.needs) {
             return Fitted::default();
         }
-        if let Some(obstacle) = self.obstacle_to(test) {
+        if let Some(obstacle) = self.obstacle_to(instance) {
             return Fitted { run: None, obstacle: Some(obstacle) };
         }
 
@@ -53,6 +54,10 @@ impl Store<'_> {
 
         let mut shape = Part::shape(&test.name, test.choose.clone());
         shape.choose.extend(self.variables());
+        for (name, value) in instance.victim.iter().flat_map(Victim::variables) {
+            shape.choose.insert(name.to_string(), vec![value]);
+        }
+
         let mut steps: Vec<Vec<Json>> =
             test.steps.iter().flat_map(|step| self.expand(step)).collect();
         if test.steps.is_empty() {
@@ -62,8 +67,7 @@ impl Store<'_> {
         let mut run = None;
         let mut obstacles = Vec::new();
         for step in steps {
-            // If a test is about changing the cluster, the rest is pointless without that change.
-            if !test.needs.is_empty() && run.is_none() && !obstacles.is_empty() {
+            if test.needs_first_step && run.is_none() && !obstacles.is_empty() {
                 break;
             }
 
@@ -94,11 +98,15 @@ impl Store<'_> {
     }
 
     /// Returns what rules out the whole test, if anything does.
-    fn obstacle_to(&self, test: &Test) -> Option<Obstacle> {
-        if let Some(why) = test.names().find_map(|name| self.variant.guarantee.skip.get(name)) {
+    fn obstacle_to(&self, instance: &Instance) -> Option<Obstacle> {
+        let test = instance.template;
+        let skip = &self.variant.guarantee.skip;
+        if let Some(why) =
+            test.names().find_map(|name| skip.get(name)).or(skip.get(&instance.name()))
+        {
             return Some(Obstacle::Target(why.clone()));
         }
-        let why = test.uses?.why_unused(self.resources)?;
+        let why = test.uses?.why_unused(self.calibration.resources)?;
         Some(Obstacle::NotApplicable(why.to_string()))
     }
 
@@ -115,8 +123,7 @@ impl Store<'_> {
             if self.variant.description.reports_leader() { &leader[..] } else { &nodes };
 
         let faults = copy_for_each(&step.faults, "$every-node", &nodes);
-        let steps = copy_for_each(&[faults], "$each", possible_leaders);
-        copy_for_each(&steps, "$each-service", &self.variant.services())
+        copy_for_each(&[faults], "$each", possible_leaders)
     }
 
     /// Returns the variables that only the standard tests use.
@@ -133,7 +140,7 @@ impl Store<'_> {
         } else {
             json!({ "until": { "acknowledged": 25 }, "at-most": "8s" })
         };
-        let talks_to_peers = self.resources.peer_links != Use::Unused;
+        let talks_to_peers = self.calibration.resources.peer_links != Use::Unused;
 
         let variables = [
             ("leader", json!(if has_leader { "leader" } else { "n1" })),

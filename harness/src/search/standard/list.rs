@@ -8,9 +8,11 @@ use serde_json::Value as Json;
 use splitbrain_config::units::Time;
 use splitbrain_record::{FaultKind, Resources, Use};
 
+use crate::search::application::{Role, Victim};
 use crate::search::plans::calibration::Cause;
 use crate::search::plans::catalog::Need;
 use crate::search::plans::template::Choices;
+use crate::search::subject::Variant;
 
 /// The standard tests, in order.
 pub(in crate::search) static TESTS: LazyLock<Vec<Test>> = LazyLock::new(|| {
@@ -38,12 +40,14 @@ pub(in crate::search) struct Test {
     pub name: String,
     is: Vec<String>,
     pub measures: Option<Measurement>,
+    pub(super) for_each: Option<Role>,
     pub(super) needs: Vec<Need>,
     pub(super) uses: Option<Resource>,
     #[schemars(with = "Option<String>")]
     pub(super) any_of: Option<FaultKind>,
     pub(super) choose: Choices,
     pub(super) steps: Vec<Step>,
+    pub(super) needs_first_step: bool,
     pub(super) images: Option<Time>,
     pub(super) otherwise: Option<Vec<Json>>,
 }
@@ -52,6 +56,15 @@ impl Test {
     /// Returns the test's name, followed by the search's names for its faults.
     pub(in crate::search) fn names(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.name).chain(&self.is)
+    }
+
+    /// Returns the copies of this test for a store: one, or one for each process that it hits.
+    pub(super) fn instances(&'static self, variant: &Variant) -> Vec<Instance> {
+        let victims = match self.for_each {
+            Some(role) => variant.victims(role).into_iter().map(Some).collect(),
+            None => vec![None],
+        };
+        victims.into_iter().map(|victim| Instance { template: self, victim }).collect()
     }
 
     /// Returns the test's stage. A test is planned once all earlier stages have ended.
@@ -64,6 +77,32 @@ impl Test {
             None => 3,
         }
     }
+}
+
+/// A standard test, with the process that it hits.
+pub(in crate::search) struct Instance {
+    pub template: &'static Test,
+    pub(super) victim: Option<Victim>,
+}
+
+impl Instance {
+    /// Returns the test without faults.
+    pub(in crate::search) fn baseline() -> Instance {
+        Instance { template: &TESTS[0], victim: None }
+    }
+
+    /// Returns a name such as `pause` or `db-outage`.
+    pub(super) fn name(&self) -> String {
+        match &self.victim {
+            Some(victim) => format!("{}-{}", victim.name, self.template.name),
+            None => self.template.name.clone(),
+        }
+    }
+}
+
+/// Returns all standard tests that a store may have, in order.
+pub(super) fn instances(variant: &Variant) -> impl Iterator<Item = Instance> {
+    TESTS.iter().flat_map(|test| test.instances(variant))
 }
 
 /// Faults that overlap.

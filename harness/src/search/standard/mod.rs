@@ -28,7 +28,7 @@ use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
 pub use self::images::ImageTest;
-use self::list::{Measurement, TESTS};
+use self::list::{Instance, Measurement, TESTS, instances};
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
 use super::plans::space::Space;
@@ -76,7 +76,8 @@ impl StandardSuite {
     /// Returns the names of all tests that the suite may have.
     pub fn names(&self) -> Vec<String> {
         let subject = &self.space.subject;
-        let names = |variant| TESTS.iter().map(move |test| test_name(subject, variant, test));
+        let names =
+            |variant| instances(variant).map(move |test| test_name(subject, variant, &test));
         subject.variants.iter().flat_map(names).collect()
     }
 
@@ -119,8 +120,9 @@ impl StandardSuite {
 
         let mut plans = Vec::new();
         for (variant, survey) in subject.variants.iter().zip(self.surveys(&outcomes, None)) {
-            let last_selected =
-                TESTS.iter().rfind(|test| self.only.matches(&test_name(subject, variant, test)));
+            let selected = instances(variant)
+                .filter(|test| self.only.matches(&test_name(subject, variant, test)));
+            let last_selected = selected.last().map(|test| test.template);
             for test in survey.tests.iter().filter(|test| !outcomes.contains_key(&test.run.name)) {
                 let is_needed =
                     last_selected.is_some_and(|last| test.template.stage() < last.stage());
@@ -141,7 +143,7 @@ impl StandardSuite {
             subject.variants.iter().zip(self.surveys(&self.outcomes(finished), None))
         {
             let Some(template) = survey.images else { continue };
-            let name = test_name(subject, variant, template);
+            let name = test_name(subject, variant, &Instance { template, victim: None });
             for name in self.run_names(&name).into_iter().filter(|_| self.only.matches(&name)) {
                 tests.push(ImageTest {
                     name,
@@ -230,19 +232,17 @@ impl ReadyTest {
 
 /// Checks that each name under a guarantee's `skip` means something.
 pub(super) fn check_skips(space: &Space) -> anyhow::Result<()> {
+    let tests: Vec<Instance> = space.subject.variants.iter().flat_map(instances).collect();
     let is_known = |name: &String| {
         space.catalog.find(name).is_some()
-            || TESTS
-                .iter()
-                .any(|test| test.name == *name && test.measures != Some(Measurement::Baseline))
+            || TESTS[1..].iter().any(|test| test.name == *name)
+            || tests[1..].iter().any(|test| test.victim.is_some() && test.name() == *name)
     };
     let mut names = space.subject.variants.iter().flat_map(|variant| variant.guarantee.skip.keys());
     let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
 
     Err(usage(Diagnostic::new(
-        format!(
-            "`skip` in the target: expected a standard test, a shape or a part, got `{unknown}`"
-        ),
+        format!("`skip`: expected a standard test, a shape or a part, got `{unknown}`"),
         "docs/reference/standard-suite.md and search.md list them",
     )))
 }

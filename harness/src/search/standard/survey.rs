@@ -12,7 +12,7 @@ use splitbrain_runner::suite::plan::Observation;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::fit::{Fitted, Store};
-use super::list::{Measurement, Resource, TESTS, Test};
+use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
 use crate::search::plans::calibration::{
     Calibration, Cause, Failover, convergence_time, failover_time, rate_limit,
 };
@@ -28,10 +28,14 @@ pub struct Outcome {
     pub(in crate::search) failover: Option<Time>,
     pub(in crate::search) convergence: Option<Time>,
     pub(in crate::search) resources: Resources,
+    /// Whether even the last fault found a new kind of request, so that there may be more.
+    #[serde(default)]
+    pub(in crate::search) had_more_requests: bool,
 }
 
 impl Outcome {
     pub(in crate::search) fn new(record: &RunRecord, subject: &Subject) -> Outcome {
+        let last_trigger = record.faults.last().and_then(|fault| fault.trigger.as_ref());
         Outcome {
             result: record.result,
             latency: record.latency.p50,
@@ -39,6 +43,7 @@ impl Outcome {
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
             convergence: convergence_time(record),
             resources: record.resources.unwrap_or_default(),
+            had_more_requests: last_trigger.is_some_and(|trigger| trigger.request.is_some()),
         }
     }
 
@@ -51,6 +56,7 @@ impl Outcome {
             failover: None,
             convergence: None,
             resources: Resources::default(),
+            had_more_requests: false,
         }
     }
 }
@@ -123,11 +129,12 @@ impl Survey {
             let calibration = Calibration {
                 convergence,
                 rate_limit,
+                resources: survey.scope.resources,
                 ..Calibration::new(survey.failover, latency)
             };
-            let store = Store { space, variant, calibration, resources: survey.scope.resources };
-            for test in stage {
-                survey.add(test, &store);
+            let store = Store { space, variant, calibration };
+            for test in stage.iter().flat_map(|test| test.instances(variant)) {
+                survey.add(&test, &store, outcomes);
             }
         }
 
@@ -164,25 +171,28 @@ impl Survey {
         }
     }
 
-    fn add(&mut self, template: &'static Test, store: &Store<'_>) {
-        let Fitted { run, obstacle } = store.fit(template);
+    fn add(&mut self, test: &Instance, store: &Store<'_>, outcomes: &Outcomes) {
+        let template = test.template;
+        let name = test_name(&store.space.subject, store.variant, test);
+
+        let Fitted { run, mut obstacle } = store.fit(test);
         if template.images.is_some() && obstacle.is_none() {
             self.images = Some(template);
-            self.scope.tests.push(test_name(&store.space.subject, store.variant, template));
+            self.scope.tests.push(name.clone());
+        }
+        if outcomes.get(&name).is_some_and(|outcome| outcome.had_more_requests) {
+            let why = "the test ended while it was still finding new kinds of request";
+            obstacle.get_or_insert(Obstacle::Target(why.to_string()));
         }
         if let Some(obstacle) = obstacle {
-            self.scope.untested.push(Untested {
-                name: template.name.clone(),
-                is_partial: run.is_some(),
-                obstacle,
-            });
+            let is_partial = run.is_some();
+            self.scope.untested.push(Untested { name: test.name(), is_partial, obstacle });
         }
 
-        let Some(mut run) = run else { return };
-        run.name = test_name(&store.space.subject, store.variant, template);
+        let Some(run) = run else { return };
         let observes = template.measures.map(|measurement| observation(measurement, store));
-        self.scope.tests.push(run.name.clone());
-        self.tests.push(ReadyTest { template, run, observes });
+        self.scope.tests.push(name.clone());
+        self.tests.push(ReadyTest { template, run: Run { name, ..run }, observes });
     }
 
     /// Names the workloads that the tests run, and those that the target could run but they don't.
@@ -218,11 +228,15 @@ impl Survey {
 }
 
 /// Returns a test's name, which starts with its guarantee if the target has several.
-pub(in crate::search) fn test_name(subject: &Subject, variant: &Variant, test: &Test) -> String {
+pub(in crate::search) fn test_name(
+    subject: &Subject,
+    variant: &Variant,
+    test: &Instance,
+) -> String {
     if subject.variants.len() == 1 {
-        return test.name.clone();
+        return test.name();
     }
-    format!("{}.{}", variant.name, test.name)
+    format!("{}.{}", variant.name, test.name())
 }
 
 /// Combines the resources that the measuring tests saw in use. The baseline comes first.
@@ -255,10 +269,11 @@ fn failover(measured: &[(Measurement, Outcome)], awaited_new_leader: bool) -> Fa
 /// Returns what a measuring test observes. Tracing slows the nodes down, so we only watch their
 /// clocks while that could still rule out a test.
 fn observation(measurement: Measurement, store: &Store<'_>) -> Observation {
-    let mut clock_tests = TESTS.iter().filter(|test| test.uses == Some(Resource::WallClock));
+    let tests = list::instances(store.variant);
+    let mut clock_tests = tests.filter(|test| test.template.uses == Some(Resource::WallClock));
     let is_open = match measurement {
-        Measurement::Baseline => clock_tests.any(|test| store.fit(test).run.is_some()),
-        Measurement::Failover(_) => store.resources.wall_clock == Use::Unused,
+        Measurement::Baseline => clock_tests.any(|test| store.fit(&test).run.is_some()),
+        Measurement::Failover(_) => store.calibration.resources.wall_clock == Use::Unused,
     };
     if is_open { Observation::ResourcesAndClocks } else { Observation::Resources }
 }

@@ -11,10 +11,12 @@
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
 #   images      how long to test crash images, instead of running any steps
 #   needs       what the store must have for a test or a step to make sense
+#   for-each    a kind of process; see ../application.rs. Each one gets a copy of the test, such as `db-outage`.
+#   needs-first-step    whether the rest of the test is pointless without its first step
 #
 #   $leader, $follower    those roles, or n1 and n2 if the store reports no leader
 #   $each                 the leader. If the store reports none, the step is repeated for each node.
-#   $each-service         the step is repeated for each service
+#   $it                   the process that a copy is for. $its-leader, $its-follower and $server refer to it too.
 #   $every-node           the fault is copied for each node, so that each copy has its own evidence
 #   $until-failover       until another node leads or, if the store reports no leader, until writes go on
 #   $peers                the links between nodes, or the links to services if the nodes use no others
@@ -38,6 +40,7 @@ tests:
 
   # The second kill is usually too short for a failover.
   - name: kill
+    needs: [store]
     measures: { failover: kill }
     steps:
       - faults: [kill: { node: $each, ...: $until-failover }]
@@ -46,6 +49,7 @@ tests:
 
   # The new leader is cut off too, so that one slow election doesn't make all later tests longer.
   - name: partition
+    needs: [store]
     measures: { failover: cut }
     # Locks can't run beside lists, and matter more here.
     choose: { timeout: [3s], if-possible: &locks-first [[$registers, $with-leases, $without-leases]] }
@@ -60,6 +64,7 @@ tests:
 
   # This only runs if no node took over in the last two tests.
   - name: manual-failover
+    needs: [store]
     measures: { failover: promotion }
     steps:
       - needs: [known-leader]
@@ -77,6 +82,7 @@ tests:
   # A new node restarts beside old ones, and each version must then catch up from the other.
   - name: mixed-versions
     needs: [upgrade, peers]
+    needs-first-step: true
     choose: *from-old
     steps:
       - faults: [restart: { node: $follower, set: $new }]
@@ -91,15 +97,78 @@ tests:
 
   - name: rollback
     needs: [rollback]
+    needs-first-step: true
     choose: { begins-old: [true], snapshots: [true], warm-up: [2s], rest: [1E + 3s] }
     steps:
       - *finish-upgrade
       - faults: [restart: { node: all, set: $old, apart: 1E + 500ms }]
 
+  # The next tests are for applications. Each has one kind of fault, because a second kind can cure what the first
+  # broke. For example, killing a worker would also replace the connection that it is stuck on.
+  - name: restart
+    for-each: dependency
+    steps:
+      - faults: [kill: { node: $it, for: 500ms }]
+
+  # Clients often retry for a few seconds, and then give up for good.
+  - name: outage
+    for-each: dependency
+    steps:
+      - faults: [kill: { node: $it, for: 10s }]
+    otherwise: [partition: { isolate: $it, scope: clients, action: reject, for: 10s }]
+
+  # Some databases wait for an operator. For the others, the promotion is a second, planned failover.
+  - name: failover
+    for-each: replicated-service
+    any-of: kill
+    choose: { leader-dies: [{ node: $its-leader, until: { other-leader: true }, at-most: 30s }] }
+    steps:
+      - faults: [kill: $leader-dies, promote: { node: $its-follower, at: 6s, for: 5s }]
+    otherwise: [kill: $leader-dies]
+
+  # Each fault hits a kind of request that no earlier one has hit.
+  - name: lost-reply
+    for-each: server
+    choose:
+      duration: [15s]
+      request: &request [{ node: source, scope: clients, trigger: { event: request, node: $server } }]
+    steps:
+      - faults: [reset: { ...: $request, every: 500ms, for: 10ms }]
+
+  - name: late-reply
+    for-each: server
+    choose: { duration: [22s], request: *request }
+    steps:
+      - faults: [delay: { ...: $request, by: 2s, direction: outbound, every: 3s, for: 2500ms }]
+
+  # The connection dies without a sound, so only a timeout or a keepalive can end the wait.
+  - name: silence
+    for-each: server
+    choose: { duration: [15s], request: *request }
+    steps:
+      - faults: [half-open: { ...: $request, every: 2s, for: 100ms }]
+
+  - name: kill
+    for-each: worker
+    steps:
+      - faults: [kill: { node: $it, for: 500ms }]
+
+  - name: stop
+    for-each: node
+    steps:
+      - faults: [stop: { node: $it, for: 500ms }]
+
+  # The pause outlasts most leases.
+  - name: pause
+    for-each: worker
+    steps:
+      - faults: [pause: { node: $it, for: 12s }]
+
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition
   # outlasts two waits of 5 s, because a read that was sent when it began may legitimately return the old value. The
   # rate is low, so that the requests lost in the failover don't block all the clients on the majority side.
   - name: long-partition
+    needs: [store]
     choose: { clients: [48], rate: [0.3R], timeout: [1E + 8s] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 1E + 11s }]
@@ -107,6 +176,7 @@ tests:
 
   # The leader first can't receive, and later can't send.
   - name: one-way-partition
+    needs: [store]
     choose: { timeout: [3E] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $peers, direction: inbound, action: $hold, for: 2E + 1s }]
@@ -115,6 +185,7 @@ tests:
 
   # One node still reaches both sides. If it happens to be the leader, there may be no traffic to cut.
   - name: partial-partition
+    needs: [store]
     any-of: partition
     steps:
       - faults: [partition: { bridge: $follower, action: reject, for: 3E + 1s }]
@@ -139,6 +210,7 @@ tests:
 
   # Requests wait in the paused leader's sockets, and it serves them when it resumes.
   - name: pause
+    needs: [store]
     choose: { clients: [36], timeout: [1E + 1s], if-possible: *locks-first }
     steps:
       - faults: [pause: { node: $leader, for: 0.5E + 200ms }]
@@ -148,6 +220,7 @@ tests:
   # A follower misses writes and deletes. Clients may only see what it got wrong once it leads, so the last step
   # leaves it as the only possible successor.
   - name: catch-up
+    needs: [store]
     choose:
       if-possible: [[deletes: { keys: 30 }, $without-leases, $with-leases]]
       rate: [1.5R]
@@ -163,6 +236,7 @@ tests:
 
   # The leader dies while one follower is behind, and later while all of them are.
   - name: lagging-failover
+    needs: [store]
     steps:
       - faults:
           - partition: { isolate: $follower, scope: $peers, action: $hold, for: 1E + 1200ms }
@@ -175,6 +249,7 @@ tests:
   - name: replace-member
     is: [membership]
     needs: [peers, history]
+    needs-first-step: true
     choose: { spare: [true], snapshots: [true], warm-up: [2s] }
     steps:
       - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
@@ -187,12 +262,8 @@ tests:
     steps:
       - faults: [restore: { node: $leader }]
 
-  - name: service-outage
-    steps:
-      - faults: [kill: { node: $each-service, for: 2E + 1s }]
-      - faults: [pause: { node: $each-service, for: 2E + 1s }]
-
   - name: slow-links
+    needs: [store]
     is: [delay, packet]
     choose: { clients: [36] }
     steps:
@@ -202,6 +273,7 @@ tests:
 
   # Bytes are in flight on slow links when their connections break, again and again.
   - name: broken-links
+    needs: [store]
     is: [reset]
     uses: connections
     steps:
@@ -227,12 +299,13 @@ tests:
     any-of: clock-jump
     choose: { if-possible: [[$without-leases]] }
     steps:
-      - needs: [peers]
+      - needs: [store, peers]
         faults:
           - partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 2E + 1s }
           - clock-jump: { node: source, by: 3E + 10s, to: back, for: 2E + 1s }
       - faults: [clock-jump: { node: $leader, by: 3E + 10s, to: ahead, for: 1s }]
-      - faults:
+      - needs: [store]
+        faults:
           - clock-jump: { node: $every-node, by: 3E + 10s, to: back, for: 2E + 2s }
           - kill: { node: $leader, at: 200ms, for: 1.5E }
 

@@ -70,6 +70,7 @@ use self::merge::merge;
 use self::unset::strip;
 use super::template::{self, Values};
 use super::{Sidecar, installed};
+use crate::loading::spec::PASSWORD;
 use crate::loading::spec::VALUE_SIZE;
 use splitbrain_config::{DocumentError, from_json};
 
@@ -262,8 +263,10 @@ impl Description {
     pub fn uses_setting(&self, setting: &str) -> bool {
         let selects_package = setting == installed::VERSION && self.general.package.is_some();
         let pads_values = setting == VALUE_SIZE && !self.client.http.is_empty();
+        let is_password = setting == PASSWORD && self.mentions(|name| name == "cluster.password");
         selects_package
             || pads_values
+            || is_password
             || self.general.when.contains_key(setting)
             || template::names_in(&to_json(self)).contains(&setting)
     }
@@ -291,6 +294,11 @@ impl Description {
             NodeId::first(members).map(|node| Sidecar { name: name.clone(), parent: Some(node) })
         });
         (members + 1..).map(NodeId).zip(services.chain(sidecars)).collect()
+    }
+
+    /// Returns whether the nodes are an application: they use services, and are not a store themselves.
+    pub fn is_application(&self) -> bool {
+        self.has_services() && !self.has_client() && !self.reports_leader()
     }
 
     /// Returns whether the nodes depend on other targets.

@@ -23,6 +23,7 @@ use crate::ProcessRole;
 use crate::description::{Description, to_json};
 use crate::installed::{Package, VERSION};
 use crate::processes::Settings;
+use crate::template;
 
 /// A target as a suite specifies it: a description, a cluster size and settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +52,21 @@ pub const SPARES: &str = "spares";
 /// The setting that makes clients pad each value with leading zeros, to this many bytes.
 pub const VALUE_SIZE: &str = "value-size";
 
+/// The setting for `{cluster.password}`, which may be empty.
+pub(crate) const PASSWORD: &str = "password";
+
+/// The value of [`PASSWORD`] that gives each run a new password.
+const RANDOM_PASSWORD: &str = "random";
+
 impl TargetSpec {
+    /// Returns the password that the settings ask for, or `None` if they want a random one.
+    pub fn password(&self) -> Option<String> {
+        // A saved plan stores its settings as defaults in its own description.
+        let declared = self.own.as_ref().and_then(|own| own.general.set.get(PASSWORD));
+        let chosen = self.settings.get(PASSWORD).or(declared.map(|setting| &setting.default));
+        chosen.filter(|chosen| *chosen != RANDOM_PASSWORD).map(|chosen| template::setting(chosen))
+    }
+
     /// Returns the number of nodes that can join later.
     pub fn spares(&self) -> u16 {
         // A saved plan stores its settings as defaults in its own description.

@@ -17,7 +17,7 @@ use rand::rngs::SysRng;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_targets::{Endpoints, Port, Target, Topology, template};
+use splitbrain_targets::{Endpoints, Port, ProcessRole, Target, Topology, template};
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 
@@ -27,13 +27,18 @@ use crate::linux::sandbox;
 use crate::network::Proxies;
 use crate::placement::{Kind, Placement};
 
+/// The client port of a replicated service that names none. Its nodes need the same port, so that one
+/// address can move between them.
+const SERVICE_PORT: u16 = 9900;
+
 /// What the target's cluster shares with the clusters of its services.
 pub(super) struct Site<'a> {
     pub(super) proxies: &'a Proxies,
     pub(super) placement: &'a Placement,
     /// The run's unique name.
     token: String,
-    password: Option<String>,
+    /// The password of every target that does not set its own.
+    password: String,
     /// A path to the run directory that needs no quoting. It may be a symlink in `link_directory`.
     pub(super) root: PathBuf,
     pub(super) link_directory: Option<TempDir>,
@@ -50,25 +55,25 @@ impl<'a> Site<'a> {
         token: String,
     ) -> anyhow::Result<Site<'a>> {
         let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
-        let uses_password =
-            |target: &Target| target.description().mentions(|name| name == "cluster.password");
-        let has_password = uses_password(target)
-            || target.services().values().any(|service| uses_password(service));
-        let site = Site {
+        let is_in_sandbox = sandbox::is_entered();
+        Ok(Site {
             proxies,
             placement,
-            token,
-            password: has_password.then(password).transpose()?,
+            token: if is_in_sandbox { sandbox::TOKEN.into() } else { token },
+            password: if is_in_sandbox { sandbox::PASSWORD.to_string() } else { password()? },
             root,
             link_directory,
             keeps_usual_ports: !target.services().is_empty(),
-        };
-        if !sandbox::is_entered() {
-            return Ok(site);
-        }
+        })
+    }
 
-        let password = has_password.then(|| sandbox::PASSWORD.to_string());
-        Ok(Site { token: sandbox::TOKEN.into(), password, ..site })
+    /// Returns a target's password, if it has one. A target that needs none gets its first service's,
+    /// so that it can log in there.
+    fn password_of(&self, target: &Target) -> Option<String> {
+        if !target.description().mentions(|name| name == "cluster.password") {
+            return target.services().values().find_map(|service| self.password_of(service));
+        }
+        Some(target.spec().password().unwrap_or_else(|| self.password.clone()))
     }
 }
 
@@ -82,7 +87,7 @@ pub(super) async fn assign(
     let Site { proxies, placement, .. } = *site;
     let mut topology = Topology {
         token: site.token.clone(),
-        password: site.password.clone(),
+        password: site.password_of(target),
         offset: target.offset(),
         sidecars: target.sidecars(),
         kinds: target.kinds().map(|(node, kind)| (node, kind.name.clone())).collect(),
@@ -184,9 +189,10 @@ fn usual_address(
 ) -> anyhow::Result<Option<SocketAddr>> {
     let description = target.description();
     let is_local_node = description.has_own_processes() && target.is_node(node);
-    let Some(port) = description.containers.client_port(node).filter(|_| is_local_node) else {
-        return Ok(None);
-    };
+    let is_replicated_service = target.spec().role == ProcessRole::Service && target.nodes() > 1;
+    let shared = is_replicated_service.then_some(SERVICE_PORT);
+    let port = description.containers.client_port(node).or(shared);
+    let Some(port) = port.filter(|_| is_local_node) else { return Ok(None) };
 
     // A node that is never told its address can only listen on its usual port.
     let is_fixed = !description.mentions(|name| ["client", "client.port"].contains(&name));

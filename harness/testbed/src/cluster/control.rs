@@ -284,6 +284,10 @@ impl Testbed for Cluster {
         self.with_services().flat_map(|cluster| cluster.topology.nodes.keys()).copied().collect()
     }
 
+    fn link_ends(&self) -> Vec<NodeId> {
+        self.topology.link_ends().collect()
+    }
+
     fn neighbors(&self) -> Vec<NodeId> {
         self.neighbors.clone()
     }

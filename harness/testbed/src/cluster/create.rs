@@ -154,6 +154,10 @@ async fn assign_addresses(
         services.push(Service::assign(&name, service, &site).await?);
     }
 
+    for commands in services.iter_mut().filter(|service| service.runs_commands()) {
+        commands.topology.password.clone_from(&topology.password);
+    }
+
     // Traffic to a database at `urls` doesn't go through our network.
     let has_proxies = target.description().external.urls.is_empty();
     services::connect(&site, &mut topology, &mut services, has_proxies)?;
@@ -295,6 +299,7 @@ impl Parts {
         let Shared { directory, events, assertions, reaper, proxies, processes, links } =
             self.shared;
         Cluster {
+            named_address: watch::Sender::new(topology.nodes[&topology.first()].client),
             poller: StatusPoller::new(polling, self.target.description().timeouts().status),
             target: self.target,
             topology,

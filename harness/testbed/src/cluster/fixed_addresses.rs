@@ -4,20 +4,34 @@
 //! For example, an application may expect PostgreSQL at `localhost:5432`. We listen on that port
 //! inside the application's network namespace, and forward connections to the service.
 //!
+//! A replicated service's name and port follow its leader, as a managed database's address does. Like
+//! DNS, that only affects new connections.
+//!
 //! This needs network namespaces. Without them, programs must get their addresses from
 //! placeholders.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use anyhow::Context as _;
+use futures_util::future::select_all;
 use splitbrain_history::operation::NodeId;
-use splitbrain_targets::{Target, Topology};
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_targets::{GroupId, Target, Topology};
+use tokio::sync::watch;
 
 use super::Cluster;
 use super::services::Service;
 use crate::network::relays;
+use crate::status::ClusterStatus;
+
+/// The width of an address in the hosts file. With a fixed width, we can replace one in place.
+const ADDRESS_WIDTH: usize = "255.255.255.255".len();
+
+/// An address that may move to another process.
+type Destination = watch::Receiver<SocketAddr>;
 
 /// Writes a hosts file that names every process, followed by this machine's own entries. A name
 /// that stands for several nodes resolves to the first node.
@@ -47,10 +61,34 @@ pub(super) fn write_hosts(
 
     let mut text = "127.0.0.1 localhost\n".to_string();
     for (name, ip) in hosts.iter().filter(|(name, _)| !name.contains([' ', '#'])) {
-        text += &format!("{ip} {name} {}\n", without_hyphen(name).unwrap_or_default());
+        text += &hosts_line(name, *ip);
     }
     text += &std::fs::read_to_string("/etc/hosts").unwrap_or_default();
     std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
+}
+
+fn hosts_line(name: &str, ip: IpAddr) -> String {
+    format!("{ip:ADDRESS_WIDTH$} {name} {}\n", without_hyphen(name).unwrap_or_default())
+}
+
+/// Gives a name another address. The file is mounted over `/etc/hosts`, so we can't swap in a new one.
+fn move_name(file: &Path, name: &str, from: IpAddr, to: IpAddr) -> std::io::Result<()> {
+    let text = std::fs::read_to_string(file)?;
+    let text = text.replacen(&hosts_line(name, from), &hosts_line(name, to), 1);
+    nofollow::open(file, Access::Update)?.write_all(text.as_bytes())
+}
+
+/// Returns the node that a service's name should lead to. An old leader may still claim its role, so
+/// among equal epochs we go by the followers, and then prefer the name's `current` node.
+fn named_leader(status: &ClusterStatus, current: NodeId) -> Option<NodeId> {
+    let followers = |leader: NodeId| {
+        let replicas = status.replicas(GroupId::DEFAULT);
+        replicas.filter(|(node, replica)| *node != leader && replica.leader == Some(leader)).count()
+    };
+    let leaders = status.leaders(GroupId::DEFAULT);
+    let best =
+        leaders.max_by_key(|(node, replica)| (replica.epoch, followers(*node), *node == current));
+    best.map(|(node, _)| node)
 }
 
 /// Returns `server1` for `server-1`.
@@ -60,6 +98,41 @@ fn without_hyphen(name: &str) -> Option<String> {
 }
 
 impl Cluster {
+    /// Keeps each service's name and usual port pointed at its leader. Returns only after an error.
+    pub async fn follow_service_leaders(&self) -> anyhow::Error {
+        let mut followers = Vec::new();
+        if let Some(file) = &self.topology.hosts_file {
+            let servers = self.servers();
+            followers
+                .extend(servers.map(|(name, service)| Box::pin(service.follow_leader(name, file))));
+        }
+        if followers.is_empty() {
+            return std::future::pending().await;
+        }
+
+        let (error, ..) = select_all(followers).await;
+        error
+    }
+
+    async fn follow_leader(&self, name: &str, file: &Path) -> anyhow::Error {
+        let mut status = self.status();
+        let mut current = self.topology.first();
+        while status.changed().await.is_ok() {
+            let leader = named_leader(&status.borrow_and_update(), current);
+            let Some(leader) = leader.filter(|leader| *leader != current) else { continue };
+
+            let from = self.topology.nodes[&current].client;
+            let to = self.topology.nodes[&leader].client;
+            if let Err(error) = move_name(file, name, from.ip(), to.ip()) {
+                return anyhow::Error::new(error)
+                    .context(format!("cannot write {}", file.display()));
+            }
+            self.named_address.send_replace(to);
+            current = leader;
+        }
+        std::future::pending().await
+    }
+
     /// Lets the target's processes reach each service on its usual port at `localhost`.
     pub(super) fn forward_service_ports(&self) -> anyhow::Result<()> {
         let mut ports =
@@ -107,30 +180,34 @@ impl Cluster {
             let namespace = &namespaces[process];
             let address = SocketAddr::from((namespace.address().ip(), port));
             if ips.iter().all(|ip| *ip != address.ip() && !ip.is_unspecified()) {
-                self.relays.open(namespace, address, (Ipv4Addr::LOCALHOST, port).into())?;
+                self.relays.open(namespace, address, fixed((Ipv4Addr::LOCALHOST, port).into()))?;
             }
-            ports.insert(port, address);
+            ports.insert(port, fixed(address));
         }
         self.forward_from_localhost(commands, &ports)
     }
 
-    /// Returns the target's `client-port` and the first node's address.
-    fn usual_port(&self) -> Option<(u16, SocketAddr)> {
+    /// Returns the target's `client-port`, and the address that its name leads to.
+    fn usual_port(&self) -> Option<(u16, Destination)> {
         let port = self.target.description().containers.client_port(NodeId(1))?;
-        Some((port, self.topology.nodes[&self.topology.first()].client))
+        Some((port, self.named_address.subscribe()))
     }
 
     fn forward_from_localhost(
         &self,
         process: NodeId,
-        ports: &BTreeMap<u16, SocketAddr>,
+        ports: &BTreeMap<u16, Destination>,
     ) -> anyhow::Result<()> {
         let Some(namespace) = self.proxies.namespaces().remove(&process) else { return Ok(()) };
-        for (&port, &address) in ports {
+        for (&port, destination) in ports {
             self.relays
-                .open(&namespace, (Ipv4Addr::LOCALHOST, port).into(), address)
-                .with_context(|| format!("cannot forward localhost:{port} to {address}"))?;
+                .open(&namespace, (Ipv4Addr::LOCALHOST, port).into(), destination.clone())
+                .with_context(|| format!("cannot forward localhost:{port}"))?;
         }
         Ok(())
     }
+}
+
+fn fixed(address: SocketAddr) -> Destination {
+    watch::channel(address).1
 }

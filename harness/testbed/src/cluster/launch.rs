@@ -315,8 +315,8 @@ impl Cluster {
         files: BTreeMap<String, String>,
     ) -> anyhow::Result<()> {
         for (name, text) in files {
-            let has_password =
-                self.topology.password.as_ref().is_some_and(|password| text.contains(password));
+            let password = self.topology.password.as_ref().filter(|password| !password.is_empty());
+            let has_password = password.is_some_and(|password| text.contains(password));
             let has_secret = has_password || secret::masked(&text) != text;
             let file =
                 if has_secret { NodeFile::PrivateConfig(&name) } else { NodeFile::Config(&name) };
@@ -379,7 +379,8 @@ impl Cluster {
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
         let timeout = self.timeouts().start;
         let deadline = Instant::now() + timeout;
-        while !self.is_ready(node).await {
+        // A line in the log stays there after its process has exited.
+        while self.exits.expected().needs_restart(node) || !self.is_ready(node).await {
             // A node that is still joining may need to be added first.
             if self.membership(node) != Membership::Member {
                 return Ok(true);

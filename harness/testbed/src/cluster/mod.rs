@@ -108,6 +108,8 @@ pub struct Cluster {
     /// See [`Testbed::neighbors`](crate::Testbed::neighbors).
     neighbors: Vec<NodeId>,
     relays: Relays,
+    /// The client address that this cluster's name leads to.
+    named_address: watch::Sender<std::net::SocketAddr>,
     reaper: Arc<Processes>,
     /// The log of role changes. A service has a separate log, because the judge only looks at one
     /// cluster's leaders.

@@ -1,5 +1,4 @@
-//! The clusters that run alongside the target's own: its services, and the
-//! user's commands.
+//! The clusters that run alongside the target's own: its services, and the user's commands.
 //!
 //! Each is a [`Cluster`] on this machine, with its own target description, status and driver. They
 //! all share the run's network, event log and process numbering. A service gets its own directory,

@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Bypass, Diagnostic, Link, NetworkFinding, Party};
+use splitbrain_record::{Bypass, Link, NetworkFinding, Party};
 
-use super::{CutAction, LinkEvidence, LinkProfile, PacketProfile};
+use super::{CutAction, LinkEvidence, LinkProfile, PacketProfile, ReplyBreakpoints};
 
 /// A change to a set of directed links.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -33,7 +33,8 @@ pub enum LinkChange {
     /// Reset every established connection at the link's sender, and drop whatever the other end
     /// sends.
     HalfOpen,
-    /// Reset the ends that survived [`LinkChange::HalfOpen`] on the same links.
+    /// Stop dropping what the ends that survived [`LinkChange::HalfOpen`] send. Their next packet gets
+    /// a reset, so an end that only listens never finds out.
     EndHalfOpen,
 }
 
@@ -64,10 +65,9 @@ pub trait Links: Send + Sync {
         Ok(())
     }
 
-    /// At the end of a run, describes a node's socket that the other nodes could not reach.
-    fn unreachable_socket(&self) -> Option<Diagnostic> {
-        None
-    }
+    /// Follows the requests from now on, and lets `breakpoints` hold their replies. Only the first
+    /// call counts, and only carriers on this machine can do it.
+    fn watch_requests(&self, _breakpoints: &Arc<ReplyBreakpoints>) {}
 
     /// Starts looking for traffic that no fault can affect.
     fn watch_bypasses(&self) -> anyhow::Result<()> {
@@ -161,8 +161,8 @@ impl Links for AllLinks {
         self.parts.iter().try_for_each(|part| part.nodes_started())
     }
 
-    fn unreachable_socket(&self) -> Option<Diagnostic> {
-        self.parts.iter().find_map(|part| part.unreachable_socket())
+    fn watch_requests(&self, breakpoints: &Arc<ReplyBreakpoints>) {
+        self.parts.iter().for_each(|part| part.watch_requests(breakpoints));
     }
 
     fn watch_bypasses(&self) -> anyhow::Result<()> {

@@ -17,6 +17,7 @@ mod links;
 pub(crate) mod proxies;
 pub(crate) mod relays;
 pub(crate) mod remote;
+mod requests;
 pub(crate) mod switch;
 
 pub use self::switch::NamespaceSwitch;
@@ -28,3 +29,4 @@ pub use link_profile::{LinkProfile, PacketProfile};
 pub(crate) use links::AllLinks;
 pub use links::{LinkChange, Links};
 pub use proxies::{ClientProxy, Proxies, UnknownPeer};
+pub use requests::{HeldReply, ReplyBreakpoints, Request};

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::diag::{LISTENING, SockDiag};
@@ -19,12 +20,12 @@ use crate::linux::namespace::Namespace;
 pub(crate) struct Relays(Mutex<JoinSet<()>>);
 
 impl Relays {
-    /// Listens at `from` in a namespace, and forwards each connection to `to`.
+    /// Listens at `from` in a namespace, and forwards each connection to the current value of `to`.
     pub(crate) fn open(
         &self,
         namespace: &Namespace,
         from: SocketAddr,
-        to: SocketAddr,
+        to: watch::Receiver<SocketAddr>,
     ) -> io::Result<()> {
         let socket = socket_in(namespace)?;
         socket.set_reuseaddr(true)?;
@@ -50,7 +51,7 @@ fn socket_in(namespace: &Namespace) -> io::Result<TcpSocket> {
     Ok(TcpSocket::from_std_stream(socket))
 }
 
-async fn serve(listener: TcpListener, namespace: Namespace, to: SocketAddr) {
+async fn serve(listener: TcpListener, namespace: Namespace, to: watch::Receiver<SocketAddr>) {
     let mut connections = JoinSet::new();
     loop {
         let Ok((mut client, _)) = listener.accept().await else {
@@ -61,6 +62,7 @@ async fn serve(listener: TcpListener, namespace: Namespace, to: SocketAddr) {
 
         while connections.try_join_next().is_some() {}
         let namespace = namespace.clone();
+        let to = *to.borrow();
         connections.spawn(async move {
             // If the server refuses or resets the connection, the client sees a reset.
             if forward(&mut client, namespace, to).await.is_err() {

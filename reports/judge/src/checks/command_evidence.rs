@@ -28,8 +28,16 @@ fn unit(run: &Facts<'_>) -> ActivityUnit {
     run.activity.first().map_or(ActivityUnit::Request, |(_, activity)| activity.unit)
 }
 
+/// Returns whether any command makes load. If none does, the requests are the application's own.
+fn has_driver(run: &Facts<'_>) -> bool {
+    run.commands.iter().any(|(_, kind)| kind.is_in_load())
+}
+
 /// Returns when the load's first command started. We only see its first request slightly later.
 fn first_start(run: &Facts<'_>) -> Micros {
+    if !has_driver(run) {
+        return run.load().from;
+    }
     let in_load = run.executions.iter().filter(|execution| execution.kind.is_in_load());
     in_load.map(|execution| execution.began).min().unwrap_or(END)
 }
@@ -123,7 +131,8 @@ fn weaker_side(fault: &FaultRecord, run: &Facts<'_>) -> Option<(u64, String)> {
     let before = (count(run, window_around(fault, run)?), "just before or during");
     let after = (count(run, Window { from: fault.healed.unwrap_or(END), to: END }), "after");
 
-    let (count, when) = before.min(after);
+    // An application that makes its own load may be idle for seconds. It had started before the fault.
+    let (count, when) = if has_driver(run) { before.min(after) } else { after };
     Some((
         count,
         format!("{} {when} {}", units::counted(count, unit(run).noun()), wording::fault(fault)),

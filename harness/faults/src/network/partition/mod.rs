@@ -172,6 +172,7 @@ impl Fault for Partition {
 
         Needs {
             features,
+            only_peers: has_peers && self.scope == Scope::Peers,
             only_filters: self.action != CutAction::Stall,
             blocks_clients: self.scope.has_clients(),
             victims: if is_list { VictimKinds::LinkEnds } else { VictimKinds::Nodes },

@@ -11,7 +11,6 @@ use splitbrain_testbed::host::log_tail;
 
 use crate::run::shared::context::Run;
 use crate::run::shared::injection::uses_links;
-use crate::run::shared::nodes::nodes_talk;
 use crate::suite::plan::PlannedRun;
 
 /// How many characters of a log line we keep in an event. The event reader rejects very long lines.
@@ -26,16 +25,6 @@ pub(crate) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
         for bypass in bypasses.into_iter().chain(of_drivers) {
             run.events.emit(Event::Bypass(bypass));
         }
-    }
-
-    // If the nodes never exchanged a packet, they may have been trying the unreachable socket all
-    // along. A crash image's nodes have already shown in the recording that they can talk.
-    if run.target.nodes() > 1
-        && run.plan.image().is_none()
-        && let Some(why) = run.cluster.links().unreachable_socket()
-        && !nodes_talk(&run.target, &run.cluster)
-    {
-        run.events.emit(Event::InstrumentFailed { why: why.to_string(), within: run.clock.now() });
     }
 
     run.cluster.record_network_findings()

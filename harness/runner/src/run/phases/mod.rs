@@ -54,6 +54,7 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
         error = run.main_load().supervise() => Err(error),
         full = run.cluster.runs_out_of_space() => Err(full),
         error = run.cluster.supervise() => Err(error),
+        error = run.cluster.follow_service_leaders() => Err(error),
         error = run.cluster.fails() => Err(error),
     };
     wind_up(&run.events, unfinished).await;

@@ -28,6 +28,7 @@ pub(crate) fn inject_plan(run: &Run<'_>, plan: &FaultPlan) -> Injection {
         parent: None,
         acknowledged: Arc::new(move |node| recorder.acknowledged(node)),
         acknowledgements: clients.acknowledgements.clone(),
+        requests: Default::default(),
         events: run.events.clone(),
         clock: run.clock,
     };

@@ -458,21 +458,34 @@ fn awaited_label(start: &Start) -> Option<&String> {
 
 /// Returns the start for each fault that a schedule produces.
 fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
-    let first = schedule.at.unwrap_or(limits::LEAD_IN);
     let at_most = schedule.at_most.unwrap_or(duration);
+    let times = start_times(schedule, duration, rng).into_iter();
 
-    if let Some(condition) = schedule.when.clone() {
-        return vec![Start::When { condition, from: first, at_most }];
+    if let Some(condition) = &schedule.when {
+        let start = |from| Start::When { condition: condition.clone(), from, at_most };
+        return times.map(start).collect();
     }
-    if let Some(trigger) = schedule.trigger.clone() {
-        let from = if trigger.during == During::FirstStart { Time::ZERO } else { first };
+    let Some(trigger) = &schedule.trigger else { return times.map(Start::At).collect() };
+
+    let at_most = match schedule.every {
+        // Each repetition waits for the event until the next one takes over.
+        Some(every) => at_most.min(every),
         // A wait for a labeled fault ends if that fault is skipped, so `at-most` is left to `until`.
-        let at_most =
-            if trigger.label.is_some() && schedule.until.is_some() { duration } else { at_most };
-        let condition = Condition { trigger: Some(trigger), ..Condition::default() };
-        return vec![Start::When { condition, from, at_most }];
-    }
-    let Some(every) = schedule.every else { return vec![Start::At(first)] };
+        None if trigger.label.is_some() && schedule.until.is_some() => duration,
+        None => at_most,
+    };
+    let condition = Condition { trigger: Some(trigger.clone()), ..Condition::default() };
+    let start = |time| {
+        let from = if trigger.during == During::FirstStart { Time::ZERO } else { time };
+        Start::When { condition: condition.clone(), from, at_most }
+    };
+    times.map(start).collect()
+}
+
+/// Returns when each of a schedule's faults starts, or begins to wait for its condition.
+fn start_times(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Time> {
+    let first = schedule.at.unwrap_or(limits::LEAD_IN);
+    let Some(every) = schedule.every else { return vec![first] };
 
     let last = latest_repetition(schedule, duration);
     let jitter = schedule.jitter.unwrap_or(Time::ZERO).as_millis();
@@ -481,7 +494,7 @@ fn starts(schedule: &Schedule, duration: Time, rng: &mut Stream) -> Vec<Start> {
         let millis = u64::from(first.as_millis()) + number as u64 * u64::from(every.as_millis());
         let regular = Time::from_millis(u32::try_from(millis).unwrap_or(u32::MAX));
         let delay = Time::from_millis(rng.random_range(0..=jitter));
-        starts.push(Start::At(regular.plus(delay).min(last)));
+        starts.push(regular.plus(delay).min(last));
     }
     starts
 }
@@ -535,6 +548,8 @@ impl PlannedRun {
             defaults: Defaults::default(),
             require_assertions: BTreeSet::new(),
             standard: false,
+            workload: None,
+            skip: BTreeMap::new(),
             tests: vec![Run {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),
@@ -590,7 +605,8 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
         keep,
         follow,
         otherwise,
-        drawn,
+        // The event need not happen in every period.
+        drawn: drawn || (schedule.every.is_some() && schedule.trigger.is_some()),
         label: schedule.label.clone(),
     }
 }

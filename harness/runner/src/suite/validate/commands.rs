@@ -36,7 +36,15 @@ pub(super) fn check(problems: &mut Problems, path: &Path, run: &Run, names: &Nam
         return check_containers(problems, &spec_path, spec, description);
     }
 
-    match template::commands(spec) {
+    // Only an application can make its own load.
+    let has_load = |commands: &[TestCommand]| {
+        description.is_application() || commands.iter().any(|command| command.kind.is_in_load())
+    };
+    let commands = template::commands(spec).and_then(|commands| {
+        if has_load(&commands) { Ok(commands) } else { Err(template::no_load(spec)) }
+    });
+
+    match commands {
         Ok(commands) => check_references(problems, path, run, &commands),
         Err(Diagnostic { message, help }) => {
             let key = if spec.run.is_some() && spec.directory.is_dir() { "run" } else { "in" };

@@ -58,6 +58,10 @@ pub fn validate(suite: &Suite, kinds: &KnownTargets) -> Vec<Problem> {
         report_unused_conflicts(&mut problems, &root);
     }
 
+    if let Some(baseline) = suite.baseline() {
+        check_run(&mut problems, &root, suite, &baseline, kinds);
+    }
+
     let mut names = BTreeSet::new();
     for (index, run) in suite.tests.iter().enumerate() {
         let path = root.key("tests").index(index);

@@ -145,6 +145,7 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
     let is_plain = spec.fault.selector() == Some(Selector::Source)
         && schedule.at.is_none_or(Time::is_zero)
         && schedule.until.is_none()
+        && schedule.every.is_none()
         && schedule.before.is_none();
     if trigger.during == During::FirstStart && !is_plain {
         problems
@@ -153,12 +154,11 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
             .help("select `source`, end the fault with `for`, and remove `at` and `before`");
     }
 
-    let others = [("when", schedule.when.is_some()), ("every", schedule.every.is_some())];
-    for (key, _) in others.iter().filter(|(_, given)| *given) {
+    if schedule.when.is_some() {
         problems
-            .add(path.name(key), format!("`{key}` and `trigger` cannot be combined"))
-            .label("a trigger fires once")
-            .help("write the fault several times, each with its own `at`");
+            .add(path.name("when"), "`when` and `trigger` cannot be combined")
+            .label("both say when the fault starts")
+            .help("remove one of them");
     }
 }
 

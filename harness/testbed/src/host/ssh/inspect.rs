@@ -1,4 +1,4 @@
-//! Checks the hosts before the first run: login, architecture, disk space and the store's changes.
+//! Checks the hosts before the first run: login, architecture, disk space and the store's programs.
 
 use splitbrain_targets::Settings;
 use splitbrain_targets::Target;

@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::SharedState;
 use super::link_state::{Disconnect, LinkState};
 use super::pump::{FailedEnd, Pump};
+use super::request_watch::{Carries, RequestWatch};
 use super::socket_filter::Filtered;
 use crate::network::CutAction;
 
@@ -161,8 +162,11 @@ pub(super) async fn forward(
     leave_half_open(&mut ends, by, &links);
     drop((outbound_fault, inbound_fault));
 
-    // The surviving end stays open until the heal.
+    // After the heal, the other host responds to the survivor's next packet with a reset.
     healed.changed().await.ok();
+    if let Some(survivor) = ends.iter().flatten().next() {
+        survivor.filtered.await_next_drop().await;
+    }
     Ok(())
 }
 
@@ -195,8 +199,17 @@ async fn forward_until_closed(
     let mut ends = ResetOnDrop { dialler, acceptor, graceful: false };
     acceptor.set_nodelay(true)?;
 
-    let outbound = pin!(Pump::new(dialler, acceptor, &links.outbound, Some(forwarded)).run());
-    let inbound = pin!(Pump::new(acceptor, dialler, &links.inbound, None).run());
+    let watch = upstream.dialler.map(|_| RequestWatch {
+        breakpoints: &upstream.shared.breakpoints,
+        caller: links.outbound.link().from,
+        server: upstream.acceptor,
+        conversation: Default::default(),
+    });
+    let outbound = Pump::new(dialler, acceptor, &links.outbound, Some(forwarded));
+    let inbound = Pump::new(acceptor, dialler, &links.inbound, None);
+
+    let outbound = pin!(outbound.carrying(watch.as_ref().map(Carries::Requests)).run());
+    let inbound = pin!(inbound.carrying(watch.as_ref().map(Carries::Replies)).run());
     let (Either::Left((ended, other)) | Either::Right((ended, other))) =
         select(outbound, inbound).await;
     ends.graceful = both_close_gracefully(ended, other).await;

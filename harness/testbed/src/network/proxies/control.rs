@@ -14,7 +14,7 @@ use super::monitor::Monitor;
 use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
 use crate::linux::process_table;
 use crate::network::diag::{InetSocket, LISTENING, SockDiag};
-use crate::network::{LinkChange, LinkEvidence, Links};
+use crate::network::{LinkChange, LinkEvidence, Links, ReplyBreakpoints};
 
 #[async_trait]
 impl Links for Proxies {
@@ -86,6 +86,10 @@ impl Links for Proxies {
             }
         }
         Ok(findings)
+    }
+
+    fn watch_requests(&self, breakpoints: &Arc<ReplyBreakpoints>) {
+        self.shared.breakpoints.get_or_init(|| breakpoints.clone());
     }
 
     fn watch_bypasses(&self) -> anyhow::Result<()> {

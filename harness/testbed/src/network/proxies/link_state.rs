@@ -34,7 +34,7 @@ pub(super) struct LinkState {
 pub(super) enum Disconnect {
     /// Both ends are reset.
     Reset,
-    /// One end is reset. The other end receives nothing until the heal, and is then reset.
+    /// One end is reset. The other end receives nothing, until it sends something after the heal.
     HalfOpen {
         /// The party whose end is reset.
         by: Party,

@@ -22,6 +22,7 @@ mod monitor;
 mod peer_identity;
 mod proxy;
 mod pump;
+mod request_watch;
 mod socket_filter;
 mod timer;
 mod tunnel;
@@ -49,6 +50,7 @@ pub(crate) use peer_identity::check as check_peer_identification;
 pub(crate) use tunnel::own_addresses;
 pub(crate) use tunnel::{OtherHost, ProxyRoute};
 
+use super::ReplyBreakpoints;
 use super::diag::SockDiag;
 use crate::linux::address::AddressError;
 use crate::linux::address::RunAddress;
@@ -135,6 +137,8 @@ pub(crate) struct SharedState {
     findings: Mutex<BTreeSet<NetworkFinding>>,
     /// Set if some nodes are on other machines.
     tunnels: OnceLock<tunnel::Tunnels>,
+    /// Set once a trigger waits for a request.
+    breakpoints: OnceLock<Arc<ReplyBreakpoints>>,
 }
 
 #[derive(Default)]
@@ -308,6 +312,7 @@ impl Proxies {
             upstreams: Upstreams::default(),
             findings: Mutex::default(),
             tunnels: OnceLock::new(),
+            breakpoints: OnceLock::new(),
         };
         (Proxies { shared: Arc::new(shared) }, reports)
     }

@@ -21,6 +21,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 
 use super::link_state::LinkState;
+use super::request_watch::Carries;
 use super::timer;
 use crate::network::CutAction;
 use crate::network::link_profile::DueTime;
@@ -100,6 +101,8 @@ pub(super) struct Pump<'a> {
     cut: watch::Receiver<Option<CutAction>>,
     /// The client proxy's byte counter, if this is a client's connection.
     forwarded: Option<&'a AtomicU64>,
+    /// `None` if no fault can affect the connection.
+    carries: Option<Carries<'a>>,
 }
 
 impl<'a> Pump<'a> {
@@ -109,7 +112,12 @@ impl<'a> Pump<'a> {
         state: &'a LinkState,
         forwarded: Option<&'a AtomicU64>,
     ) -> Pump<'a> {
-        Pump { source, sink, state, cut: state.watch(), forwarded }
+        Pump { source, sink, state, cut: state.watch(), forwarded, carries: None }
+    }
+
+    /// Lets triggers see this direction's bytes.
+    pub(super) fn carrying(self, carries: Option<Carries<'a>>) -> Pump<'a> {
+        Pump { carries, ..self }
     }
 
     /// Forwards bytes from the socket `source` to the socket `sink`, until the source has closed
@@ -124,6 +132,10 @@ impl<'a> Pump<'a> {
             };
             if matches!(&read, Err(error) if would_block(error)) {
                 continue;
+            }
+
+            if let (Some(carries), Ok(length @ 1..)) = (self.carries, &read) {
+                carries.note(&chunk[..*length]).await;
             }
 
             // On a slow link, the bytes go through a queue that delays them.

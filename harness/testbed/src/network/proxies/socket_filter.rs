@@ -8,11 +8,15 @@
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nix::sys::socket::sockopt::{KeepAlive, TcpKeepIdle};
 use nix::sys::socket::{getsockopt, setsockopt};
 use nix::{getsockopt_impl, libc, setsockopt_impl, sockopt_impl};
 use parking_lot::Mutex;
+
+/// How often we look for a dropped packet. The kernel can't notify us of one.
+const DROP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The `SO_MEMINFO` counters. The last one is `SK_MEMINFO_DROPS`.
 type MemoryCounters = [u32; 9];
@@ -153,6 +157,15 @@ impl Filtered {
         socket.always_drops = true;
         socket.set_dropping(true);
         socket.set_probing(false);
+    }
+
+    /// Waits until this socket drops another packet.
+    pub(super) async fn await_next_drop(&self) {
+        let drops = || self.filter.0.lock().sockets[&self.number].drops();
+        let before = drops();
+        while drops() == before {
+            tokio::time::sleep(DROP_INTERVAL).await;
+        }
     }
 }
 

@@ -101,29 +101,18 @@ impl Decoys {
             if poll(&mut [PollFd::new(socket.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO)
                 == Ok(1)
             {
-                bail!(separated(&format!("{caller} tried to reach {owner} at"), name));
+                bail!(Diagnostic::new(
+                    format!(
+                        "{caller} tried to reach {owner} at the abstract Unix socket @{name}, but each \
+                         node has its own network namespace"
+                    ),
+                    "make the nodes talk over TCP or UDP, so that network faults reach them, or set \
+                     `links: proxies`",
+                ));
             }
         }
         Ok(())
     }
-
-    /// Names a socket that the nodes may have tried to reach before we placed the decoys.
-    pub(super) fn suspect(&self) -> Option<Diagnostic> {
-        let Decoy { owner, name, .. } = self.0.first()?;
-        Some(separated(
-            &format!("no traffic has passed between the nodes; {owner} listens at"),
-            name,
-        ))
-    }
-}
-
-fn separated(what: &str, name: &str) -> Diagnostic {
-    Diagnostic::new(
-        format!(
-            "{what} the abstract Unix socket @{name}, but each node has its own network namespace"
-        ),
-        "make the nodes talk over TCP or UDP, so that network faults reach them, or set `links: proxies`",
-    )
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::time::Instant;
 use super::held::{HELD_MAX, Held};
 use super::packet::{Control, Segment, is_before};
 use super::ports::Route;
+use crate::network::requests::Conversation;
 
 /// A payload size that fits in one segment on every network (RFC 8200, section 5).
 const PAYLOAD_MAX: usize = 1220;
@@ -37,6 +38,7 @@ pub(super) struct Connection {
     /// The SYN's sequence number, which lets us tell a retransmitted SYN from a new connection.
     pub(super) initial_sequence: u32,
     pub(super) last_used: Instant,
+    pub(super) conversation: Conversation,
 }
 
 struct End {
@@ -61,9 +63,9 @@ enum EndState {
     Open,
     /// This end won't send any more bytes.
     Closed,
-    /// A fault reset this end.
+    /// The other end has forgotten the connection, so whatever this end sends gets a reset.
     Reset,
-    /// A fault reset only the other end.
+    /// A fault reset only the other end, and drops whatever this end sends.
     HalfOpen,
 }
 
@@ -77,11 +79,21 @@ impl Connection {
     /// Starts tracking the connection that a SYN opens.
     pub(super) fn new(route: Route, syn: &Segment<'_>) -> Connection {
         let ends = [End::new(syn.source, route), End::new(syn.destination, route.reverse())];
-        Connection { ends, initial_sequence: syn.sequence, last_used: Instant::now() }
+        Connection {
+            ends,
+            initial_sequence: syn.sequence,
+            last_used: Instant::now(),
+            conversation: Conversation::default(),
+        }
     }
 
     pub(super) fn routes(&self) -> [Route; 2] {
         [self.ends[0].route, self.ends[1].route]
+    }
+
+    /// Returns whether the end that opened the connection sends on this route.
+    pub(super) fn is_opened_along(&self, route: Route) -> bool {
+        self.ends[0].route == route
     }
 
     pub(super) fn along(&mut self, route: Route) -> Direction<'_> {
@@ -175,9 +187,8 @@ impl Direction<'_> {
         match self.sender.state {
             EndState::HalfOpen => return Outcome::Dropped,
             EndState::Reset if segment.control == Some(Control::Rst) => return Outcome::Reset,
-            // The sender is still talking, because TCP ignores a reset unless its sequence number
-            // is exact (RFC 5961). This segment gives us the exact number, so reset the sender
-            // again.
+            // The sender may have survived a half-open connection. Or it ignored our reset, as TCP does
+            // unless the sequence number is exact (RFC 5961). This segment gives us the exact number.
             EndState::Reset => {
                 outbox.push((self.receiver.route, segment.reset().frame()));
                 return Outcome::Reset;
@@ -204,6 +215,19 @@ impl Direction<'_> {
 
         self.note_forwarded(segment);
         Outcome::Forward
+    }
+
+    /// Returns whether a segment has bytes that the receiver can still get, and hasn't got yet.
+    pub(super) fn has_new_bytes(&self, segment: &Segment<'_>) -> bool {
+        self.sender.state == EndState::Open
+            && !segment.payload.is_empty()
+            && is_before(self.sender.next, segment.end())
+    }
+
+    /// Passes on a segment's acknowledgement, without its bytes.
+    pub(super) fn forward_acknowledgement(&mut self, segment: &Segment<'_>, outbox: &mut Outbox) {
+        self.note_acknowledgement(segment, outbox);
+        outbox.push((self.sender.route, self.sender.acknowledgement(self.receiver).frame()));
     }
 
     /// Records a TCP segment's acknowledgement and its sender's window. We need both to forge
@@ -322,10 +346,11 @@ impl Direction<'_> {
         self.receiver.held = None;
     }
 
-    /// Resets the receiver if it survived [`Direction::leave_half_open`].
-    pub(super) fn end_half_open(&mut self, outbox: &mut Outbox) {
+    /// Lets a receiver that survived [`Direction::leave_half_open`] reach the other host again. It gets
+    /// a reset when it next sends something.
+    pub(super) fn end_half_open(&mut self) {
         if self.receiver.state == EndState::HalfOpen {
-            self.receiver.reset(self.sender, outbox);
+            self.receiver.state = EndState::Reset;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Passes, delays or drops each frame, depending on its link's faults.
 //!
 //! ```text
-//! port -> cut? -> packet faults -> queue -> cut? -> stall, reset -> port
+//! port -> held reply? -> cut? -> packet faults -> queue -> cut? -> stall, reset -> port
 //! ```
 //!
 //! For example, with a 100 ms delay on `n1->n2`, a frame from n1 waits in that link's queue for 100
@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain_record::Link;
@@ -18,7 +19,8 @@ use super::connection::{Connection, Outbox, Outcome};
 use super::link::SwitchLink;
 use super::packet::{Kind, Packet, Segment};
 use super::ports::{Ports, Route, SWITCH_MAC};
-use crate::network::{CutAction, LinkChange, LinkEvidence};
+use super::replies::{Arrival, Replies};
+use crate::network::{CutAction, LinkChange, LinkEvidence, ReplyBreakpoints};
 
 /// The most connections we track. Connections that die without a final segment, as during a cut,
 /// would otherwise pile up.
@@ -27,6 +29,9 @@ const CONNECTIONS_MAX: usize = 1 << 16;
 /// How long we wait for released bytes to be acknowledged before we send them again.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// How often we check whether a held reply may go on.
+const RELEASE_INTERVAL: Duration = Duration::from_millis(1);
+
 pub(super) struct Forwarder {
     ports: Ports,
     links: BTreeMap<Link, SwitchLink>,
@@ -34,6 +39,8 @@ pub(super) struct Forwarder {
     connections: BTreeMap<(SocketAddr, SocketAddr), Connection>,
     outbox: Outbox,
     next_retransmission: Option<Instant>,
+    /// `None` until a trigger waits for a request.
+    replies: Option<Replies>,
 }
 
 impl Forwarder {
@@ -44,7 +51,12 @@ impl Forwarder {
             connections: BTreeMap::new(),
             outbox: Outbox::new(),
             next_retransmission: None,
+            replies: None,
         }
+    }
+
+    pub(super) fn watch_requests(&mut self, breakpoints: &Arc<ReplyBreakpoints>) {
+        self.replies.get_or_insert_with(|| Replies::new(breakpoints.clone()));
     }
 
     pub(super) fn traffic(&self, link: Link) -> LinkEvidence {
@@ -69,16 +81,51 @@ impl Forwarder {
                 link.counters.count_passed(packet.payload());
             } else if let Kind::Discovery = packet.kind {
                 self.ports.send(route, frame);
-            } else if link.can_skip_queue() || link.cuts.drops_packets() {
-                self.deliver(route, &packet);
-            } else {
-                link.enqueue(route, &packet);
+            } else if !self.holds_reply(route, &packet) {
+                self.admit(route, &packet);
             }
         }
     }
 
+    /// Returns whether a frame belongs to a reply that a trigger holds.
+    fn holds_reply(&mut self, route: Route, packet: &Packet<'_>) -> bool {
+        let (Some(replies), Kind::Tcp(segment)) = (&mut self.replies, &packet.kind) else {
+            return false;
+        };
+        let Some(connection) = self.connections.get_mut(&key_of(segment)) else { return false };
+
+        let sender = self.ports.node(route.from);
+        let receiver = self.ports.node(route.to);
+        let arrival = Arrival { route, sender, receiver, packet, segment };
+        let is_held = replies.intercept(&arrival, connection, &mut self.outbox);
+        self.flush();
+        is_held
+    }
+
+    /// Puts a frame on its link.
+    fn admit(&mut self, route: Route, packet: &Packet<'_>) {
+        let link = self.link(route);
+        if link.can_skip_queue() || link.cuts.drops_packets() {
+            self.deliver(route, packet);
+        } else {
+            link.enqueue(route, packet);
+        }
+    }
+
+    /// Lets the released replies go on, and returns when to look at the others again.
+    fn release_replies(&mut self) -> Option<Instant> {
+        for held in self.replies.as_mut()?.take_released() {
+            for packet in held.frames.iter().filter_map(|frame| Packet::parse(frame)) {
+                self.admit(held.route, &packet);
+            }
+        }
+        self.replies.as_ref()?.is_holding().then(|| Instant::now() + RELEASE_INTERVAL)
+    }
+
     /// Sends the frames that are due, and returns when the next ones will be.
     pub(super) fn tick(&mut self) -> Option<Instant> {
+        let next_release = self.release_replies();
+
         let now = Instant::now();
         while let Some(queued) = self.links.values_mut().find_map(|link| link.dequeue(now)) {
             let packet = queued.packet();
@@ -91,7 +138,8 @@ impl Forwarder {
         if self.next_retransmission.is_some_and(|due| due <= now) {
             self.release_held();
         }
-        self.links.values().filter_map(SwitchLink::next_due).chain(self.next_retransmission).min()
+        let queued = self.links.values().filter_map(SwitchLink::next_due);
+        queued.chain(self.next_retransmission).chain(next_release).min()
     }
 
     pub(super) fn change(&mut self, links: &[Link], change: LinkChange) {
@@ -153,10 +201,8 @@ impl Forwarder {
 
     /// Lets a segment's connection decide what to do with it. A SYN starts a new connection.
     fn track(&mut self, route: Route, segment: &Segment<'_>, is_stalled: bool) -> Outcome {
-        let Segment { source, destination, sequence, .. } = *segment;
-        let key = (source.min(destination), source.max(destination));
-
-        let is_repeated = |known: &Connection| known.initial_sequence == sequence;
+        let key = key_of(segment);
+        let is_repeated = |known: &Connection| known.initial_sequence == segment.sequence;
         if segment.opens() && !self.connections.get(&key).is_some_and(is_repeated) {
             self.make_room();
             self.connections.insert(key, Connection::new(route, segment));
@@ -209,7 +255,7 @@ impl Forwarder {
     }
 
     /// Applies a change to the TCP connections that use a link. `Reset` resets both ends.
-    /// `HalfOpen` only resets the end at `link.from`, and `EndHalfOpen` later resets the other end.
+    /// `HalfOpen` only resets the end at `link.from`.
     fn disconnect(&mut self, link: Link, change: LinkChange) {
         let mut counted = LinkEvidence::default();
         for connection in self.connections.values_mut() {
@@ -228,7 +274,7 @@ impl Forwarder {
                     connection.along(route).leave_half_open(&mut self.outbox);
                     counted.connections_half_open += 1;
                 }
-                LinkChange::EndHalfOpen => connection.along(route).end_half_open(&mut self.outbox),
+                LinkChange::EndHalfOpen => connection.along(route).end_half_open(),
                 _ => {}
             }
         }
@@ -249,4 +295,9 @@ impl Forwarder {
             self.ports.send(route, &frame);
         }
     }
+}
+
+/// Returns the key of a segment's connection in [`Forwarder::connections`].
+fn key_of(segment: &Segment<'_>) -> (SocketAddr, SocketAddr) {
+    (segment.source.min(segment.destination), segment.source.max(segment.destination))
 }

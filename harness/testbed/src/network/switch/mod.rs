@@ -18,6 +18,7 @@ mod packet;
 mod packet_faults;
 mod ports;
 mod refusals;
+mod replies;
 
 use std::io::{self, Write as _};
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -33,7 +34,7 @@ use nix::unistd::read;
 use parking_lot::Mutex;
 use splitbrain_record::{Link, NetworkFinding};
 
-use super::{LinkChange, LinkEvidence, Links};
+use super::{LinkChange, LinkEvidence, Links, ReplyBreakpoints};
 use forwarder::Forwarder;
 pub use namespaces::NamespaceSwitch;
 use ports::Ports;
@@ -93,6 +94,10 @@ impl Links for Switch {
     /// switch must ask them.
     fn backoff(&self) -> anyhow::Result<Duration> {
         Ok(Duration::ZERO)
+    }
+
+    fn watch_requests(&self, breakpoints: &Arc<ReplyBreakpoints>) {
+        self.shared.forwarder.lock().watch_requests(breakpoints);
     }
 
     fn check(&self) -> anyhow::Result<()> {

@@ -8,14 +8,14 @@ use std::time::Duration;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Diagnostic, Link, NetworkFinding};
+use splitbrain_record::{Link, NetworkFinding};
 
 use super::abstract_sockets::Decoys;
 use super::refusals::Refusals;
 use super::{Station, Switch};
 use crate::linux::namespace::Namespace;
 use crate::network::diag::SockDiag;
-use crate::network::{LinkChange, LinkEvidence, Links};
+use crate::network::{LinkChange, LinkEvidence, Links, ReplyBreakpoints};
 
 /// How often we check for refused connections.
 const REFUSALS_INTERVAL: Duration = Duration::from_millis(500);
@@ -95,8 +95,8 @@ impl Links for NamespaceSwitch {
         Ok(())
     }
 
-    fn unreachable_socket(&self) -> Option<Diagnostic> {
-        self.decoys.lock().suspect().or_else(|| Decoys::place(&self.namespaces).ok()?.suspect())
+    fn watch_requests(&self, breakpoints: &Arc<ReplyBreakpoints>) {
+        self.switch.watch_requests(breakpoints);
     }
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {

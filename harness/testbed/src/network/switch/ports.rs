@@ -88,8 +88,12 @@ impl Ports {
         routes
     }
 
+    pub(super) fn node(&self, station: usize) -> NodeId {
+        self.stations[station].node
+    }
+
     pub(super) fn link(&self, route: Route) -> Link {
-        Link::peers(self.stations[route.from].node, self.stations[route.to].node)
+        Link::peers(self.node(route.from), self.node(route.to))
     }
 
     /// Returns whether both ends are on the same bridge. The bridge delivers frames directly unless

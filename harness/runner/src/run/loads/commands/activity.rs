@@ -81,6 +81,10 @@ impl Meter {
         let mut senders =
             Vec::from_iter(commands.iter().map(|command| self.cluster.process_at(command.place)));
         senders.retain(|process| !workload.target.is_node(*process));
+        if !commands.iter().any(|command| command.kind.is_in_load()) {
+            // The application makes its own load, as a scheduler does.
+            senders = workload.target.initial_nodes().collect();
+        }
         senders.sort();
         senders.dedup();
 

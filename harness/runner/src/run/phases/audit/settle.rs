@@ -223,8 +223,7 @@ fn has_primary(status: &ClusterStatus, began: Instant) -> bool {
 }
 
 /// Returns whether every group has at least as many replicas as before, apart from former members.
-/// A restarted node may be
-/// slow to open its replicas.
+/// A restarted node may be slow to open its replicas.
 fn has_all_replicas(status: &ClusterStatus, before: &ClusterStatus) -> bool {
     let members: Vec<NodeId> = status.nodes().collect();
     let before = before.members();
