@@ -4,8 +4,12 @@
 //! the trigger names its request, it takes a *kind* of request that no fault has hit yet. Requests are
 //! of one kind if their first three words are the same. We ignore words with digits, which tend to be
 //! IDs. For example, `RPUSH jobs 17` and `RPUSH jobs 18` are one kind.
+//!
+//! A single word says too little: every transaction ends in `COMMIT`. Its kind therefore also depends
+//! on the request before it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -37,23 +41,64 @@ pub struct Requests {
 enum Kind {
     /// The requests that begin with these words.
     Words(Vec<String>),
-    /// The unreadable requests at this position on their connection.
-    Number(u64),
+    /// The requests of one word that follow a request of this kind.
+    After(String, Box<Kind>),
+    /// The requests without words, such as prepared statements, at this position on their connection.
+    Wordless(u64),
+    /// The requests under TLS at this position on their connection.
+    Encrypted(u64),
 }
 
 impl Kind {
     fn of(request: &Request) -> Kind {
-        let mut words = words(request);
+        let own = Kind::of_bytes(&request.start, request.number);
+        let Kind::Words(words) = &own else { return own };
+        if words.len() > 1 || request.previous.is_empty() {
+            return own;
+        }
+
+        match Kind::of_bytes(&request.previous, request.number - 1) {
+            Kind::Words(earlier) if earlier.len() == 1 => own,
+            previous => Kind::After(words[0].clone(), Box::new(previous)),
+        }
+    }
+
+    fn of_bytes(start: &[u8], number: u64) -> Kind {
+        // A TLS record begins with its type and the major version 3 (RFC 8446, section 5.1).
+        if let [20..=23, 3, ..] = start {
+            return Kind::Encrypted(number);
+        }
+
+        let mut words = words(start);
         words.truncate(WORDS_PER_KIND);
-        if words.is_empty() { Kind::Number(request.number) } else { Kind::Words(words) }
+        if words.is_empty() { Kind::Wordless(number) } else { Kind::Words(words) }
+    }
+
+    /// Returns the first word, which is empty if there is none; `None` if we can't know.
+    fn verb(&self) -> Option<&str> {
+        match self {
+            Kind::Words(words) => Some(&words[0]),
+            Kind::After(word, _) => Some(word),
+            Kind::Wordless(_) => Some(""),
+            Kind::Encrypted(_) => None,
+        }
     }
 
     fn is_new(&self, hit: &BTreeSet<Kind>) -> bool {
-        let shares_verb = |other: &&Kind| match (self, other) {
-            (Kind::Words(own), Kind::Words(other)) => own[0] == other[0],
-            _ => false,
-        };
+        let shares_verb = |other: &&Kind| self.verb().is_some() && other.verb() == self.verb();
         !hit.contains(self) && hit.iter().filter(shares_verb).count() < KINDS_PER_VERB
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Kind::Words(words) => write!(f, "`{}`", words.join(" ")),
+            Kind::After(word, previous) => write!(f, "`{word}` after {previous}"),
+            Kind::Wordless(number) | Kind::Encrypted(number) => {
+                write!(f, "request {number} on its connection")
+            }
+        }
     }
 }
 
@@ -91,29 +136,21 @@ impl Requests {
 
 /// Names a request for a report: "`RPUSH jobs`", or "request 3 on its connection".
 pub(super) fn describe(request: &Request) -> String {
-    match Kind::of(request) {
-        Kind::Words(words) => format!("`{}`", words.join(" ")),
-        Kind::Number(number) => format!("request {number} on its connection"),
-    }
+    Kind::of(request).to_string()
 }
 
 /// Returns whether a request contains a pattern, either literally or among its words.
 fn matches(request: &Request, pattern: &str) -> bool {
     String::from_utf8_lossy(&request.start).contains(pattern)
-        || words(request).join(" ").contains(pattern)
+        || words(&request.start).join(" ").contains(pattern)
 }
 
 /// Returns the words without digits in a request, with the user's secrets left out.
-fn words(request: &Request) -> Vec<String> {
-    // A TLS record begins with its type and the major version 3 (RFC 8446, section 5.1).
-    if let [20..=23, 3, ..] = request.start[..] {
-        return Vec::new();
-    }
-
-    // A byte that follows two zeros is the end of a length, even if it looks like a letter.
-    let mut bytes = request.start.clone();
-    for (byte, before) in bytes.iter_mut().skip(2).zip(request.start.windows(2)) {
-        if before == [0, 0] {
+fn words(start: &[u8]) -> Vec<String> {
+    // A byte that follows three zeros is the end of a length, even if it looks like a letter.
+    let mut bytes = start.to_vec();
+    for (byte, before) in bytes.iter_mut().skip(3).zip(start.windows(3)) {
+        if before == [0, 0, 0] {
             *byte = b' ';
         }
     }
@@ -132,7 +169,13 @@ mod tests {
     use super::*;
 
     fn request(start: &[u8]) -> Request {
-        Request { caller: Party::Clients, server: NodeId(1), start: start.to_vec(), number: 4 }
+        Request {
+            caller: Party::Clients,
+            server: NodeId(1),
+            start: start.to_vec(),
+            previous: Vec::new(),
+            number: 4,
+        }
     }
 
     #[test]
@@ -144,6 +187,17 @@ mod tests {
         assert_eq!(describe(&request(redis)), "`RPUSH jobs`");
         assert_eq!(describe(&request(postgres)), "`create table orders`");
         assert_eq!(describe(&request(tls)), "request 4 on its connection");
+    }
+
+    #[test]
+    fn the_commits_of_different_transactions_are_different_kinds() {
+        let commit =
+            |previous: &[u8]| Request { previous: previous.to_vec(), ..request(b"COMMIT") };
+        let hit = BTreeSet::from([Kind::of(&commit(b"INSERT INTO orders"))]);
+        let refund = commit(b"INSERT INTO refunds");
+
+        assert!(Kind::of(&refund).is_new(&hit));
+        assert_eq!(describe(&refund), "`COMMIT` after `INSERT INTO refunds`");
     }
 
     #[test]

@@ -6,7 +6,9 @@
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::schedule;
-use splitbrain_record::{Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord, units};
+use splitbrain_record::{
+    Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord, process_name, units,
+};
 
 use super::{table, words};
 
@@ -141,6 +143,7 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
 /// Describes the event that a fault waited for, and how soon the fault followed it.
 fn describe_trigger(fault: &FaultRecord) -> Option<String> {
     let TriggerRecord { node, what, at, .. } = fault.trigger.as_ref()?;
+    let node = process_name(&fault.sidecars, *node);
     let mut text = format!("trigger: {node} {what} at {}", units::moment(*at));
     if let Some(active) = fault.in_force {
         let delay = active.saturating_sub(*at);

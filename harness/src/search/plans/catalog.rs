@@ -50,6 +50,8 @@ pub(in crate::search) enum Need {
     Rollback,
     /// The workload is one of ours, so we know what the store should hold.
     History,
+    /// The workload is the user's own commands.
+    Commands,
     /// The nodes are not an application's workers, unless those talk to each other.
     Store,
 }
@@ -306,6 +308,7 @@ pub(in crate::search) fn check_need(
         Need::History => {
             (!variant.base.workload.is_commands(), "the workload is your own commands")
         }
+        Need::Commands => (variant.base.workload.is_commands(), "the workload is built in"),
         Need::Store => (
             !variant.description.is_application() || calibration.resources.peer_links == Use::Used,
             "the workers don't talk to each other",

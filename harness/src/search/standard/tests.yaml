@@ -290,6 +290,9 @@ tests:
     steps:
       - faults: [disk-error: { node: $leader, on: syncs, for: 1s }]
       - faults: [disk-error: { node: $leader, on: writes, for: 1s }]
+      # The user's commands may write only now and then.
+      - needs: [commands]
+        faults: [disk-error: { node: $leader, on: writes, for: 6s }]
     otherwise: [disk-error: { node: $follower, on: writes, for: 1s }]
 
   # A node may only read its clock when it starts or takes over, so those happen under wrong clocks too.

@@ -22,6 +22,8 @@ pub struct Request {
     pub server: NodeId,
     /// The request's first bytes.
     pub start: Vec<u8>,
+    /// The first bytes of the previous request on its connection; empty if there was none.
+    pub previous: Vec<u8>,
     /// The request's position on its connection, from 1.
     pub number: u64,
 }
@@ -70,6 +72,7 @@ impl ReplyBreakpoints {
 pub(super) struct Conversation {
     /// The start of the request that has no reply yet; empty if there is none.
     pending: Vec<u8>,
+    previous: Vec<u8>,
     replies: u64,
 }
 
@@ -87,7 +90,8 @@ impl Conversation {
         }
         self.replies += 1;
         let start = std::mem::take(&mut self.pending);
-        Some(Request { caller, server, start, number: self.replies })
+        let previous = std::mem::replace(&mut self.previous, start.clone());
+        Some(Request { caller, server, start, previous, number: self.replies })
     }
 }
 

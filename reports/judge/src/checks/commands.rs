@@ -49,7 +49,7 @@ fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
         run.executions.iter().filter(|other| !matches!(other.end, ExecutionEnd::Exited(_)));
     let worst = unfinished.min_by_key(|other| other.end.is_cut_short());
     Some(match worst.filter(|_| *kind == CommandKind::Finally && !run.is_cut_short()) {
-        Some(other) if other.end.is_cut_short() && has_eventually(run) => {
+        Some(other) if other.end.is_cut_short() && has_eventually(run, other) => {
             Outcome::NotApplicable(format!("{} was killed", other.name))
         }
         Some(other) => {
@@ -64,14 +64,14 @@ fn never_ran(name: &str, run: &Facts<'_>) -> Option<Outcome> {
     })
 }
 
-/// Returns whether an `eventually_` command examined the healed store.
-fn has_eventually(run: &Facts<'_>) -> bool {
-    let has_finished = |execution: &&Execution| matches!(execution.end, ExecutionEnd::Exited(_));
-    run.executions
-        .iter()
-        .copied()
-        .filter(has_finished)
-        .any(|execution| execution.kind == CommandKind::Eventually)
+/// Returns whether an `eventually_` command examined the healed store in place of an unfinished execution.
+/// Starting the same command again doesn't count, because that would cure whatever it was stuck on.
+fn has_eventually(run: &Facts<'_>, unfinished: &Execution) -> bool {
+    run.executions.iter().any(|execution| {
+        execution.kind == CommandKind::Eventually
+            && execution.name != unfinished.name
+            && matches!(execution.end, ExecutionEnd::Exited(_))
+    })
 }
 
 /// Returns whether an execution evaluated an "always" assertion.
@@ -99,9 +99,10 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
     Some(match execution.end {
         _ if execution.succeeded() => return None,
         ExecutionEnd::Killed | ExecutionEnd::Stopped => return None,
-        ExecutionEnd::Stuck if has_eventually(run) => return None,
+        ExecutionEnd::Stuck if has_eventually(run, execution) => return None,
         ExecutionEnd::Stuck => {
-            let help = "add an `eventually_` command that checks the store, or raise `timeout` in `commands`";
+            let help = "give its requests a timeout, check the store in an `eventually_` command, or \
+                        raise `timeout` in `commands`";
             Outcome::Unknown(
                 Cause::NoResponse,
                 format!(

@@ -72,6 +72,18 @@ fn a_stuck_driver_leaves_the_decision_to_an_eventually_command() {
 }
 
 #[test]
+fn a_stuck_command_is_not_excused_by_its_own_next_execution() {
+    let decision = with_executions(|execution| {
+        execution.name = "app.py".to_string();
+        match execution.kind {
+            CommandKind::Finally => execution.kind = CommandKind::Eventually,
+            _ => execution.end = ExecutionEnd::Stuck,
+        }
+    });
+    assert!(decision.contains("may be stuck"), "{decision}");
+}
+
+#[test]
 fn commands_that_tested_nothing_do_not_pass() {
     // Judges the case with only some requests: `keeps` selects them by their time relative to the
     // fault.
