@@ -48,6 +48,7 @@ def server(address, directory):
 
 
 def worker(server, address, flaw):
+    added = 0
     state = {"added": 0, "stored": 0}
     threading.Thread(target=serve, args=(address, lambda _: "{added} {stored}".format(**state))).start()
 
@@ -56,11 +57,11 @@ def worker(server, address, flaw):
             with socket.create_connection(split(server), None if flaw == "no-timeout" else 1) as connection:
                 # The last addition may have happened, although we saw no reply.
                 if flaw != "repeats":
-                    state["added"] = int(ask(connection, "GET tally"))
+                    added = int(ask(connection, "GET tally"))
                 while not time.sleep(0.02):
                     ask(connection, "ADD tally")
-                    state["added"] += 1
-                    state["stored"] = int(ask(connection, "GET tally"))
+                    added += 1
+                    state.update(added=added, stored=int(ask(connection, "GET tally")))
         except OSError:
             time.sleep(0.05)
 

@@ -136,6 +136,9 @@ enum Action {
     /// Merge a run's logs by time, with its faults and anomalies
     Logs(logs::Args),
     /// Repeat a recorded run, or with -n measure how often it fails
+    ///
+    /// This runs the commands in the run directory with your privileges. If someone else sent you
+    /// the directory, read its plan.yaml first.
     Replay(replay::Args),
     /// Find the smallest plan that still fails like a recorded run
     Shrink(shrink::Args),

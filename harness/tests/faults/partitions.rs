@@ -17,7 +17,7 @@ const FORMS: [&str; 21] = [
     "halves: random, action: stall",
     "halves: [n1, n3], direction: outbound",
     "halves: redrawn, flap: { cut: 60ms, healed: 40ms }",
-    "groups: [[n1, n2], [n3, n4]]",
+    "groups: [[n1, n2], [n3]]",
     "groups: random",
     "groups: redrawn, flap: { cut: 60ms, healed: 40ms }",
     "links: [n1->n2, n3->n2]",

@@ -237,7 +237,8 @@ impl Links for SleepCluster {
 }
 
 pub(crate) fn planned(faults: &str) -> PlannedRun {
-    super::plan_faults("spares: 1", faults)
+    let settings = if faults.contains("membership") { "spares: 1" } else { "nodes: 3" };
+    super::plan_faults(settings, faults)
 }
 
 pub(crate) fn status_led_by(leader: NodeId, epoch: u64) -> ClusterStatus {

@@ -9,7 +9,7 @@ kind: StatefulSet
 metadata: { name: probe }
 spec:
   serviceName: probes
-  replicas: 10
+  replicas: 9
   ordinals: { start: 1 }
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: probes } }
@@ -25,7 +25,7 @@ spec:
             - sh
             - -c
             - |
-              others=$(seq 2 10 | sed 's/.*/n&=probe-&.probes:7000/' | paste -sd,)
+              others=$(seq 2 9 | sed 's/.*/n&=probe-&.probes:7000/' | paste -sd,)
               exec python3 /shared/node.py "n${HOSTNAME#*-}" /shared 0.0.0.0:80 0.0.0.0:7000 "$others"
           volumeMounts: [{ name: shared, mountPath: /shared }]
       volumes: [{ name: shared, hostPath: { path: DIRECTORY, type: Directory } }]

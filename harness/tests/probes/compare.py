@@ -40,29 +40,31 @@ FAULTS = {
     "one-way": ("partition", {"isolate": "n7", "direction": "inbound"}),
     "pause": ("pause", {"node": "n8"}),
     "half-open": ("half-open", {"node": "n9"}),
-    "power": ("power-failure", {"node": "n10"}),
+    "power": ("power-failure", {"node": "n9"}),
 }
 
 # The faults that a packet filter cannot make. The other networks must still agree on them.
 NOT_ON_BRIDGE = ["reset", "stall", "half-open"]
 
 # The kubelet restarts a killed container before the probes end.
-NOT_ON_KUBERNETES = [*NOT_ON_BRIDGE, "kill", "power"]
+NOT_ON_KUBERNETES = [*NOT_ON_BRIDGE, "kill"]
 
 # The rules of each node on the bridge. Like Jepsen's, they filter what arrives.
 RULES = {
-    1: "ip saddr { 10.0.0.2, 10.0.0.10 } drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
+    1: "ip saddr { 10.0.0.2, 10.0.0.9 } drop; ip saddr 10.0.0.3 tcp flags != syn drop; ip saddr 10.0.0.3 reject;",
     2: "ip saddr 10.0.0.1 drop;",
     3: "ip saddr 10.0.0.1 tcp flags != syn drop; ip saddr 10.0.0.1 reject;",
     7: "ip saddr 10.0.0.1 drop;",
 }
 
-NODES = range(1, 11)
+NODES = range(1, 10)
 HERE = Path.cwd()
 
 
 def faults_of(network):
-    missing = {"bridge": NOT_ON_BRIDGE, "kubernetes": NOT_ON_KUBERNETES, "compose": ["power"]}.get(network, [])
+    missing = {"bridge": NOT_ON_BRIDGE, "kubernetes": NOT_ON_KUBERNETES}.get(network, [])
+    # A cluster has at most nine nodes, so two faults take turns on the last one.
+    missing = [*missing, "half-open" if network == "bridge" or "POWER_FAILURE" in os.environ else "power"]
     return {name: fault for name, fault in FAULTS.items() if name not in missing}
 
 
@@ -117,16 +119,16 @@ def probe_bridge():
     for number, rules in RULES.items():
         chain = f"chain input {{ type filter hook input priority 0; ip protocol icmp accept; {rules} }}"
         shell(f"nsenter --net=net{number} nft 'table ip cut {{ {chain}; }}'")
-    for number in (5, 10):
+    for number in (5, 9):
         nodes[number].kill()
         nodes[number].wait()
     nodes[8].send_signal(signal.SIGSTOP)
     Path("active").touch()
 
     assert b"heal the faults\n" in nodes[1].stdout
-    shell("ip link delete port10; umount net10")
-    plug_in(10)
-    nodes[10] = start_on_bridge(10)
+    shell("ip link delete port9; umount net9")
+    plug_in(9)
+    nodes[9] = start_on_bridge(9)
     for number in RULES:
         shell(f"nsenter --net=net{number} nft delete table ip cut")
     nodes[5] = start_on_bridge(5)
@@ -204,7 +206,8 @@ def probe_harness(network, splitbrain):
 
 def differences(network):
     (_, *probes), *rows = (line.split() for line in TABLE.strip().splitlines())
-    for (fault, *expected), results in zip(rows, json.loads(Path("results").read_text()), strict=True):
+    seen = json.loads(Path("results").read_text())
+    for (fault, *expected), results in zip(rows, [*seen, seen[-1]], strict=True):
         if fault not in faults_of(network):
             continue
         for probe, wanted, result in zip(probes, expected, results, strict=True):

@@ -48,22 +48,28 @@ fn the_table_is_that_of_a_real_bridge() {
 #[test]
 fn the_switch_behaves_like_a_bridge() {
     needs!(Namespaces);
-    needs!(Fuse);
     succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
 }
 
 #[test]
 #[ignore = "long"]
 fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
-    needs!(Fuse);
     succeeds(Command::new("python3").args(["compare.py", "proxies", SPLITBRAIN]));
+}
+
+#[test]
+#[ignore = "long"]
+fn a_host_without_power_is_as_silent_as_on_a_bridge() {
+    needs!(Namespaces);
+    needs!(Fuse);
+    let mut compare = Command::new("python3");
+    succeeds(compare.args(["compare.py", "switch", SPLITBRAIN]).env("POWER_FAILURE", "1"));
 }
 
 #[test]
 #[ignore = "long"]
 fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
     needs!(Ssh);
-    needs!(Fuse);
     let directory = tempfile::tempdir().unwrap();
     write_to(directory.path());
     on_hosts(directory.path(), &["python3", "compare.py", "hosts", SPLITBRAIN]);

@@ -106,7 +106,7 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
     match fault.kind {
         FaultKind::Kill => format!("killed {victims}"),
         FaultKind::Stop => format!("shut down {victims}"),
-        FaultKind::Restart => format!("restart of {victims}"),
+        FaultKind::Restart => format!("began to restart {victims}"),
         FaultKind::Restore => "backup and restore".to_string(),
         FaultKind::Membership => fault.kind.noun().to_string(),
         FaultKind::Pause => format!("paused {victims}"),
@@ -391,9 +391,7 @@ pub fn plan_sentence(run: &RunRecord) -> String {
         all => steps.push(units::counted((all - NAMED_MAX) as u64, "more fault")),
     }
 
-    let name = |run: &RunRecord| {
-        run.workload.split([',', ' ', ':']).next().unwrap_or_default().to_string()
-    };
+    let name = words::workload_name;
     let workloads = match run.alongside.len() {
         0 => format!("{} workload", name(run)),
         1 => format!("{} and {} workloads", name(run), name(&run.alongside[0])),

@@ -10,7 +10,7 @@ use splitbrain_judge::violation::Violation;
 use splitbrain_judge::wording;
 use splitbrain_record::{
     Check, CheckName, Event, ExitCause, Incident, Metric, ProcessChange, Purpose, RunRecord,
-    process_name,
+    RunResult, process_name,
 };
 
 use super::{RunDetail, example, table, words};
@@ -50,6 +50,7 @@ pub(super) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium)
     let has_crashed = crash.is_some();
     symptoms.extend(crash);
     symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, medium)));
+    symptoms.extend(other_workloads(run));
 
     // Skip the gates after a crash, since a node that is down breaks most of them.
     if !has_crashed {
@@ -182,6 +183,19 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
         lines.extend(two_holders(run));
     }
     Some(lines)
+}
+
+/// Counts the anomalies in the other workloads that failed, since the run's own counts leave them out.
+fn other_workloads(run: &RunRecord) -> Option<Symptom> {
+    let failed = run.alongside.iter().filter(|other| other.result == RunResult::Fail);
+    let found: Vec<String> = failed
+        .filter(|other| !words::found(&other.judgements).is_empty())
+        .map(|other| {
+            format!("{} in the {} workload", words::finding(other), words::workload_name(other))
+        })
+        .collect();
+
+    (!found.is_empty()).then(|| symptom(&[format!("also {}", found.join("; "))]))
 }
 
 /// Shows two clients that held the same lock at once, if the checker found any.

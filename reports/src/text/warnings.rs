@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_judge::{assertion_coverage, wording};
 use splitbrain_record::{
-    Check, CheckName, Event, Measurement, Metric, NetworkFinding, Purpose, RunRecord, SuiteRecord,
-    units,
+    Check, CheckName, Event, FaultKind, Measurement, Metric, NetworkFinding, Outcome, Purpose,
+    RunRecord, SuiteRecord, units,
 };
 
 use super::{RunDetail, commands, scenarios, table, words};
@@ -24,6 +24,7 @@ pub(super) fn lines(
     }
     warnings.extend(remarks(suite));
     warnings.extend(absent_bugs(&runs));
+    warnings.extend(runs.iter().find_map(|run| unread_member(run)));
     warnings.extend(runs.iter().find_map(|run| close_gate(run)));
     warnings.extend(
         runs.iter()
@@ -44,6 +45,16 @@ pub(super) fn lines(
     warnings.extend(never_held(&assertion_coverage(&suite.runs).never_held()));
 
     warnings.iter().flat_map(|warning| table::wrapped("Warning: ", warning)).collect()
+}
+
+/// Warns if the members changed but the replicas were not compared. A new member may then have passed by
+/// forwarding every read.
+fn unread_member(run: &RunRecord) -> Option<String> {
+    run.faults.iter().find(|fault| fault.kind == FaultKind::Membership && fault.took_effect())?;
+    let Outcome::NotApplicable(why) = &run.check(&CheckName::Replicas)?.outcome else {
+        return None;
+    };
+    Some(format!("the members changed, but their own copies of the data were not compared: {why}."))
 }
 
 /// Returns the remarks on the first few tests that have any. Skips canaries, since they are

@@ -347,6 +347,11 @@ pub(super) fn victims(fault: &FaultRecord) -> String {
     if named.is_empty() { "-".to_string() } else { named.join(", ") }
 }
 
+/// Returns the name of a run's workload, without its parameters.
+pub(super) fn workload_name(run: &RunRecord) -> &str {
+    run.workload.split([',', ' ', ':']).next().unwrap_or_default()
+}
+
 /// Names a victim with its role. Only includes the groups that it led if it is the only victim.
 fn victim(fault: &FaultRecord, node: NodeId) -> String {
     if !fault.leaders.contains(&node) || fault.sidecars.contains_key(&node) {

@@ -10,6 +10,7 @@
 //! earlier faults have started or were skipped. When the load ends, we skip pending faults and heal
 //! active ones at once.
 
+mod shared;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -36,15 +37,15 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::shared::SharedState;
 use super::acknowledgements::Acknowledgements;
 use super::occurrences::Held;
 use super::requests::Requests;
-use super::reservations::{Reservation, Reservations};
+use super::reservations::Reservation;
 use super::trigger::Awaited;
 use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
-    Action, ActivePeriod, ClusterView, Evidence, FaultContext, GroupView, ResolvedFault, Resource,
-    Selector, catch_up,
+    Action, ActivePeriod, Evidence, FaultContext, ResolvedFault, Resource, Selector, catch_up,
 };
 use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
 
@@ -218,68 +219,6 @@ impl Injection {
         let mut records = std::mem::take(&mut self.records);
         records.sort_by_key(|record| record.id);
         (records, self.error.take().map_or(Ok(()), Err))
-    }
-}
-
-/// State shared by a run's fault tasks.
-#[derive(Clone)]
-struct SharedState {
-    injector: Injector,
-    /// The moment that the plan's times are relative to.
-    began: Micros,
-    reservations: Arc<Reservations>,
-    in_order: bool,
-    regions: BTreeMap<String, Vec<NodeId>>,
-    faults: BTreeMap<FaultId, PlannedFault>,
-    /// Whether the target has failed during an injection or a heal.
-    failed: watch::Sender<bool>,
-}
-
-impl SharedState {
-    /// Returns the latest cluster state, from which a fault chooses its victims. `leader` and
-    /// `followers` refer to `group`, and are empty without a group. The caller fills in `faulted`
-    /// (the nodes under other faults) and `source` (the node where the trigger fired).
-    fn view(&self, group: Option<GroupId>) -> ClusterView {
-        let status = self.injector.status.borrow();
-        let nodes: Vec<NodeId> = status.nodes().collect();
-
-        let leader = group.and_then(|group| status.leader(group));
-        let has_replica = |node| group.is_some_and(|group| status.replica(node, group).is_some());
-        let is_follower = |node: &NodeId| Some(*node) != leader && has_replica(*node);
-        let followers = nodes.iter().copied().filter(is_follower).collect();
-
-        let mut groups = BTreeMap::new();
-        for (id, members) in status.members() {
-            groups.insert(id, GroupView { members, leader: status.leader(id) });
-        }
-
-        ClusterView {
-            nodes,
-            role: self.injector.testbed.role(),
-            leaders: self.injector.testbed.leaders(),
-            groups,
-            group,
-            leader,
-            followers,
-            services: self.injector.testbed.services(),
-            spares: self.injector.testbed.spares(),
-            neighbors: self.injector.testbed.neighbors(),
-            names: self.injector.names(),
-            faulted: BTreeSet::new(),
-            regions: self.regions.clone(),
-            source: None,
-        }
-    }
-
-    /// Converts a time in the plan to an instant.
-    fn instant_at(&self, time: Duration) -> Instant {
-        let since_run_began = Micros(self.began.0 + micros(time).0);
-        self.injector.clock.instant(since_run_began).into()
-    }
-
-    /// Returns the nodes to which `processes` belong.
-    fn nodes_of(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
-        processes.iter().map(|process| self.injector.testbed.parent(*process)).collect()
     }
 }
 

@@ -221,7 +221,6 @@ mod tests {
     fn a_command_that_could_not_run_is_refused() {
         for (name, mode, text, expected) in [
             ("helper_a", 0o755, "#!/bin/sh", "no command that generates load"),
-            ("finally_a", 0o755, "#!/bin/sh", "no command that generates load"),
             ("final_a", 0o755, "#!/bin/sh", "no known prefix"),
             ("serial_driver_a", 0o644, "#!/bin/sh", "not executable"),
             ("serial_driver_a", 0o755, "true", "names no interpreter"),

@@ -149,6 +149,8 @@ fn the_printed_suite_is_an_ordinary_suite() {
 fn the_documentation_lists_every_test() {
     let page = include_str!("../../../../docs/reference/standard-suite.md");
     for test in TESTS.iter() {
-        assert!(page.contains(&format!("| `{}` |", test.name)), "{}", test.name);
+        // A test for each process appears under an example's name, such as `db-outage`.
+        let before = if test.for_each.is_some() { "-" } else { "| `" };
+        assert!(page.contains(&format!("{before}{}` |", test.name)), "{}", test.name);
     }
 }

@@ -75,7 +75,12 @@ tests:
   # The old version writes for a while, and the audit reads from the new one.
   - name: upgrade
     needs: [upgrade]
-    choose: &from-old { begins-old: [true], snapshots: [true], warm-up: [3s] }
+    # Deletes can't run beside registers, which the next test has.
+    choose:
+      begins-old: [true]
+      snapshots: [true]
+      warm-up: [3s]
+      if-possible: &deletes-first [[deletes: { keys: 30 }, $without-leases, $with-leases]]
     steps:
       - &finish-upgrade { faults: [restart: { node: all, set: $new, apart: 1E + 500ms }] }
 
@@ -83,7 +88,7 @@ tests:
   - name: mixed-versions
     needs: [upgrade, peers]
     needs-first-step: true
-    choose: *from-old
+    choose: { begins-old: [true], snapshots: [true], warm-up: [3s] }
     steps:
       - faults: [restart: { node: $follower, set: $new }]
       - faults: [kill: { node: source, for: $lag + 1s }]
@@ -222,7 +227,7 @@ tests:
   - name: catch-up
     needs: [store]
     choose:
-      if-possible: [[deletes: { keys: 30 }, $without-leases, $with-leases]]
+      if-possible: *deletes-first
       rate: [1.5R]
       snapshots: [true]
       warm-up: [2s]

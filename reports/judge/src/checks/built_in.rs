@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    Cause, Check, CheckName, Convergence, Metric, Outcome, Phase, Proof, Settling, units,
+    Cause, Check, CheckName, Convergence, FaultEnding, Metric, Outcome, Phase, Proof, Settling,
+    units,
 };
 
 use crate::facts::{Crash, Facts};
@@ -31,7 +32,13 @@ pub(crate) fn came_back(run: &Facts<'_>) -> Vec<Check> {
         let logged = failure.log_line.as_ref().map_or_else(String::new, |line| format!(": {line}"));
         let what = format!("{} (fault {}, {}){logged}", failure.summary, fault.id.0, fault.kind);
 
-        let began = if fault.healed.is_some() { fault.requested } else { fault.heal_requested };
+        // A lasting change has no heal, so we have been waiting for the store from its start.
+        let is_lasting = fault.kind.ending() == FaultEnding::Lasting;
+        let began = if is_lasting || fault.healed.is_some() {
+            fault.requested
+        } else {
+            fault.heal_requested
+        };
         let wait = began.zip(fault.failed).map(|(from, to)| Window { from, to });
         let active =
             Window { from: fault.requested.unwrap_or_default(), to: fault.failed.unwrap_or(END) };

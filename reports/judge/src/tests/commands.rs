@@ -74,7 +74,7 @@ fn a_stuck_driver_leaves_the_decision_to_an_eventually_command() {
 #[test]
 fn a_stuck_command_is_not_excused_by_its_own_next_execution() {
     let decision = with_executions(|execution| {
-        execution.name = "app.py".to_string();
+        execution.name = "finally_unique.sh".to_string();
         match execution.kind {
             CommandKind::Finally => execution.kind = CommandKind::Eventually,
             _ => execution.end = ExecutionEnd::Stuck,

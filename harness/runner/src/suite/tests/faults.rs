@@ -15,7 +15,7 @@ fn every_fault_has_a_section_with_its_keys_and_valid_examples() {
             }
             _ => {
                 "{ like: store, set: { spares: 1, segment-bytes: 1 }, run: 'kv {segment-bytes}', \
-                 restore: { save: 'save {backup}', before: ['load {backup}'] } }"
+                 check: 'true', restore: { save: 'save {backup}', before: ['load {backup}'] } }"
             }
         };
         let text = format!(
