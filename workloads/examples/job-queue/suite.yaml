@@ -10,5 +10,7 @@ target:
   env: { ACKS: "{acks}" }
 defaults: { duration: 10s }
 tests:
-  - { name: acks-late, workload: commands, faults: &crash [{ kill: { node: n1, at: 3s, for: 3s } }] }
+  - name: acks-late
+    workload: commands
+    faults: &crash [{ kill: { node: n1, at: 3s, trigger: { event: log-line, match: received, node: n1 }, for: 3s } }]
   - { name: acks-early, workload: commands, faults: *crash, target: { set: { acks: early } } }

@@ -28,14 +28,16 @@ pub struct Outcome {
     pub(in crate::search) failover: Option<Time>,
     pub(in crate::search) convergence: Option<Time>,
     pub(in crate::search) resources: Resources,
-    /// Whether even the last fault found a new kind of request, so that there may be more.
+    /// Whether the last quarter of the faults still found a new kind of request, so that there may be more.
     #[serde(default)]
     pub(in crate::search) had_more_requests: bool,
 }
 
 impl Outcome {
     pub(in crate::search) fn new(record: &RunRecord, subject: &Subject) -> Outcome {
-        let last_trigger = record.faults.last().and_then(|fault| fault.trigger.as_ref());
+        let late =
+            record.faults.iter().filter(|fault| fault.id.0 as usize * 4 > record.faults.len() * 3);
+        let mut late_triggers = late.filter_map(|fault| fault.trigger.as_ref());
         Outcome {
             result: record.result,
             latency: record.latency.p50,
@@ -43,7 +45,7 @@ impl Outcome {
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
             convergence: convergence_time(record),
             resources: record.resources.unwrap_or_default(),
-            had_more_requests: last_trigger.is_some_and(|trigger| trigger.request.is_some()),
+            had_more_requests: late_triggers.any(|trigger| trigger.request.is_some()),
         }
     }
 

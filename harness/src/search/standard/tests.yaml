@@ -131,11 +131,12 @@ tests:
       - faults: [kill: $leader-dies, promote: { node: $its-follower, at: 6s, for: 5s }]
     otherwise: [kill: $leader-dies]
 
-  # Each fault hits a kind of request that no earlier one has hit.
+  # Each fault hits a kind of request that no earlier one has hit. An application that starts over after each error
+  # takes a while to reach its last kind.
   - name: lost-reply
     for-each: server
     choose:
-      duration: [15s]
+      duration: [35s]
       request: &request [{ node: source, scope: clients, trigger: { event: request, node: $server } }]
     steps:
       - faults: [reset: { ...: $request, every: 500ms, for: 10ms }]
