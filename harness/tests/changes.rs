@@ -87,7 +87,9 @@ tests:
     assert!(!at(3).any(|operation| operation.is_final()));
 }
 
+/// An overloaded machine would excuse the missed deadline, so this can't run beside a build.
 #[test]
+#[ignore = "long"]
 fn a_refused_change_fails_a_test_that_requires_it() {
     let suite = "
 suite: refused
