@@ -42,3 +42,18 @@ jobs:
         env:
           # Our test cluster needs cgroup v1, and these runners have v2.
           SPLITBRAIN_MAY_SKIP: kubernetes
+
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - run: scripts/dev/oldest-rust.sh
+
+  # A new advisory has nothing to do with a pull request, so it doesn't block one.
+  advisories:
+    if: github.event_name != 'pull_request'
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install --locked cargo-deny
+      - run: scripts/dev/deny.sh advisories
