@@ -9,7 +9,7 @@ import shop
 
 try:
     with shop.connect() as database:
-        for number in range(20):
+        for number in range(100):
             customer = f"customer-{os.environ['SPLITBRAIN_SEED']}-{number}"
             seat = shop.sell(database, customer)
             with shop.RECEIPTS.open("a") as receipts:
