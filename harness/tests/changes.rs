@@ -1,6 +1,7 @@
 //! Tests the changes that last: upgrades, new members and restored backups.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use crate::broken_stores::{COMMAND, ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, ends};
 
@@ -94,17 +95,17 @@ fn a_refused_change_fails_a_test_that_requires_it() {
     let suite = "
 suite: refused
 target: { like: store, remove: { DELETE: /nowhere } }
-defaults: { clients: 3, rate: 60, duration: 4s }
+defaults: { clients: 3, rate: 60, duration: 17s }
 tests:
   - name: only
     workload: register
-    faults: [membership: { change: remove, node: n3, at: 500ms, for: 3s, must-succeed: true }]
+    faults: [membership: { change: remove, node: n3, at: 500ms, for: 15s, must-succeed: true }]
 ";
     ends(tempfile::tempdir().unwrap().path(), suite, FAIL, &["the voters did not change"]);
 }
 
 /// Fails if the other copies of this command got far ahead while it slept.
-const OVERTAKEN: &str = r#"
+const OVERTAKEN: &str = r#"#!/bin/sh
 before=$(cat "$SPLITBRAIN_DATA"/ticks | wc -l)
 sleep 0.1
 echo >>"$SPLITBRAIN_DATA"/ticks
@@ -120,14 +121,18 @@ fn a_fault_can_hit_one_command_while_the_others_go_on() {
         ("kill", "commands.random", PASS),
     ] {
         let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("tick.sh"), OVERTAKEN).unwrap();
+        for (name, text) in [("parallel_driver_tick", OVERTAKEN), ("eventually_ok", "#!/bin/sh")] {
+            let path = directory.path().join(name);
+            fs::write(&path, text).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
         let suite = format!(
             "
 suite: one-command
 defaults: {{ clients: 3, duration: 14s }}
 tests:
   - name: only
-    workload: {{ commands: {{ repeat: true, run: sh tick.sh }} }}
+    workload: commands
     faults: [{fault}: {{ node: {victim}, every: 3s, for: 2s }}]
 "
         );

@@ -55,6 +55,7 @@ RULES = {
     2: "ip saddr 10.0.0.1 drop;",
     3: "ip saddr 10.0.0.1 tcp flags != syn drop; ip saddr 10.0.0.1 reject;",
     7: "ip saddr 10.0.0.1 drop;",
+    9: "ip saddr 10.0.0.1 drop;",
 }
 
 NODES = range(1, 10)
@@ -129,7 +130,7 @@ def probe_bridge():
     shell("ip link delete port9; umount net9")
     plug_in(9)
     nodes[9] = start_on_bridge(9)
-    for number in RULES:
+    for number in RULES.keys() - {9}:
         shell(f"nsenter --net=net{number} nft delete table ip cut")
     nodes[5] = start_on_bridge(5)
     nodes[8].send_signal(signal.SIGCONT)
