@@ -341,6 +341,14 @@ impl Direction<'_> {
 
     /// Resets only the sender.
     pub(super) fn leave_half_open(&mut self, outbox: &mut Outbox) {
+        // The sender may be delaying an acknowledgement, which it could as well have sent by now. Without
+        // it, the survivor would repeat its last request after the heal, and be woken by the reset.
+        if self.sender.state == EndState::Open && self.sender.ack.is_some() {
+            let ack = Some(self.receiver.next);
+            let segment = Segment { ack, ..self.sender.acknowledgement(self.receiver) };
+            outbox.push((self.sender.route, segment.frame()));
+        }
+
         self.sender.reset(self.receiver, outbox);
         self.receiver.state = EndState::HalfOpen;
         self.receiver.held = None;
