@@ -179,6 +179,9 @@ fn leave_half_open(ends: &mut [Option<End>; 2], by: Party, links: &LinkPair) {
 
     *reset = None;
     if let Some(survivor) = survivor {
+        // The kernel may still be delaying an acknowledgement. Without it, the survivor would
+        // retransmit its last request after the heal, and be woken by our reset.
+        survivor.stream.set_quickack(true).ok();
         survivor.filtered.drop_always();
     }
     for link in links.both() {
