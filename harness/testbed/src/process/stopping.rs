@@ -11,6 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 
+/// The exit code after a Go panic. Other programs use it for usage errors, so it only means a crash
+/// in a process that was already running.
+const GO_PANIC: i32 = 2;
+
 /// A request to stop.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StopRequest {
@@ -31,7 +35,7 @@ impl StopRequest {
             ExitStatus::Code(code) if !self.exits.is_empty() => self.exits.contains(&code),
             // The process ignored the request or is very slow. Only a clean exit still counts.
             ExitStatus::Code(_) if after > self.within => self.is_obeyed_by(status),
-            ExitStatus::Code(_) => status.kind() != ExitKind::Crash,
+            ExitStatus::Code(code) => code != GO_PANIC && status.kind() != ExitKind::Crash,
         }
     }
 
@@ -72,6 +76,8 @@ mod tests {
             (&[], Code(143), SOON, true),
             (&[], Code(139), SOON, false),
             (&[], Code(101), SOON, false),
+            (&[], Code(2), SOON, false),
+            (&[2], Code(2), SOON, true),
             (&[], Code(1), LATE, false),
             (&[], Code(0), LATE, true),
             (&[0], Code(1), SOON, false),
