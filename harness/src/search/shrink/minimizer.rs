@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 
 use splitbrain_config::units::Time;
 use splitbrain_record::FaultId;
+use splitbrain_record::units::counted;
 use splitbrain_runner::suite::plan::PlannedRun;
 
 use super::bisect::Bisect;
@@ -141,7 +142,7 @@ impl Minimizer {
             Pass::Clients(bisect) => {
                 let clients = u16::try_from(bisect.propose()?).ok()?;
                 let plan = reduce::with_clients(best, clients);
-                Some(Candidate { plan, change: format!("{clients} clients") })
+                Some(Candidate { plan, change: counted(clients.into(), "client") })
             }
             Pass::Keys(bisect) => {
                 let keys = bisect.propose()?;

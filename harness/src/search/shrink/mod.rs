@@ -145,17 +145,7 @@ impl RecordedFailure {
     ) -> anyhow::Result<Outcome> {
         let batch = campaign.batch;
         campaign.runs = batch.directory.attempts();
-        Shrinker {
-            failure: self,
-            batch,
-            campaign,
-            kinds,
-            budget,
-            progress,
-            steps: 0,
-            example: None,
-        }
-        .run()
+        Shrinker { failure: self, batch, campaign, kinds, budget, progress, steps: 0 }.run()
     }
 }
 
@@ -168,56 +158,76 @@ struct Shrinker<'a> {
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
     steps: u64,
-    /// A failed run for the smallest plan so far. We remove all other runs.
+}
+
+/// A plan that failed, with the evidence.
+struct FailingPlan {
+    plan: PlannedRun,
+    failures: HitRate,
+    /// One of its failed runs. We remove all others.
     example: Option<RunDirectory>,
+}
+
+impl FailingPlan {
+    fn discard(self) -> anyhow::Result<()> {
+        self.example.map_or(Ok(()), |example| example.remove())
+    }
+}
+
+/// The result of testing a smaller plan.
+enum Tested {
+    Fails(Box<FailingPlan>),
+    Holds,
+    /// The budget or a signal ended the test.
+    CutShort,
 }
 
 impl Shrinker<'_> {
     /// Measures the original plan, searches for a smaller plan, and measures the result.
     fn run(mut self) -> anyhow::Result<Outcome> {
-        let before = self.measure_original()?;
-        let Some(rate) = before.fraction().filter(|rate| *rate > 0.0) else {
-            return Ok(Outcome::NotReproduced(before.of));
+        let original = self.measure_original()?;
+        let Some(rate) = original.failures.fraction().filter(|rate| *rate > 0.0) else {
+            return Ok(Outcome::NotReproduced(original.failures.of));
         };
 
-        let (accepted, end) = self.minimize(rate)?;
+        let mut accepted = Vec::new();
+        let end = self.minimize(rate, &mut accepted)?;
         let confirmed = self.confirm(accepted)?;
-        self.conclude(before, confirmed, end)
+        self.conclude(original, confirmed, end)
     }
 
-    /// Tests the minimizer's proposals. Returns the plans that fail about as often as `rate`,
-    /// smallest last, along with the reason why the search ended.
-    fn minimize(&mut self, rate: f64) -> anyhow::Result<(Vec<PlannedRun>, End)> {
+    /// Tests the minimizer's proposals, and adds those that fail about as often as `rate` to
+    /// `accepted`, smallest last. Returns the reason why the search ended.
+    fn minimize(&mut self, rate: f64, accepted: &mut Vec<FailingPlan>) -> anyhow::Result<End> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
         let hints = hints::suspect_faults(recorded, symptom).unwrap_or_default();
         let mut minimizer = Minimizer::new(original.clone(), hints);
 
-        let mut accepted = Vec::new();
         while let Some(candidate) = minimizer.propose() {
-            let Some(fails) = self.test(&candidate, rate, &minimizer.best())? else {
-                let is_interrupted = self.batch.pool.signals.is_interrupted();
-                return Ok((
-                    accepted,
-                    if is_interrupted { End::Interrupted } else { End::OutOfTime },
-                ));
-            };
-
-            self.steps += 1;
-            minimizer.answer(fails);
-            if fails {
-                self.write_suite(&candidate.plan, HitRate::default())?;
-                accepted.push(candidate.plan);
+            let tested = self.test(&candidate, rate, &minimizer.best())?;
+            minimizer.answer(matches!(tested, Tested::Fails(_)));
+            match tested {
+                Tested::Fails(failing) => {
+                    self.write_suite(&failing.plan, HitRate::default())?;
+                    accepted.push(*failing);
+                }
+                Tested::Holds => {}
+                Tested::CutShort if self.batch.pool.signals.is_interrupted() => {
+                    return Ok(End::Interrupted);
+                }
+                Tested::CutShort => return Ok(End::OutOfTime),
             }
+            self.steps += 1;
         }
-        Ok((accepted, End::Minimal))
+        Ok(End::Minimal)
     }
 
-    /// Writes the smallest plan, and returns the report. `confirmed` is that plan with its failure
-    /// rate, or `None` if we found nothing smaller than the original plan, whose rate is `before`.
+    /// Writes the smallest plan, and returns the report. `confirmed` is `None` if we found nothing
+    /// smaller than the `unshrunk` plan.
     fn conclude(
         self,
-        before: HitRate,
-        confirmed: Option<(PlannedRun, HitRate)>,
+        unshrunk: FailingPlan,
+        confirmed: Option<FailingPlan>,
         end: End,
     ) -> anyhow::Result<Outcome> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
@@ -234,7 +244,14 @@ impl Shrinker<'_> {
             "no smaller plan was found in time"
         };
 
-        let (best, after) = confirmed.unwrap_or_else(|| (original.clone(), before));
+        let before = unshrunk.failures;
+        let FailingPlan { plan: best, failures: after, example } = match confirmed {
+            Some(smaller) => {
+                unshrunk.discard()?;
+                smaller
+            }
+            None => unshrunk,
+        };
         let report = ShrinkReport {
             recorded: recorded.directory.path().display().to_string(),
             symptom: symptom.clone(),
@@ -247,13 +264,13 @@ impl Shrinker<'_> {
             before,
             after,
             file: self.write_suite(&best, after)?,
-            example: self.example.map(|run| run.path().display().to_string()),
+            example: example.map(|run| run.path().display().to_string()),
             exit: (code as u8, reason.to_string()),
         };
         Ok(Outcome::Finished(Box::new(report), code))
     }
 
-    fn measure_original(&mut self) -> anyhow::Result<HitRate> {
+    fn measure_original(&mut self) -> anyhow::Result<FailingPlan> {
         let mut enough =
             |share: HitRate, _| share.hits >= ORIGINAL_FAILURES || share.of >= ORIGINAL_RUNS;
         let FailureSample { failures, example, given_up, .. } =
@@ -263,22 +280,20 @@ impl Shrinker<'_> {
         }
 
         (self.progress)(Progress::Original(failures));
-        self.example = example;
-        Ok(failures)
+        Ok(FailingPlan { plan: self.failure.plan.clone(), failures, example })
     }
 
-    /// Returns whether a candidate fails about as often as `rate`, or `None` if the budget or a
-    /// signal ended the test.
+    /// Tests whether a candidate fails about as often as `rate`.
     fn test(
         &mut self,
         Candidate { plan, change }: &Candidate,
         rate: f64,
         best: &PlannedRun,
-    ) -> anyhow::Result<Option<bool>> {
+    ) -> anyhow::Result<Tested> {
         let yaml = to_yaml(plan);
         if suite::parse("shrunk.yaml", &yaml, self.kinds).is_err() {
             // The result must be a valid suite.
-            return Ok(Some(false));
+            return Ok(Tested::Holds);
         }
 
         let number = self.steps + 1;
@@ -291,14 +306,6 @@ impl Shrinker<'_> {
         };
         let sample = self.sample(&format!("step-{number}"), plan, deadline, &mut is_decided)?;
 
-        // If we gave up on a plan, we treat it as not failing.
-        let answer = decision.or(sample.given_up.map(|_| false));
-        match (answer, sample.example) {
-            (Some(true), example) => self.replace_example(example)?,
-            (Some(false), Some(example)) => example.remove()?,
-            _ => {}
-        }
-
         (self.progress)(Progress::Step(ShrinkStep {
             number,
             change,
@@ -307,24 +314,40 @@ impl Shrinker<'_> {
             elapsed: micros(self.batch.began.elapsed()),
             best: &describe(if decision == Some(true) { plan } else { best }),
         }));
-        Ok(answer)
+
+        let tested =
+            FailingPlan { plan: plan.clone(), failures: sample.failures, example: sample.example };
+        if decision == Some(true) {
+            return Ok(Tested::Fails(Box::new(tested)));
+        }
+        tested.discard()?;
+        // If we gave up on a plan, we treat it as not failing.
+        let is_over = decision.is_some() || sample.given_up.is_some();
+        Ok(if is_over { Tested::Holds } else { Tested::CutShort })
     }
 
-    /// Measures the last accepted plan's failure rate, and returns the plan and the rate. If the
-    /// plan never fails again, we accepted it by mistake, so we try the previous plan.
-    fn confirm(
-        &mut self,
-        mut accepted: Vec<PlannedRun>,
-    ) -> anyhow::Result<Option<(PlannedRun, HitRate)>> {
-        while let Some(plan) = accepted.pop() {
+    /// Measures the last accepted plan's failure rate, and returns that plan. If it never fails
+    /// again, we accepted it by mistake, so we try the previous plan.
+    fn confirm(&mut self, mut accepted: Vec<FailingPlan>) -> anyhow::Result<Option<FailingPlan>> {
+        while let Some(mut best) = accepted.pop() {
             let label = format!("result-{}", accepted.len() + 1);
             let FailureSample { failures, example, .. } =
-                self.sample(&label, &plan, self.budget, &mut |share, _| share.of >= RESULT_RUNS)?;
-            self.replace_example(example)?;
-            if failures.hits > 0 || failures.of == 0 {
-                return Ok(Some((plan, failures)));
+                self.sample(&label, &best.plan, self.budget, &mut |share, _| {
+                    share.of >= RESULT_RUNS
+                })?;
+            if failures.of > 0 && failures.hits == 0 {
+                (self.progress)(Progress::Fallback(failures));
+                best.discard()?;
+                continue;
             }
-            (self.progress)(Progress::Fallback(failures));
+
+            // If no time was left for new runs, the runs of the search are our evidence.
+            if failures.hits > 0 {
+                let measured = FailingPlan { plan: best.plan.clone(), failures, example };
+                std::mem::replace(&mut best, measured).discard()?;
+            }
+            accepted.into_iter().try_for_each(FailingPlan::discard)?;
+            return Ok(Some(best));
         }
         Ok(None)
     }
@@ -338,16 +361,6 @@ impl Shrinker<'_> {
     ) -> anyhow::Result<FailureSample> {
         let plan = PlannedRun { name: label.to_string(), ..plan.clone() };
         sample::take(&mut self.campaign, plan, &self.failure.symptom, deadline, enough)
-    }
-
-    /// Switches to a new example, if there is one, and removes the old example's files.
-    fn replace_example(&mut self, example: Option<RunDirectory>) -> anyhow::Result<()> {
-        if let Some(example) = example
-            && let Some(old) = self.example.replace(example)
-        {
-            old.remove()?;
-        }
-        Ok(())
     }
 
     /// Writes `plan` to `shrunk.yaml`, and returns the path.
@@ -389,5 +402,6 @@ fn describe(plan: &PlannedRun) -> String {
     let PlannedRun { faults, duration, clients, rate, .. } = plan;
     let faults = splitbrain_record::units::counted(faults.len() as u64, "fault");
     let keys = reduce::keys(plan).map_or(String::new(), |keys| format!(", {keys} keys"));
-    format!("{faults}, {duration}, {clients} clients, {rate}/s{keys}")
+    let clients = splitbrain_record::units::counted(u64::from(*clients), "client");
+    format!("{faults}, {duration}, {clients}, {rate}/s{keys}")
 }
