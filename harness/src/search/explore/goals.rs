@@ -96,6 +96,12 @@ fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
         if trial.result == RunResult::Pass && !trial.is_complete {
             let (name, run, why) = (&goal.name, &trial.name, trial.reason());
             goal.why_untested = Some(format!("{name} was not tested, because in {run}, {why}"));
+        } else if trial.result == RunResult::Undecided && trial.is_cut_short {
+            goal.why_untested = Some(format!(
+                "{} was not tested, because the search ended during {}; raise --budget, or \
+                 continue the search",
+                goal.name, trial.name
+            ));
         } else {
             goal.runs.push(trial.name.clone());
         }
