@@ -367,7 +367,7 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
     let nodes = [(NodeId(1), Endpoints::at(address, address))].into();
     let topology = Topology { nodes, driver: Some(driver.clone()), ..Topology::default() };
     let limit = std::time::Duration::from_secs(30);
-    let why = target.ready(&topology, NodeId(1), limit).await.unwrap_err();
+    let why = target.ready(&topology, NodeId(1), limit).await.unwrap_err().to_string();
     assert_contains(&why, &["driver: status", "unknown variable"]);
 
     let holds_a_pipe = || {

@@ -7,6 +7,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::{anyhow, bail};
 use clap::error::ErrorKind;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
@@ -258,7 +259,7 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
 
 /// Checks that a text has the expected lines in this order. `...` matches any text within a line,
 /// or any number of lines if it stands alone.
-pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
+pub(crate) fn shows(text: &str, expected: &str) -> anyhow::Result<()> {
     let mut lines = text.lines();
     for expected in expected.lines().filter(|line| *line != "...") {
         let is_match = |line: &str| {
@@ -277,7 +278,7 @@ pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
             rest.is_some()
         };
         if !lines.any(is_match) {
-            return Err(format!("expected the line `{expected}`, got\n{text}"));
+            bail!("expected the line `{expected}`, got\n{text}");
         }
     }
     Ok(())
@@ -285,7 +286,7 @@ pub(crate) fn shows(text: &str, expected: &str) -> Result<(), String> {
 
 /// Checks that a text has the verdicts and headlines of a real screen. Times, counts and node names differ from
 /// run to run, so we compare only the first words without digits.
-fn resembles(text: &str, screen: &str) -> Result<(), String> {
+fn resembles(text: &str, screen: &str) -> anyhow::Result<()> {
     const MARKS: [&str; 8] = ["PASS", "FAIL", "✓", "✗", "ok:", "FOUND", "COUNTEREXAMPLE", "Tried"];
     let headlines = |text: &str| {
         let headline = |line: &str| {
@@ -299,12 +300,12 @@ fn resembles(text: &str, screen: &str) -> Result<(), String> {
     let expected = headlines(screen);
     assert!(!expected.is_empty(), "there is nothing to compare in\n{screen}");
     match expected.difference(&headlines(text)).next() {
-        Some(missing) => Err(format!("expected a line with `{missing}`, got\n{text}")),
+        Some(missing) => Err(anyhow!("expected a line with `{missing}`, got\n{text}")),
         None => Ok(()),
     }
 }
 
-type Comparison = fn(&str, &str) -> Result<(), String>;
+type Comparison = fn(&str, &str) -> anyhow::Result<()>;
 
 /// Executes a page, and returns the number of outputs compared. A block whose first line is a comment with a file
 /// name is that file. An `sh` block is run, and the `text` block after it is its expected output.

@@ -232,7 +232,7 @@ fn every_store_with_a_driver_has_a_valid_conformance_test() {
     let kinds = kinds();
     for kind in kinds.iter().filter(|kind| kind.client.driver.is_some()) {
         let suite = conformance::suite(&TargetSpec::named(kind.name()), &kinds);
-        assert_eq!(suite.err(), None, "{}", kind.name());
+        suite.unwrap_or_else(|error| panic!("{}: {error}", kind.name()));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::{Answer, Change, Query, check_key, check_value};
+use crate::state::{Answer, Change, InvalidRequest, Query, check_key, check_value};
 use crate::types::{EntryId, NodeId};
 
 /// The maximum request timeout.
@@ -74,7 +74,7 @@ impl Request {
     }
 
     /// Checks the request against the store's limits.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), InvalidRequest> {
         match self {
             Request::Write(change) => change.validate_request(),
             Request::Read(query)
@@ -88,7 +88,7 @@ impl Request {
                 check_key(key).and(check_value(value))
             }
             Request::Configure(ConfigurationChange::Add { node: NodeId(0), .. }) => {
-                Err("node numbers start at 1".into())
+                Err(InvalidRequest::NodeZero)
             }
             Request::Configure(_) | Request::Promote => Ok(()),
         }

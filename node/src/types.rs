@@ -10,6 +10,20 @@ use serde::{Deserialize, Serialize};
 /// A monotonic clock reading: the time since an arbitrary start.
 pub(crate) type Now = Duration;
 
+/// A text that is not a valid value of its type.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected {expected}, got \"{got}\"")]
+pub struct InvalidValue {
+    expected: String,
+    got: String,
+}
+
+impl InvalidValue {
+    pub(crate) fn new(expected: impl ToString, got: impl ToString) -> InvalidValue {
+        InvalidValue { expected: expected.to_string(), got: got.to_string() }
+    }
+}
+
 /// A node's ID, numbered from 1 and displayed as `n1`.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -23,12 +37,12 @@ impl fmt::Display for NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         match text.strip_prefix('n').and_then(|digits| digits.parse().ok()) {
             Some(number) if number > 0 => Ok(NodeId(number)),
-            _ => Err(format!("expected a node such as \"n1\", got \"{text}\"")),
+            _ => Err(InvalidValue::new("a node such as \"n1\"", text)),
         }
     }
 }
@@ -89,11 +103,10 @@ impl fmt::Display for Gtid {
 }
 
 impl FromStr for Gtid {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        parse_gtid(text)
-            .ok_or_else(|| format!("expected a GTID such as \"n1@3:17\", got \"{text}\""))
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        parse_gtid(text).ok_or_else(|| InvalidValue::new("a GTID such as \"n1@3:17\"", text))
     }
 }
 
@@ -137,13 +150,13 @@ impl fmt::Display for WallTime {
 }
 
 impl FromStr for WallTime {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let time = DateTime::parse_from_rfc3339(text).ok();
         let micros = time.and_then(|time| u64::try_from(time.timestamp_micros()).ok());
         micros.map(WallTime).ok_or_else(|| {
-            format!("expected a time since 1970 such as 2026-11-21T15:04:05Z, got \"{text}\"")
+            InvalidValue::new("a time since 1970 such as 2026-11-21T15:04:05Z", text)
         })
     }
 }

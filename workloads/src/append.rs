@@ -20,6 +20,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `append` workload's parameters.
 #[skip_serializing_none]
@@ -69,7 +70,7 @@ impl Workload for AppendSpec {
         format!("append, {lists} of up to {}{steps}", counted(self.elements.into(), "element"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         let ranges = [
             ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
             ("open", self.open.unwrap_or(OPEN), 1, OPEN_MAX, "operations must conflict"),
@@ -320,7 +321,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            AppendSpec { keys: Some(0), ..Default::default() }.validate().unwrap_err(),
+            AppendSpec { keys: Some(0), ..Default::default() }.validate().unwrap_err().to_string(),
             @"keys: expected 1 to 10000 (each is read at the end), got 0"
         );
         assert!(AppendSpec { steps: 17, ..Default::default() }.validate().is_err());

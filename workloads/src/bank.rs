@@ -20,6 +20,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `bank` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -52,7 +53,7 @@ impl Workload for BankSpec {
         format!("bank, {} accounts", self.accounts)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         let accounts = u32::from(self.accounts);
         super::in_ranges(&[
             ("accounts", accounts, 2, u32::from(ACCOUNTS_MAX), "one read covers all accounts"),
@@ -220,7 +221,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            BankSpec { accounts: 1, ..Default::default() }.validate().unwrap_err(),
+            BankSpec { accounts: 1, ..Default::default() }.validate().unwrap_err().to_string(),
             @"accounts: expected 2 to 64 (one read covers all accounts), got 1"
         );
     }

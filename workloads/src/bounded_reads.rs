@@ -14,6 +14,7 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Preserve, Workload};
+use crate::OutOfRange;
 
 /// The `bounded-reads` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,7 +47,7 @@ impl Workload for BoundedReadsSpec {
         format!("bounded-reads, {keys}, at most {} ms old", self.within_ms)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("reads", u32::from(self.reads), 1, 99, "both reads and writes are needed"),

@@ -16,6 +16,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `counter` workload's parameters.
 #[skip_serializing_none]
@@ -55,7 +56,7 @@ impl Workload for CounterSpec {
         format!("{name}, {}", counted(self.keys().into(), "key"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("keys", self.keys(), 1, KEYS_MAX, "each is read at the end"),
             ("reads", u32::from(self.reads), 0, 99, "a run that adds nothing proves nothing"),
@@ -163,7 +164,8 @@ mod tests {
 
     #[test]
     fn invalid_parameters_are_rejected() {
-        let error = CounterSpec { reads: 100, ..Default::default() }.validate().unwrap_err();
+        let error =
+            CounterSpec { reads: 100, ..Default::default() }.validate().unwrap_err().to_string();
         insta::assert_snapshot!(
             error,
             @"reads: expected 0 to 99 (a run that adds nothing proves nothing), got 100"

@@ -16,6 +16,7 @@ use splitbrain_history::seed::{Seed, Stream};
 use super::keys::Keys;
 use super::register::key;
 use super::{Generator, Preserve, Workload};
+use crate::OutOfRange;
 
 /// The `deletes` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -44,7 +45,7 @@ impl Workload for DeletesSpec {
         format!("deletes, {}", counted(self.keys.into(), "key"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         let rest = 99 - u32::from(self.reads).min(98);
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
@@ -134,7 +135,7 @@ mod tests {
     #[test]
     fn percentages_that_leave_no_writes_are_rejected() {
         let spec = DeletesSpec { reads: 60, deletes: 40, ..Default::default() };
-        assert!(spec.validate().unwrap_err().starts_with("deletes: expected 1 to 39"));
+        assert!(spec.validate().unwrap_err().to_string().starts_with("deletes: expected 1 to 39"));
         assert_eq!(DeletesSpec::default().validate(), Ok(()));
     }
 }

@@ -20,6 +20,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `idempotent-retry` workload's parameters.
 #[skip_serializing_none]
@@ -67,7 +68,7 @@ impl Workload for IdempotentRetrySpec {
         format!("idempotent-retry, {lists} of up to {}", counted(self.elements.into(), "element"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("keys", self.keys.unwrap_or(1), 1, KEYS_MAX, "each is read at the end"),
             ("elements", self.elements, 1, ELEMENTS_MAX, "one value holds the whole list"),

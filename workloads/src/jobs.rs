@@ -19,6 +19,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `jobs` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -47,7 +48,7 @@ impl Workload for JobsSpec {
         format!("jobs, leases of {} ms, {} % of workers crash", self.ttl_ms, self.crashes)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("ttl-ms", self.ttl_ms, 100, 60_000, "a lease must expire within a run"),
             ("crashes", u32::from(self.crashes), 1, 50, "some jobs need a successor, but not most"),

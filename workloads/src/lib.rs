@@ -35,7 +35,7 @@ mod unique_ids;
 mod watch;
 
 use std::collections::BTreeSet;
-use std::ops::Deref;
+use std::ops::{Deref, RangeInclusive};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -110,7 +110,7 @@ pub trait Workload {
     fn describe(&self) -> String;
 
     /// Checks the parameters. The error names the field, the expected range and the actual value.
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         Ok(())
     }
 
@@ -227,14 +227,29 @@ pub fn written_keys(operations: &[Operation]) -> BTreeSet<Key> {
     keys.cloned().collect()
 }
 
+/// A workload parameter whose value is out of range.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{parameter}: expected {} to {} ({why}), got {got}", range.start(), range.end())]
+pub struct OutOfRange {
+    /// The parameter's key in a suite.
+    pub parameter: &'static str,
+    /// Its value.
+    pub got: u32,
+    /// The valid values.
+    pub range: RangeInclusive<u32>,
+    /// The reason for this range.
+    pub why: &'static str,
+}
+
 /// A parameter's name, value, minimum, maximum, and the reason for this range.
-type InRange<'a> = (&'a str, u32, u32, u32, &'a str);
+type InRange = (&'static str, u32, u32, u32, &'static str);
 
 /// Returns an error for the first parameter that is out of range.
-fn in_ranges(ranges: &[InRange<'_>]) -> Result<(), String> {
-    for &(name, got, least, most, why) in ranges {
-        if !(least..=most).contains(&got) {
-            return Err(format!("{name}: expected {least} to {most} ({why}), got {got}"));
+fn in_ranges(ranges: &[InRange]) -> Result<(), OutOfRange> {
+    for &(parameter, got, least, most, why) in ranges {
+        let range = least..=most;
+        if !range.contains(&got) {
+            return Err(OutOfRange { parameter, got, range, why });
         }
     }
     Ok(())

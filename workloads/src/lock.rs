@@ -21,6 +21,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `lock` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -67,7 +68,7 @@ impl Workload for LockSpec {
         format!("lock, {locks} of {} ms, {fencing} fencing tokens", self.ttl_ms)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         let late = u32::from(self.late);
         super::in_ranges(&[
             ("locks", self.locks, 1, LOCKS_MAX, "each resource is read at the end"),
@@ -359,7 +360,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            LockSpec { ttl_ms: 5, ..Default::default() }.validate().unwrap_err(),
+            LockSpec { ttl_ms: 5, ..Default::default() }.validate().unwrap_err().to_string(),
             @"ttl-ms: expected 100 to 60000 (a store cannot measure a shorter time), got 5"
         );
     }

@@ -17,6 +17,7 @@ use splitbrain_history::operation::{
 use splitbrain_history::seed::{Seed, Stream};
 
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The share of operations that are polls. The rest are sends.
 const POLL_PERCENT: u8 = 30;
@@ -44,7 +45,7 @@ impl Workload for LogSpec {
         format!("log, {}{duplicates}", counted(self.logs.into(), "log"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[("logs", self.logs, 1, 1_000, "each is read at the end")])
     }
 

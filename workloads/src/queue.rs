@@ -19,6 +19,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `queue` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,7 +47,7 @@ impl Workload for QueueSpec {
         format!("queue, {}", counted(self.queues.into(), "queue"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[("queues", self.queues, 1, QUEUES_MAX, "each is read at the end")])
     }
 
@@ -178,7 +179,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            QueueSpec { queues: 0 }.validate().unwrap_err(),
+            QueueSpec { queues: 0 }.validate().unwrap_err().to_string(),
             @"queues: expected 1 to 1000 (each is read at the end), got 0"
         );
     }

@@ -16,6 +16,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Preserve, Workload};
+use crate::OutOfRange;
 
 /// The `register` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -54,34 +55,15 @@ impl Workload for RegisterSpec {
         format!("register, {}{hot}", counted(self.keys.into(), "key"))
     }
 
-    fn validate(&self) -> Result<(), String> {
-        if self.keys == 0 || self.keys > KEYS_MAX {
-            return Err(format!(
-                "keys: expected 1 to {KEYS_MAX} (each is read at the end), got {}",
-                self.keys
-            ));
-        }
-
-        let sum = u32::from(self.reads) + u32::from(self.compare_and_sets);
-        if sum > 100 {
-            return Err(format!(
-                "reads and compare-and-sets: expected at most 100 percent together, got {} + {} = \
-                 {sum}",
-                self.reads, self.compare_and_sets
-            ));
-        }
-        if self.reads == 100 {
-            return Err(
-                "reads: expected less than 100 percent, got 100: a run that writes nothing \
-                        proves nothing"
-                    .to_string(),
-            );
-        }
-
-        if self.hot > 100 {
-            return Err(format!("hot: expected at most 100 percent, got {}", self.hot));
-        }
-        Ok(())
+    fn validate(&self) -> Result<(), OutOfRange> {
+        let reads = u32::from(self.reads);
+        let rest = 100u32.saturating_sub(reads);
+        super::in_ranges(&[
+            ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
+            ("reads", reads, 0, 99, "a run that writes nothing proves nothing"),
+            ("compare-and-sets", self.compare_and_sets.into(), 0, rest, "reads take the rest"),
+            ("hot", self.hot.into(), 0, 100, "this is a percentage"),
+        ])
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -268,7 +250,7 @@ mod tests {
 
     #[test]
     fn invalid_parameters_are_rejected() {
-        let error = |spec: RegisterSpec| spec.validate().unwrap_err();
+        let error = |spec: RegisterSpec| spec.validate().unwrap_err().to_string();
         insta::assert_snapshot!(
             error(RegisterSpec { keys: 0, ..Default::default() }),
             @"keys: expected 1 to 10000 (each is read at the end), got 0"

@@ -17,6 +17,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Preserve, Workload};
+use crate::OutOfRange;
 
 /// The `sessions` workload's parameters.
 #[skip_serializing_none]
@@ -66,7 +67,7 @@ impl Workload for SessionsSpec {
         format!("sessions{limit}{reads}")
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             (
                 "sessions",

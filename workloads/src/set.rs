@@ -18,6 +18,7 @@ use splitbrain_history::seed::Seed;
 
 use super::set_by_key::ByKeyGenerator;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// Without an element limit, we start a new set after this many elements, with the prefix `s1/` and
 /// so on, because stores limit the response size.
@@ -116,20 +117,12 @@ impl Workload for SetSpec {
         }
     }
 
-    fn validate(&self) -> Result<(), String> {
-        if !(1..=ELEMENTS_MAX).contains(&self.size()) {
-            return Err(format!(
-                "elements: expected 1 to {ELEMENTS_MAX} (one read returns all of them), got {}",
-                self.size()
-            ));
-        }
-        if self.lists > LISTS_MAX {
-            return Err(format!(
-                "lists: expected at most {LISTS_MAX} (each one returns the whole set), got {}",
-                self.lists
-            ));
-        }
-        super::in_ranges(&[("removes", self.removes.into(), 0, 90, "some elements must stay")])
+    fn validate(&self) -> Result<(), OutOfRange> {
+        super::in_ranges(&[
+            ("elements", self.size(), 1, ELEMENTS_MAX, "one read returns all of them"),
+            ("lists", self.lists, 0, LISTS_MAX, "each one returns the whole set"),
+            ("removes", self.removes.into(), 0, 90, "some elements must stay"),
+        ])
     }
 
     fn generator(&self, seed: Seed) -> Box<dyn Generator + Send> {
@@ -303,7 +296,7 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         insta::assert_snapshot!(
-            SetSpec { elements: Some(0), ..Default::default() }.validate().unwrap_err(),
+            SetSpec { elements: Some(0), ..Default::default() }.validate().unwrap_err().to_string(),
             @"elements: expected 1 to 1000000 (one read returns all of them), got 0"
         );
         assert!(SetSpec { lists: 1001, ..Default::default() }.validate().is_err());

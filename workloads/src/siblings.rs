@@ -20,6 +20,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `siblings` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -53,7 +54,7 @@ impl Workload for SiblingsSpec {
         format!("siblings, {}", counted(self.keys.into(), "key"))
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("keys", self.keys, 1, KEYS_MAX, "each is read at the end"),
             ("blind", self.blind.into(), 0, 80, "only writes after a read remove siblings"),

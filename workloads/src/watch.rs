@@ -22,6 +22,7 @@ use splitbrain_history::seed::{Seed, Stream};
 
 use super::keys::Keys;
 use super::{Generator, Workload};
+use crate::OutOfRange;
 
 /// The `watch` workload's parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -60,7 +61,7 @@ impl Workload for WatchSpec {
         format!("watch, {watchers} for up to {} ms", self.wait_ms)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self) -> Result<(), OutOfRange> {
         super::in_ranges(&[
             ("watchers", self.watchers, 1, 1_000, "each occupies a client"),
             ("wait-ms", self.wait_ms, 10, 60_000, "a run waits for its last watches"),

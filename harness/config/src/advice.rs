@@ -18,7 +18,7 @@ const SYNONYMS: [(&[&str], &str); 30] = [
     (&["slave", "replica", "secondary", "standby"], "follower"),
     (&["any"], "random"),
     (&["crash"], "kill"),
-    (&["restart"], "rolling-restart"),
+    (&["rolling-restart", "upgrade"], "restart"),
     (&["reboot", "terminate"], "stop"),
     (&["freeze", "hang", "suspend"], "pause"),
     (&["network", "network-partition", "netsplit", "split"], "partition"),
@@ -157,7 +157,19 @@ impl Advice {
                 advice.help(failure.see_docs(failure.key()));
             }
             ErrorKind::WrongType(expected) => advice.explain_wrong_type(failure, expected),
-            ErrorKind::Invalid(message) => advice.explain_invalid(failure, message),
+            ErrorKind::Unparsable(error) => {
+                advice.problem.message = failure.wrong_value();
+                advice.problem.label(format!("expected {}", error.expected));
+                advice.suggest_value(failure);
+            }
+            ErrorKind::Invalid(message) => {
+                // The message about a list or a map stays the headline, since we can't quote those.
+                if failure.node().text().is_some() {
+                    advice.problem.message = failure.wrong_value();
+                    advice.problem.label(message);
+                }
+                advice.suggest_value(failure);
+            }
         }
         advice
     }
@@ -224,24 +236,6 @@ impl Advice {
             (Expected::Bool, _) => self.help("write one of them"),
             _ => self.suggest_value(failure),
         }
-    }
-
-    /// Splits a message from a type's own parser into headline, label and help. The format is
-    /// `[HEADLINE, ]expected X[, got Y][; help: Z]`.
-    fn explain_invalid(&mut self, failure: &Failure<'_>, message: &str) {
-        let (message, help) = message.split_once("; help: ").unwrap_or((message, ""));
-        let (headline, label) =
-            message.split_at(message.find("expected ").unwrap_or(message.len()));
-
-        if headline.is_empty() {
-            self.problem.message = failure.wrong_value();
-            self.problem.label(label.rsplit_once(", got ").map_or(label, |(expected, _)| expected));
-        } else {
-            self.problem.message = headline.trim_end_matches([',', ' ']).to_string();
-            self.problem.label(label);
-        }
-
-        if help.is_empty() { self.suggest_value(failure) } else { self.help(help) }
     }
 
     /// Suggests a valid value, ideally what the user meant to write.

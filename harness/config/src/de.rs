@@ -20,14 +20,15 @@ use serde::de::{
 };
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::Value as Json;
+use splitbrain_record::InvalidValue;
 
 use super::tree::{Entry, Node, Scalar, Value};
 use super::{Path, Step, one_of};
 
 /// Reads a value from JSON using the same rules as for YAML. This saves us from compiling a second
 /// deserializer for every type.
-pub fn from_json<T: DeserializeOwned>(json: &Json) -> Result<T, String> {
-    from_tree(&Node::from(json)).map_err(|error| error.to_string())
+pub fn from_json<T: DeserializeOwned>(json: &Json) -> Result<T, Error> {
+    from_tree(&Node::from(json))
 }
 
 pub(super) fn from_tree<T: DeserializeOwned>(node: &Node) -> Result<T, Error> {
@@ -37,8 +38,10 @@ pub(super) fn from_tree<T: DeserializeOwned>(node: &Node) -> Result<T, Error> {
 /// Why a value couldn't be read, and where it is.
 #[derive(Debug, thiserror::Error)]
 #[error("{kind}")]
-pub(super) struct Error {
+pub struct Error {
+    /// What is wrong.
     pub kind: ErrorKind,
+    /// Where the value is.
     pub path: Path,
 }
 
@@ -63,7 +66,10 @@ pub enum ErrorKind {
     /// The value has the wrong type. Holds the type that we expected.
     #[error("expected {0}")]
     WrongType(Expected),
-    /// An error from a type's own parser, such as a malformed time.
+    /// A type's parser rejected the text, such as a malformed time. Holds what it expected.
+    #[error("expected {}, got `{}`", .0.expected, .0.got)]
+    Unparsable(InvalidValue),
+    /// Any other error from a type's own code. Serde gives us only its message.
     #[error("{0}")]
     Invalid(String),
 }
@@ -128,7 +134,12 @@ impl de::Error for Error {
     }
 
     fn invalid_value(got: Unexpected<'_>, expected: &dyn de::Expected) -> Error {
-        Error::invalid_type(got, expected)
+        match got {
+            Unexpected::Str(text) => {
+                ErrorKind::Unparsable(InvalidValue::new(expected, text)).into()
+            }
+            _ => Error::invalid_type(got, expected),
+        }
     }
 
     fn unknown_variant(name: &str, expected: &'static [&'static str]) -> Error {

@@ -27,13 +27,13 @@ pub mod usage;
 mod yaml;
 
 pub use advice::{Advice, Failure, Format};
-pub use de::from_json;
-pub use de::{ErrorKind, Expected};
+pub use de::{Error as ValueError, ErrorKind, Expected, from_json};
 pub use document::{Document, parse};
 pub use error::DocumentError;
 pub use problem::{Path, Problem, Problems, Step};
 pub use schema::Either;
 pub use schema::Schema;
+pub use splitbrain_record::InvalidValue;
 pub use suggest::{nearest, one_of, similar};
 pub use tree::{Node, Repair};
 pub use yaml::{FILE_MAX, write};

@@ -5,8 +5,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use splitbrain_record::InvalidValue;
 
 use super::as_text;
 
@@ -87,11 +87,10 @@ impl fmt::Display for Time {
 }
 
 impl FromStr for Time {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected =
-            || format!("expected a time such as `500ms`, `3s`, `1.5s` or `1m`, got `{text}`");
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        let expected = || InvalidValue::new("a time such as `500ms`, `3s`, `1.5s` or `1m`", text);
         let (number, unit) = split_unit(text).ok_or_else(expected)?;
         let per_unit: u64 = match unit {
             "ms" => 1,
@@ -103,10 +102,10 @@ impl FromStr for Time {
 
         let millis = scaled(number, per_unit).ok_or_else(expected)?;
         if !millis.is_exact {
-            return Err(format!("expected whole milliseconds, got `{text}`"));
+            return Err(InvalidValue::new("whole milliseconds", text));
         }
         if millis.integer > u64::from(Time::MAX.0) {
-            return Err(format!("expected a time of at most 24 h, got `{text}`"));
+            return Err(InvalidValue::new("a time of at most 24 h", text));
         }
         Ok(Time(millis.integer as u32))
     }
@@ -156,10 +155,10 @@ impl fmt::Display for Percent {
 }
 
 impl FromStr for Percent {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let expected = || format!("expected a percentage from `0%` to `100%`, got `{text}`");
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        let expected = || InvalidValue::new("a percentage from `0%` to `100%`", text);
         let (number, unit) = split_unit(text).ok_or_else(expected)?;
         if unit != "%" {
             return Err(expected());
@@ -167,9 +166,7 @@ impl FromStr for Percent {
 
         let hundredths = scaled(number, 100).ok_or_else(expected)?;
         if !hundredths.is_exact {
-            return Err(format!(
-                "expected at most two digits after the decimal point, got `{text}`"
-            ));
+            return Err(InvalidValue::new("at most two digits after the decimal point", text));
         }
         if hundredths.integer > u64::from(Percent::WHOLE.0) {
             return Err(expected());
@@ -226,11 +223,12 @@ impl<'de> Deserialize<'de> for Rate {
             return Ok(Rate::Max);
         }
 
-        match value.as_u64().map(u32::try_from) {
-            Some(Ok(rate)) => Ok(Rate::PerSecond(rate)),
-            Some(Err(_)) => Err(Error::custom("expected a smaller number")),
-            None => Err(Error::custom("expected operations per second, such as `500`, or `max`")),
-        }
+        let expected = match value.as_u64().map(u32::try_from) {
+            Some(Ok(rate)) => return Ok(Rate::PerSecond(rate)),
+            Some(Err(_)) => "a smaller number",
+            None => "operations per second, such as `500`, or `max`",
+        };
+        Err(InvalidValue::new(expected, value).into_serde())
     }
 }
 

@@ -153,7 +153,19 @@ impl<'a> Deref for FaultContext<'a> {
 }
 
 /// Describes a fault's observed effect, or explains why we couldn't prove an effect.
-pub type Evidence = Result<String, String>;
+pub type Evidence = Result<String, NoEffect>;
+
+/// What we saw instead of a fault's effect, such as "n1 did not exit". The run is then undecided.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct NoEffect(pub String);
+
+impl NoEffect {
+    /// Creates the error from a sentence without a period.
+    pub fn new(observation: impl ToString) -> NoEffect {
+        NoEffect(observation.to_string())
+    }
+}
 
 /// The steps that inject, sustain and heal a fault once.
 #[async_trait]
@@ -192,7 +204,7 @@ pub trait Action: Send {
 
     /// Runs a control experiment: fails if the evidence also appears without the fault. This is
     /// allowed to be slow, because the victims were already released for other faults.
-    async fn control(&mut self, _ctx: &FaultContext<'_>) -> Result<(), String> {
+    async fn control(&mut self, _ctx: &FaultContext<'_>) -> Result<(), NoEffect> {
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ mod wait;
 use std::time::Duration;
 
 pub use acknowledgements::Acknowledgements;
-pub use action::{Action, ActivePeriod, Evidence, FaultContext, ResolvedFault};
+pub use action::{Action, ActivePeriod, Evidence, FaultContext, NoEffect, ResolvedFault};
 pub use final_restart::final_restart;
 pub use injector::{Injection, Injector};
 pub use needs::{

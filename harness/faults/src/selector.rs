@@ -10,6 +10,7 @@ use std::str::FromStr;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use splitbrain_config::as_text;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_history::seed::Stream;
 
@@ -307,9 +308,9 @@ impl fmt::Display for Selector {
 }
 
 impl FromStr for Selector {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         if let Some((service, inner)) = text.split_once('.')
             && is_name(service)
         {
@@ -321,8 +322,9 @@ impl FromStr for Selector {
                 "leader" if is_key => Ok(Selector::LeaderOf(Key::new(key))),
                 "follower" if is_key => Ok(Selector::FollowerOf(Key::new(key))),
                 "group" if is_key => Ok(Selector::GroupOf(Key::new(key))),
-                _ => Err(format!(
-                    "expected `leader of KEY`, `follower of KEY` or `group of KEY`, got `{text}`"
+                _ => Err(InvalidValue::new(
+                    "`leader of KEY`, `follower of KEY` or `group of KEY`",
+                    text,
                 )),
             };
         }
@@ -344,7 +346,7 @@ impl FromStr for Selector {
             _ => text
                 .parse()
                 .map(Selector::Node)
-                .map_err(|_| format!("expected {KEYWORDS} or a node such as `n2`, got `{text}`")),
+                .map_err(|_| InvalidValue::new(format!("{KEYWORDS} or a node such as `n2`"), text)),
         }
     }
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_config::units::Time;
 use splitbrain_config::{Step, is_default};
+use splitbrain_history::InvalidValue;
 use splitbrain_targets::description::FilePattern;
 use splitbrain_testbed::FileCall;
 
@@ -226,7 +227,7 @@ impl Awaited {
     }
 
     /// Parses `match` as a file pattern.
-    pub(super) fn files(&self) -> Result<Option<FilePattern>, String> {
+    pub(super) fn files(&self) -> Result<Option<FilePattern>, InvalidValue> {
         self.pattern.clone().map(FilePattern::try_from).transpose()
     }
 
@@ -241,7 +242,9 @@ impl Awaited {
                 let is_known = KINDS.iter().any(|kind| kind.name == name);
                 if is_known { None } else { Some(format!("`{name}` is not a kind of fault")) }
             }
-            (event, _) if event.call().is_some() => self.files().err(),
+            (event, _) if event.call().is_some() => {
+                self.files().err().map(|error| error.to_string())
+            }
             (event, _) => Some(format!("`match` has no meaning for `{event}`")),
         }
     }

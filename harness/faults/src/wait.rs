@@ -18,6 +18,7 @@ use super::Injector;
 use super::occurrences::{Occurrence, Occurrences, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
+use crate::Skip;
 
 /// How often we poll a condition. We have to poll, because the write counters don't notify us.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -114,7 +115,7 @@ impl<'a> Wait<'a> {
     /// once if the condition has no event.
     pub(super) async fn event(
         &mut self,
-        mut accept: impl FnMut(&Occurrence) -> Result<(), String>,
+        mut accept: impl FnMut(&Occurrence) -> Result<(), Skip>,
     ) -> Result<Option<Occurrence>, NoEvent> {
         let Some(trigger) = &self.condition.trigger else { return Ok(None) };
         if let Some(occurrences) = Occurrences::begin(self.injector, trigger, self.faults).await {
@@ -124,7 +125,7 @@ impl<'a> Wait<'a> {
         while let Stage::Event(occurrences) = &mut self.stage
             && let Some(occurrence) = occurrences.next().await
         {
-            self.rejection = accept(&occurrence).err();
+            self.rejection = accept(&occurrence).err().map(|skip| skip.reason);
             if self.rejection.is_none() {
                 // Stop observing, so that no other thread or client is held.
                 self.stage = Stage::Delay;

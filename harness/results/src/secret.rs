@@ -67,19 +67,27 @@ pub fn is_defined(name: &str) -> bool {
     DEFINED.read().contains_key(name)
 }
 
+/// A template needs an environment variable that has no usable value.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the environment variable {name} {what}, but `{{env.{name}}}` needs it")]
+pub struct UnsetVariable {
+    name: String,
+    what: &'static str,
+}
+
 /// Reads an environment variable, and masks its value from now on.
 ///
 /// # Errors
 ///
 /// When the variable is not set, or is not UTF-8.
-pub fn read(name: &str) -> Result<String, String> {
+pub fn read(name: &str) -> Result<String, UnsetVariable> {
     let defined = DEFINED.read().get(name).cloned();
     let value = defined.map_or_else(|| std::env::var(name), Ok).map_err(|error| {
         let what = match error {
             std::env::VarError::NotPresent => "is not set",
             std::env::VarError::NotUnicode(_) => "is not UTF-8",
         };
-        format!("the environment variable {name} {what}, but `{{env.{name}}}` needs it")
+        UnsetVariable { name: name.to_string(), what }
     })?;
     remember(name, &value);
     Ok(value)

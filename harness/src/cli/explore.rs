@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_config::units::Time;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Waiver;
@@ -112,7 +113,7 @@ pub(super) struct Args {
     rounds: Option<u32>,
 }
 
-fn function_pattern(text: &str) -> Result<FunctionPattern, String> {
+fn function_pattern(text: &str) -> Result<FunctionPattern, InvalidValue> {
     text.to_string().try_into()
 }
 

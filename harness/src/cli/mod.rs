@@ -45,6 +45,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 use splitbrain_config::DocumentError;
 use splitbrain_config::usage::UsageError;
+use splitbrain_history::InvalidValue;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
@@ -183,11 +184,14 @@ struct JobsArg {
 
 /// Returns a parser for a number in `range`. We don't use clap's parser, because its messages use
 /// Rust jargon.
-fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
+fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, InvalidValue> + Clone {
     move |text| {
         let number = text.parse().ok().filter(|number| range.contains(number));
         number.ok_or_else(|| {
-            format!("expected a whole number from {} to {}", range.start(), range.end())
+            InvalidValue::new(
+                format!("a whole number from {} to {}", range.start(), range.end()),
+                text,
+            )
         })
     }
 }

@@ -9,6 +9,8 @@ use splitbrain_faults::{AnyFault, KINDS, Selector};
 use splitbrain_record::{Diagnostic, FaultKind, Restart};
 use splitbrain_targets::COMMANDS;
 
+use super::Refusal;
+
 /// One entry in `except`.
 #[derive(Clone, Debug)]
 pub(super) struct Exception {
@@ -28,22 +30,23 @@ enum Victims {
 
 impl Exception {
     /// Parses `KIND`, `KIND of leader` or `KIND of majority`.
-    pub(super) fn new(faults: &str, why: &str) -> Result<Exception, String> {
+    pub(super) fn new(faults: &str, why: &str) -> Result<Exception, Diagnostic> {
         let (kinds, victims) = match faults.split_once(" of ") {
             None => (faults, Victims::Any),
             Some((kinds, "leader")) => (kinds, Victims::Leader),
             Some((kinds, "majority")) => (kinds, Victims::Majority),
             Some((_, other)) => {
-                return Err(format!("expected `leader` or `majority`, got `{other}`"));
+                return Err(Diagnostic::new(
+                    format!("`{other}` is not a group of victims"),
+                    "write `leader` or `majority`",
+                ));
             }
         };
 
         let pattern = Pattern::new(kinds).unwrap_or_default();
         if !KINDS.iter().any(|kind| pattern.matches(kind.name)) {
             let message = format!("`{kinds}` matches no fault");
-            return Err(
-                Diagnostic::new(message, "`splitbrain list faults` prints them").to_string()
-            );
+            return Err(Diagnostic::new(message, "`splitbrain list faults` prints them"));
         }
         Ok(Exception { kinds: pattern, victims, why: why.to_string() })
     }
@@ -86,7 +89,7 @@ pub(super) fn check(
     exceptions: &[Exception],
     faults: &[&AnyFault],
     nodes: u16,
-) -> Result<(), String> {
+) -> Result<(), Refusal> {
     // Whether an earlier fault already hit a minority, so that one more victim could make a
     // majority. In a single-node cluster, any victim is a majority.
     let mut has_hit_minority = nodes == 1;
@@ -101,7 +104,7 @@ pub(super) fn check(
             kinds_of(fault).iter().any(|kind| exception.kinds.matches(kind.name()))
         }) {
             if exception.applies_to(fault, has_hit_minority) {
-                return Err(format!("not guaranteed: {}", exception.why));
+                return Err(Refusal::Unsupported(format!("not guaranteed: {}", exception.why)));
             }
             hits_minority |= exception.victims == Victims::Majority;
         }

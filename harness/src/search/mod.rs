@@ -14,6 +14,7 @@ mod exception;
 pub mod explore;
 pub(crate) mod findings;
 mod plans;
+mod refusal;
 pub mod replay;
 pub mod shrink;
 pub mod stall_points;
@@ -29,6 +30,8 @@ use splitbrain_results::hash::{hexadecimal, sha256};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
+
+use self::refusal::Refusal;
 
 /// Returns a short hash of plain data.
 fn fingerprint(data: &impl serde::Serialize) -> String {

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
+use anyhow::{anyhow, bail};
 use serde_json::json;
 use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
@@ -27,6 +28,7 @@ use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec};
 use splitbrain_workloads::WorkloadSpec;
 
 use super::exception::Exception;
+use crate::search::Refusal;
 use crate::search::upgrade::Upgrade;
 
 /// What the user fixed, and a search must not vary.
@@ -311,19 +313,21 @@ fn needs_more_than(capabilities: &[Capability]) -> String {
 
 impl Variant {
     /// Checks that the target can run a workload, and that the workload can test this guarantee.
-    pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), String> {
+    pub(super) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), Refusal> {
         let capabilities = self.description.capabilities();
         let adapted = workload.adapted(&capabilities);
         if !self.description.has_client()
             || !adapted.needs().iter().all(|need| capabilities.contains(need))
         {
-            return Err(needs_more_than(&capabilities));
+            return Err(Refusal::Unsupported(needs_more_than(&capabilities)));
         }
 
         if let Some(reason) = &self.refusal_of_keys
             && adapted.kinds().contains(&OpKind::Write)
         {
-            return Err(format!("the driver refused a write at every node ({reason})"));
+            return Err(Refusal::Unsupported(format!(
+                "the driver refused a write at every node ({reason})"
+            )));
         }
 
         let level = self.base.consistency;
@@ -336,7 +340,7 @@ impl Variant {
         if is_covered {
             Ok(())
         } else {
-            Err("the guarantee does not cover this workload".to_string())
+            Err(Refusal::unsupported("the guarantee does not cover this workload"))
         }
     }
 
@@ -368,14 +372,14 @@ impl Variant {
 }
 
 /// Checks the names and numbers where a mistake would silently change what we test.
-fn check(exploration: &Exploration) -> Result<(), String> {
+fn check(exploration: &Exploration) -> anyhow::Result<()> {
     for guarantee in &exploration.guarantees {
         for name in &guarantee.workloads {
             from_json::<WorkloadSpec>(&name.as_str().into())
-                .map_err(|error| format!("`workloads`: {error}"))?;
+                .map_err(|error| anyhow!("`workloads`: {error}"))?;
         }
         if let Some(nodes) = guarantee.nodes.iter().find(|nodes| !(1..=NODES_MAX).contains(nodes)) {
-            return Err(format!("`nodes`: expected 1 to {NODES_MAX}, got {nodes}"));
+            bail!("`nodes`: expected 1 to {NODES_MAX}, got {nodes}");
         }
     }
     Ok(())

@@ -138,7 +138,7 @@ impl DirectRequest<'_> {
             Some(key) => command.replace("{key}", key.as_str()),
             None => command.to_string(),
         };
-        let words = self.names.words(&line).map_err(Permanent)?;
+        let words = self.names.words(&line).map_err(|error| Permanent(error.to_string()))?;
         let program = self.target.programs.find(&words[0]);
         program.map_err(|missing| Permanent(secret::masked(&missing.message)))?;
 

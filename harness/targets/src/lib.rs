@@ -61,17 +61,20 @@ pub use status::{NodeStatus, Position, Replica};
 pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Routes, Sidecar, Topology, ipv6_of};
 
 /// Why a probe or an administrative request failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum RequestError {
     /// A retry may succeed.
+    #[error("{0}")]
     Transient(String),
     /// A retry cannot succeed, for example because the program does not exist.
+    #[error("{0}")]
     Permanent(String),
 }
 
-impl From<RequestError> for String {
-    fn from((RequestError::Transient(why) | RequestError::Permanent(why)): RequestError) -> String {
-        why
+impl RequestError {
+    /// Creates the error for a request that the target does not describe.
+    fn not_described(key: &str) -> RequestError {
+        RequestError::Permanent(format!("the target has no `{key}`"))
     }
 }
 

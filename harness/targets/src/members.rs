@@ -8,6 +8,7 @@ use splitbrain_history::operation::NodeId;
 use super::description::Description;
 use super::description::request::{Request, Response};
 use super::{Topology, template};
+use crate::RequestError;
 
 /// A cluster's members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,11 +30,14 @@ impl Members {
         answer: &Response,
         description: &Description,
         topology: &Topology,
-    ) -> Result<Members, String> {
+    ) -> Result<Members, RequestError> {
         let voters = listed_nodes(answer, description.status.voters.as_deref(), topology)?;
         let learners = listed_nodes(answer, description.status.learners.as_deref(), topology)?;
         if voters.is_empty() {
-            return Err(format!("`voters` finds no member in {}", answer.excerpt()));
+            return Err(RequestError::Transient(format!(
+                "`voters` finds no member in {}",
+                answer.excerpt()
+            )));
         }
         Ok(Members { voters, learners })
     }
@@ -45,13 +49,15 @@ fn listed_nodes(
     answer: &Response,
     pointer: Option<&str>,
     topology: &Topology,
-) -> Result<BTreeSet<NodeId>, String> {
+) -> Result<BTreeSet<NodeId>, RequestError> {
     let Some(Json::Array(members)) = pointer.map(|pointer| answer.find(pointer)) else {
         return Ok(BTreeSet::new());
     };
 
     let node_named = |name: String| {
-        topology.node_of(&name).ok_or_else(|| format!("the member `{name}` is not a node"))
+        topology
+            .node_of(&name)
+            .ok_or_else(|| RequestError::Transient(format!("the member `{name}` is not a node")))
     };
     members.iter().map(template::plain).map(node_named).collect()
 }
@@ -89,7 +95,7 @@ mod tests {
     use super::*;
     use crate::Endpoints;
 
-    fn parse(answer: &str) -> Result<Members, String> {
+    fn parse(answer: &str) -> Result<Members, RequestError> {
         let endpoints = |node: NodeId| {
             let address = ([127, 0, 0, 1], 7000 + node.0).into();
             (node, Endpoints::at(address, address))
@@ -110,9 +116,9 @@ mod tests {
     #[test]
     fn an_unknown_member_is_not_mistaken_for_a_removed_one() {
         assert_eq!(
-            parse(r#"{"voters":["n1","db2"]}"#).unwrap_err(),
+            parse(r#"{"voters":["n1","db2"]}"#).unwrap_err().to_string(),
             "the member `db2` is not a node"
         );
-        assert_eq!(parse("{}").unwrap_err(), "`voters` finds no member in {}");
+        assert_eq!(parse("{}").unwrap_err().to_string(), "`voters` finds no member in {}");
     }
 }

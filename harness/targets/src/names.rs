@@ -24,6 +24,7 @@ use splitbrain_results::secret;
 use super::loading::spec::TargetSpec;
 use super::template::{self, Placeholder, shell};
 use super::{PASSWORD_VARIABLE, Port, Routes, Topology, ipv6_of};
+use crate::template::TemplateError;
 
 /// The placeholder values from one node's point of view.
 pub(super) struct Names<'a> {
@@ -253,7 +254,7 @@ impl Names<'_> {
     /// Expands a file's contents. A line with a list is repeated for each item, unless the word
     /// with the list ends in `...` or `,...`. Fails if a value cannot be inserted into a script
     /// safely.
-    pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, String> {
+    pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, TemplateError> {
         let line =
             |line: &str| self.copies(&self.with_lists_in_words(line, false)).join("\n") + "\n";
         let text: String = text.lines().map(line).collect();
@@ -261,7 +262,10 @@ impl Names<'_> {
     }
 
     /// Returns a script that assigns the expanded templates to shell variables.
-    pub(super) fn assignments(&self, vars: &BTreeMap<String, String>) -> Result<String, String> {
+    pub(super) fn assignments(
+        &self,
+        vars: &BTreeMap<String, String>,
+    ) -> Result<String, TemplateError> {
         // `sudo` clears environment variables. If it did, the script must fail rather than use an
         // empty string.
         let inherited = |_: &str, variable: &str| Ok(format!("'\"${{{variable}?}}\"'"));
@@ -316,8 +320,13 @@ impl Names<'_> {
     }
 
     /// Expands a shell script. Fails if a value is secret or would need quoting.
-    fn script(&self, text: &str) -> Result<String, String> {
-        self.for_shell(text, shell::plain, |name, variable| Err(format!("`{{{name}}}` is secret, so it cannot be inserted into a script. Write \"${variable}\" instead")))
+    fn script(&self, text: &str) -> Result<String, TemplateError> {
+        self.for_shell(text, shell::plain, |name, variable| {
+            Err(TemplateError::SecretInScript {
+                name: name.to_string(),
+                variable: variable.to_string(),
+            })
+        })
     }
 
     /// Expands text that a shell will read. `value` formats an ordinary placeholder's value, and
@@ -326,9 +335,9 @@ impl Names<'_> {
     fn for_shell(
         &self,
         mut text: &str,
-        value: fn(&str, String) -> Result<String, String>,
-        inherited: fn(&str, &str) -> Result<String, String>,
-    ) -> Result<String, String> {
+        value: fn(&str, String) -> Result<String, TemplateError>,
+        inherited: fn(&str, &str) -> Result<String, TemplateError>,
+    ) -> Result<String, TemplateError> {
         let mut script = String::new();
         while let Some(placeholder) = template::next_placeholder(text) {
             let Placeholder { before, name, filter, rest } = placeholder;
@@ -357,10 +366,10 @@ impl Names<'_> {
     }
 
     /// Splits a setting's value into arguments, as a shell would.
-    fn words_of_setting(&self, name: &str) -> Result<Vec<String>, String> {
+    fn words_of_setting(&self, name: &str) -> Result<Vec<String>, TemplateError> {
         let line = self.spec.settings.get(name).or_else(|| self.spec.set.get(name));
         let words = shlex::split(line.map_or("", String::as_str));
-        let words = words.ok_or_else(|| format!("unclosed quote in the setting `{name}`"))?;
+        let words = words.ok_or_else(|| TemplateError::UnclosedQuoteInSetting(name.to_string()))?;
         Ok(words.iter().map(|word| template::setting(word)).collect())
     }
 
@@ -370,9 +379,10 @@ impl Names<'_> {
     ///
     /// If a quote is unterminated, the result is empty, an environment variable is unset, or a
     /// value cannot be inserted into a script safely.
-    pub(super) fn words(&self, line: &str) -> Result<Vec<String>, String> {
+    pub(super) fn words(&self, line: &str) -> Result<Vec<String>, TemplateError> {
         template::require_environment(line)?;
-        let split = shlex::split(line).ok_or_else(|| format!("unclosed quote in `{line}`"))?;
+        let split =
+            shlex::split(line).ok_or_else(|| TemplateError::UnclosedQuote(line.to_string()))?;
 
         let mut words: Vec<String> = Vec::new();
         let mut rest = &split[..];
@@ -389,14 +399,18 @@ impl Names<'_> {
         }
 
         if words.is_empty() {
-            return Err(format!("expected a command line, but `{line}` expands to nothing"));
+            return Err(TemplateError::EmptyCommand(line.to_string()));
         }
         Ok(words)
     }
 
     /// Expands a bracketed group. Unless the group is repeated, we omit it if any value in it is
     /// empty.
-    fn add_group(&self, group: &BracketGroup<'_>, words: &mut Vec<String>) -> Result<(), String> {
+    fn add_group(
+        &self,
+        group: &BracketGroup<'_>,
+        words: &mut Vec<String>,
+    ) -> Result<(), TemplateError> {
         if group.is_repeated {
             words.extend(self.repeat_group(&group.words));
         } else if !group.words.iter().any(|word| self.lacks_a_value(word)) {
@@ -431,7 +445,7 @@ impl Names<'_> {
 
     /// Expands one command line word. It becomes a script, a comma-separated list, or several
     /// arguments if it ends in `...`.
-    fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), String> {
+    fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), TemplateError> {
         if shell::is_script_after(words, word) {
             words.push(self.script(&self.with_lists_in_words(word, true))?);
             return Ok(());
@@ -457,7 +471,7 @@ impl Names<'_> {
 
     /// Expands the text before `...` into arguments. A lone setting is split into words, and a list
     /// gives one argument per item.
-    fn expand_to_arguments(&self, unit: &str) -> Result<Vec<String>, String> {
+    fn expand_to_arguments(&self, unit: &str) -> Result<Vec<String>, TemplateError> {
         match unit.strip_prefix('{').and_then(|unit| unit.strip_suffix('}')) {
             Some(name) if template::names(unit) == [name] && self.is_setting(name) => {
                 self.words_of_setting(name)
@@ -645,7 +659,7 @@ mod tests {
 
     #[test]
     fn a_script_refuses_special_characters_and_secrets_and_names_the_variable() {
-        let error = |text| with_names(|names| names.file(text, true)).unwrap_err();
+        let error = |text| with_names(|names| names.file(text, true)).unwrap_err().to_string();
         assert!(error("kv {options}...").contains("`env OPTIONS={options}`"));
         assert!(error("kv -p {cluster.password}").contains("\"$SPLITBRAIN_PASSWORD\""));
     }

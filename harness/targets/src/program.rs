@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use anyhow::{anyhow, bail};
 use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
 
@@ -61,18 +62,18 @@ fn by_name(program: &str, environment: &BTreeMap<String, String>) -> Option<Path
 pub(super) fn output(
     words: &[String],
     environment: &BTreeMap<String, String>,
-) -> Result<String, String> {
+) -> anyhow::Result<String> {
     let name = &words[0];
-    let program = find_program_in(name, environment).map_err(|error| error.message)?;
+    let program = find_program_in(name, environment).map_err(|error| anyhow!(error.message))?;
     let Finished { status, stdout, stderr } =
-        run(&program, &words[1..], environment).map_err(|error| format!("{name}: {error}"))?;
+        run(&program, &words[1..], environment).map_err(|error| anyhow!("{name}: {error}"))?;
     if status.success() {
         return Ok(stdout);
     }
 
     match format!("{stdout}\n{stderr}").trim() {
-        "" => Err(format!("{name} exited with {status} and printed nothing")),
-        printed => Err(printed.to_string()),
+        "" => Err(anyhow!("{name} exited with {status} and printed nothing")),
+        printed => bail!("{printed}"),
     }
 }
 

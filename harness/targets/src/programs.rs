@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use splitbrain_config::from_json;
+use splitbrain_config::{ValueError, from_json};
 use splitbrain_record::Diagnostic;
 
 use super::description::{Description, keys, to_json};
@@ -103,7 +103,7 @@ impl Programs {
     }
 
     /// Replaces `{installed}` in a description with the installation directory.
-    pub(super) fn expand(&self, description: Description) -> Result<Description, String> {
+    pub(super) fn expand(&self, description: Description) -> Result<Description, ValueError> {
         let Some(installation) = &self.installation else { return Ok(description) };
         let placeholder = format!("{{{INSTALLED}}}");
         let directory = template::from_path(&installation.directory);
@@ -127,7 +127,7 @@ impl Programs {
     }
 
     /// Runs a command before the cluster exists, and returns its standard output.
-    pub(super) fn output(&self, words: &[String]) -> Result<String, String> {
+    pub(super) fn output(&self, words: &[String]) -> anyhow::Result<String> {
         output(words, &self.environment)
     }
 

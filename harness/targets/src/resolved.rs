@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use anyhow::anyhow;
 use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_record::{Diagnostic, Invariant, Leaders};
@@ -38,6 +39,7 @@ use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
 use crate::processes::Settings;
+use crate::template::TemplateError;
 
 /// The occasion on which a node starts, which decides its command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -336,13 +338,13 @@ impl Target {
         let names = self.names_inside(topology, topology.parent(node));
         let mut words = Vec::new();
         if let Some(line) = self.command_template(node, topology, occasion) {
-            words.extend(names.words(line).map_err(anyhow::Error::msg)?);
+            words.extend(names.words(line)?);
         }
         if occasion == Occasion::Bootstrap
             && node == topology.first()
             && let Some(arguments) = &self.description.launch.first
         {
-            words.extend(names.words(arguments).map_err(anyhow::Error::msg)?);
+            words.extend(names.words(arguments)?);
         }
 
         let program = words.first_mut().context("there is no command that starts a node")?;
@@ -393,7 +395,7 @@ impl Target {
         routes: &Routes,
     ) -> anyhow::Result<Vec<String>> {
         let names = Names { routes: Some(routes), ..self.names_inside(topology, NodeId(1)) };
-        names.words(line).map_err(anyhow::Error::msg)
+        Ok(names.words(line)?)
     }
 
     /// Expands a command line template for a node.
@@ -404,7 +406,7 @@ impl Target {
         topology: &Topology,
     ) -> anyhow::Result<Vec<String>> {
         let names = self.names(topology, node);
-        names.words(line).map_err(anyhow::Error::msg)
+        Ok(names.words(line)?)
     }
 
     /// Returns the files to write into a node's directory before its first start, by name.
@@ -434,7 +436,7 @@ impl Target {
             expanded.insert(name.clone(), contents);
         }
         if !vars.is_empty() {
-            let assignments = names.assignments(vars).map_err(anyhow::Error::msg)?;
+            let assignments = names.assignments(vars)?;
             expanded.insert(VARS_FILE.to_string(), assignments);
         }
         Ok(expanded)
@@ -454,7 +456,7 @@ impl Target {
         topology: &Topology,
         node: NodeId,
         limit: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), RequestError> {
         // A sidecar may not listen anywhere, and a dependency has no address on this machine.
         if topology.sidecars.contains_key(&node) {
             return Ok(());
@@ -462,7 +464,9 @@ impl Target {
 
         let request = self.ready_request(node).cloned().unwrap_or_default();
         let answer = self.ask(&request, topology, node, None, limit).await;
-        answer.map(drop).map_err(|why| format!("`{}`: {}", request.title(), String::from(why)))
+        answer
+            .map(drop)
+            .map_err(|why| RequestError::Transient(format!("`{}`: {why}", request.title())))
     }
 
     /// Asks a node directly to become the leader. The error quotes its response.
@@ -471,10 +475,14 @@ impl Target {
         topology: &Topology,
         node: NodeId,
         limit: Duration,
-    ) -> Result<(), String> {
-        let request =
-            self.description.admin.promote.as_ref().ok_or("the target has no `promote`")?;
-        self.ask(request, topology, node, None, limit).await.map(drop).map_err(String::from)
+    ) -> Result<(), RequestError> {
+        let request = self
+            .description
+            .admin
+            .promote
+            .as_ref()
+            .ok_or_else(|| RequestError::not_described("promote"))?;
+        self.ask(request, topology, node, None, limit).await.map(drop)
     }
 
     /// Asks the node `via` directly to change the membership. The error quotes its response.
@@ -484,18 +492,20 @@ impl Target {
         via: NodeId,
         change: MemberChange,
         limit: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), RequestError> {
         let (_, request) = change.request(&self.description);
         let Some(request) = request else {
             return match change {
                 // The store promotes its learners by itself.
                 MemberChange::Promote(_) => Ok(()),
-                _ => Err("the target cannot change its members".to_string()),
+                _ => {
+                    Err(RequestError::Permanent("the target cannot change its members".to_string()))
+                }
             };
         };
 
         let answer = self.ask(request, topology, via, Some(change.member()), limit).await;
-        answer.map(drop).map_err(String::from)
+        answer.map(drop)
     }
 
     /// Asks a node directly for the cluster's members. The error quotes its response.
@@ -504,9 +514,12 @@ impl Target {
         topology: &Topology,
         node: NodeId,
         limit: Duration,
-    ) -> Result<Members, String> {
+    ) -> Result<Members, RequestError> {
         let Status { members, request: status, .. } = &self.description.status;
-        let request = members.as_ref().or(status.as_ref()).ok_or("the target has no `members`")?;
+        let request = members
+            .as_ref()
+            .or(status.as_ref())
+            .ok_or_else(|| RequestError::not_described("members"))?;
         let answer = self.ask(request, topology, node, None, limit).await?;
         Members::parse(&answer, &self.description, topology)
     }
@@ -597,9 +610,9 @@ impl Target {
 }
 
 /// Returns the error for a description that cannot be used.
-fn unusable(message: String) -> Diagnostic {
+fn unusable(error: impl ToString) -> Diagnostic {
     let help = "see the target keys in docs/reference/targets.md";
-    Diagnostic::new(secret::masked(&message), help)
+    Diagnostic::new(secret::masked(&error.to_string()), help)
 }
 
 /// Checks that every node's program exists, and returns the first node's.
@@ -664,7 +677,7 @@ fn version_in(text: &str) -> String {
 
 /// Runs a target's `check` command, if it has one. If a setting comes from the environment, or the
 /// store is not installed, we postpone the check until the target is opened.
-pub fn check(spec: &TargetSpec, description: &Description) -> Result<(), String> {
+pub fn check(spec: &TargetSpec, description: &Description) -> anyhow::Result<()> {
     let Some(line) = &description.general.check else { return Ok(()) };
     let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
     match Programs::locate(spec, description) {
@@ -680,19 +693,19 @@ fn run_early(
     spec: &TargetSpec,
     description: &Description,
     programs: &Programs,
-) -> Result<String, String> {
+) -> anyhow::Result<String> {
     if !template::names(line).contains(&"folder") {
         return programs.output(&expand_early(line, spec)?);
     }
 
     let directory = write_constant_files(description)
-        .map_err(|error| format!("cannot write temporary files: {error}"))?;
+        .map_err(|error| anyhow!("cannot write temporary files: {error}"))?;
     let line = line.replace("{folder}", &template::from_path(directory.path()));
     programs.output(&expand_early(&line, spec)?)
 }
 
 /// Expands a command line before any node exists, when only settings have values.
-fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, String> {
+fn expand_early(line: &str, spec: &TargetSpec) -> Result<Vec<String>, TemplateError> {
     let topology = Topology::default();
     let names = Names {
         topology: &topology,

@@ -15,6 +15,7 @@ use splitbrain_record::Role;
 use super::description::Status;
 use super::description::request::Response;
 use super::{GroupId, NodeStatus, Position, Replica, Target, Topology, role, template};
+use crate::RequestError;
 
 /// The alias under which the topology remembers the last node that reported itself as the leader.
 const LAST_LEADER: &str = "the last leader";
@@ -57,7 +58,7 @@ impl Target {
     pub async fn status_error(&self, topology: &Topology, node: NodeId) -> Option<String> {
         let request = self.status_request(node).or(self.ready_request(node))?;
         let limit = self.description().timeouts().status;
-        self.ask(request, topology, node, None, limit).await.err().map(String::from)
+        self.ask(request, topology, node, None, limit).await.err().map(|why| why.to_string())
     }
 
     /// Splits a status response into one part per replica.
@@ -77,9 +78,13 @@ impl Target {
         node: NodeId,
         key: &Key,
         limit: Duration,
-    ) -> Result<GroupId, String> {
-        let request =
-            self.description().status.owner.as_ref().ok_or("the target has no `owner`")?;
+    ) -> Result<GroupId, RequestError> {
+        let request = self
+            .description()
+            .status
+            .owner
+            .as_ref()
+            .ok_or_else(|| RequestError::not_described("owner"))?;
         let stored =
             self.key_prefix(topology).map_or_else(|| key.clone(), |prefix| prefix.prepend_to(key));
         let answer = self.ask_about(Some(&stored), request, topology, node, None, limit).await?;
@@ -87,7 +92,7 @@ impl Target {
         let at = request.group.as_deref().unwrap_or("/group");
         let nothing =
             || format!("`group: {at}` finds nothing in the response {}", answer.excerpt());
-        group_named(&answer.find(at)).ok_or_else(nothing)
+        group_named(&answer.find(at)).ok_or_else(nothing).map_err(RequestError::Transient)
     }
 
     /// Looks for mistakes in how the target reads the status. We ask the nodes, and return a
@@ -109,7 +114,7 @@ impl Target {
             let request = self.status_request(node)?;
             match self.ask(request, topology, node, None, limit).await {
                 Ok(answer) => answers.push(answer),
-                Err(why) => last_error = Some(format!("`status` of {node}: {}", String::from(why))),
+                Err(why) => last_error = Some(format!("`status` of {node}: {why}")),
             }
         }
         let Some(last) = answers.last() else { return last_error };

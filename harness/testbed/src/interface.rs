@@ -12,11 +12,11 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Leaders;
-use splitbrain_targets::ProcessRole;
 use splitbrain_targets::description::{FilePattern, FileRole, Request, Task};
 use splitbrain_targets::disk::{DiskControl, DiskReport};
-use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
+use splitbrain_targets::{MemberChange, Members, Timeouts};
 use splitbrain_targets::{Membership, Settings};
+use splitbrain_targets::{ProcessRole, RequestError};
 use splitbrain_tracer::{ClocksRead, FunctionPattern, Skew, Stall};
 use tokio::sync::watch;
 
@@ -148,7 +148,7 @@ pub trait Testbed: Send + Sync {
     ) -> anyhow::Result<Option<String>>;
 
     /// Asks a node for the cluster's members. The error quotes the node's response.
-    async fn members(&self, node: NodeId) -> Result<Members, String>;
+    async fn members(&self, node: NodeId) -> Result<Members, RequestError>;
 
     /// Runs a user's command for a node, and returns its exit code and output.
     async fn run(&self, node: NodeId, line: &str) -> anyhow::Result<(u16, String)>;

@@ -16,7 +16,7 @@ use splitbrain_record::{Link, NetworkFinding};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_targets::description::{FilePattern, FileRole};
 use splitbrain_targets::disk::DiskReport;
-use splitbrain_targets::{MemberChange, Members};
+use splitbrain_targets::{MemberChange, Members, RequestError};
 use splitbrain_testbed::host::{LocalFiles, NodeFile, NodeFiles as _};
 use splitbrain_testbed::linux::{ProcessStat, RunAddress, limits};
 use splitbrain_testbed::network::{LinkChange, LinkEvidence, Links};
@@ -255,7 +255,7 @@ impl Testbed for StoreNode {
         unreachable!()
     }
 
-    async fn members(&self, _: NodeId) -> Result<Members, String> {
+    async fn members(&self, _: NodeId) -> Result<Members, RequestError> {
         unreachable!()
     }
 
@@ -380,7 +380,7 @@ async fn run_fault(store: &Arc<StoreNode>, fault: &str) -> (Evidence, BTreeSet<u
 /// Each fault with its expected evidence, and the expected reason if it is a no-op. The number of
 /// failed calls varies, because separate threads write the log and the snapshot.
 const FAULTS: [(&str, &str, &str); 11] = [
-    ("power-failure: { node: n1, at: 1s, for: 1s }", "lost that were not synced", "still process"),
+    ("power-failure: { node: n1, at: 1s, for: 1s }", "unsynced byte", "still process"),
     ("disk-torn: { node: n1, at: 1s, for: 1s }", "sectors had reached the disk", "still process"),
     (
         "disk-full: { node: n1, at: 1s, for: 1s }",
@@ -446,7 +446,7 @@ async fn no_op_disk_faults_have_no_effect() {
         let store = StoreNode::start(false, true).await;
         let (effect, _) = run_fault(&store, fault).await;
         let Err(why) = &effect else { panic!("{fault}: {effect:?}") };
-        assert!(why.contains(reason), "{fault}: {why}");
+        assert!(why.0.contains(reason), "{fault}: {why}");
         store.processes.shutdown().await.unwrap();
     }
 }
@@ -462,7 +462,7 @@ async fn without_a_file_layer_the_kernel_makes_writes_fail() {
         let store = StoreNode::start(applies_changes, false).await;
         let (effect, acknowledged) = run_fault(&store, fault).await;
         let text = match (&effect, applies_changes) {
-            (Ok(text), true) | (Err(text), false) => text,
+            (Ok(text), true) | (Err(splitbrain_faults::NoEffect(text)), false) => text,
             _ => panic!("{effect:?}"),
         };
         assert!(text.contains(expected), "{text}");

@@ -14,7 +14,7 @@ use splitbrain_record::{Effect, FaultRecord, Link, NetworkFinding, Role};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::disk::DiskReport;
-use splitbrain_targets::{MemberChange, Members, Replica};
+use splitbrain_targets::{MemberChange, Members, Replica, RequestError};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::host::{LocalFiles, NodeFile, NodeFiles as _};
@@ -160,7 +160,7 @@ impl Testbed for SleepCluster {
         Ok(None)
     }
 
-    async fn members(&self, _node: NodeId) -> Result<Members, String> {
+    async fn members(&self, _node: NodeId) -> Result<Members, RequestError> {
         Ok(Members { voters: self.voters.lock().unwrap().clone(), ..Members::default() })
     }
 

@@ -21,7 +21,7 @@ use crate::single_leader::{self, Point, SingleLeader};
 use crate::state::MEMBERS_MAX;
 use crate::storage::wal::{self, Identity};
 use crate::transport::Peer;
-use crate::types::NodeId;
+use crate::types::{InvalidValue, NodeId};
 use splitbrain_disk::{self as disk, EXIT_DISK_FAILED};
 
 const EXAMPLE: &str = "\
@@ -140,12 +140,12 @@ pub struct NodeArgs {
     describe: bool,
 }
 
-fn address(text: &str) -> Result<SocketAddr, &'static str> {
-    text.parse().map_err(|_| "expected an address such as 127.0.0.1:7001")
+fn address(text: &str) -> Result<SocketAddr, InvalidValue> {
+    text.parse().map_err(|_| InvalidValue::new("an address such as 127.0.0.1:7001", text))
 }
 
-fn url(text: &str) -> Result<Url, &'static str> {
-    text.parse().map_err(|_| "expected a URL such as http://127.0.0.1:7001")
+fn url(text: &str) -> Result<Url, InvalidValue> {
+    text.parse().map_err(|_| InvalidValue::new("a URL such as http://127.0.0.1:7001", text))
 }
 
 /// `n2=127.0.0.1:7102`
@@ -153,13 +153,13 @@ fn url(text: &str) -> Result<Url, &'static str> {
 struct PeerArg(Peer);
 
 impl FromStr for PeerArg {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let (node, address) =
-            text.split_once('=').ok_or_else(|| format!("expected NODE=ADDRESS, got \"{text}\""))?;
+            text.split_once('=').ok_or_else(|| InvalidValue::new("NODE=ADDRESS", text))?;
         let address = address.parse().map_err(|_| {
-            format!("expected an address such as 127.0.0.1:7102 behind \"=\", got \"{address}\"")
+            InvalidValue::new("an address such as 127.0.0.1:7102 behind \"=\"", address)
         })?;
         Ok(PeerArg(Peer { node: node.parse()?, address }))
     }

@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use tracing::warn;
 
 use crate::replica::{LockRequest, LockResponse};
+use crate::types::InvalidValue;
 
 /// Which API the lock service speaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,13 +35,13 @@ pub(crate) enum LockServiceKind {
 }
 
 impl FromStr for LockServiceKind {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         match text {
             "store" => Ok(LockServiceKind::Store),
             "etcd" => Ok(LockServiceKind::Etcd),
-            other => Err(format!("expected store or etcd, got \"{other}\"")),
+            other => Err(InvalidValue::new("store or etcd", other)),
         }
     }
 }

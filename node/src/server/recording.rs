@@ -56,7 +56,7 @@ impl RecordedSettings {
 
     fn resolve(&self) -> Result<Model> {
         let parsed: Result<Vec<Bug>, _> = self.bugs.iter().map(|bug| bug.parse()).collect();
-        let bugs = parsed.map_err(anyhow::Error::msg)?;
+        let bugs = parsed?;
         Ok(Model::resolve(&self.profile, &self.switches, &bugs)?)
     }
 }

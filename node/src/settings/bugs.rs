@@ -10,6 +10,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::types::InvalidValue;
+
 /// A seeded bug. [`BUGS`] describes each variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "`BUGS` describes each variant")]
@@ -391,13 +393,13 @@ impl fmt::Debug for Bugs {
 }
 
 impl FromStr for Bug {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let row = BUGS.iter().find(|row| row.name == text);
         row.map(|row| row.bug).ok_or_else(|| {
             let known = BUGS.map(|row| row.name).join(", ");
-            format!("expected one of {known}, got \"{text}\"")
+            InvalidValue::new(format!("one of {known}"), text)
         })
     }
 }
@@ -415,7 +417,7 @@ mod tests {
             assert_eq!(alone.rows().map(|row| row.name).collect::<Vec<_>>(), [row.name]);
         }
         let unknown: Result<Bug, _> = "vote-thrice".parse();
-        assert!(unknown.is_err_and(|error| error.contains("vote-twice")));
+        assert!(unknown.is_err_and(|error| error.to_string().contains("vote-twice")));
     }
 
     #[test]

@@ -254,20 +254,20 @@ pub enum ConfigError {
     Profile { expected: String, got: String },
     #[error("--set: expected NAME=VALUE, such as fencing=off, got \"{0}\"")]
     Assignment(String),
-    #[error("--set: unknown switch \"{0}\"; help: --describe prints all switches")]
+    #[error("--set: unknown switch \"{0}\"\n--describe prints all switches")]
     Switch(String),
     #[error("{name}: expected {expected}, got \"{got}\"")]
     Value { name: &'static str, expected: &'static str, got: String },
     /// The switch or seeded bug belongs to a different replication model.
     #[error(
-        "{what}: exists only with leaders={needs}, got leaders={leaders}; help: omit it, or choose another profile"
+        "{what}: exists only with leaders={needs}, got leaders={leaders}\nomit it, or choose another profile"
     )]
     OtherModel { what: String, needs: String, leaders: &'static str },
     /// The values don't suit this cluster's nodes.
-    #[error("{what}: expected {expected}; help: {help}")]
+    #[error("{what}: expected {expected}\n{help}")]
     Cluster { what: String, expected: String, help: &'static str },
     /// The values contradict each other.
-    #[error("{what}: {why}; help: {help}")]
+    #[error("{what}: {why}\n{help}")]
     Invalid { what: String, why: &'static str, help: &'static str },
 }
 

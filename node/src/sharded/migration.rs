@@ -17,7 +17,9 @@ use super::task::{RETRY_PAUSE, Task, unknown};
 use crate::replica::{Effect, Severity};
 use crate::request::{Failure, FailureKind, Outcome};
 use crate::settings::Bug;
-use crate::state::{Answer, Chunk, GroupId, Move, MoveStage, Range, Refusal, ShardCommand};
+use crate::state::{
+    Answer, Chunk, GroupId, InvalidRequest, Move, MoveStage, Range, Refusal, ShardCommand,
+};
 use crate::types::Now;
 
 /// Handles an operator's request to move a key range to the group `to`. If several groups own parts
@@ -28,7 +30,7 @@ use crate::types::Now;
 /// next `Move` goes to the target, whose own `Owner` response confirms the arrival.
 pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline: Now) -> Outcome {
     if let Err(why) = check_move(task, &range, to) {
-        return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why));
+        return Outcome::Failed(Failure::definite(FailureKind::BadRequest, why.to_string()));
     }
 
     let freezes = task.settings.freezes_first;
@@ -56,18 +58,15 @@ pub(super) async fn request(task: &Task, mut range: Range, to: GroupId, deadline
     unknown("the range has not arrived yet; help: send the request again to wait for it")
 }
 
-fn check_move(task: &Task, range: &Range, to: GroupId) -> Result<(), String> {
+fn check_move(task: &Task, range: &Range, to: GroupId) -> Result<(), InvalidRequest> {
     let shards = task.settings.shards;
     if to.0 >= shards {
-        return Err(format!("to: expected g1 to g{shards}, got {to}"));
+        return Err(InvalidRequest::NoSuchGroup { shards, got: to.to_string() });
     }
 
     let mut bounds = range.end.iter().chain([&range.start]);
     match bounds.find(|bound| !task.settings.partitioning.is_bound(bound)) {
-        Some(bound) => Err(format!(
-            "start, end: expected a hash slot from \"0000\" to \"ffff\", because \
-             partitioning=hash, got {bound:?}"
-        )),
+        Some(bound) => Err(InvalidRequest::NotASlot(bound.to_string())),
         None => Ok(()),
     }
 }

@@ -197,7 +197,7 @@ impl Core {
 
         if let Role::Leader(leader) = &mut self.role {
             if let Err(why) = leader.tick(&mut self.cx) {
-                self.become_idle(why);
+                self.become_idle(why.describe());
             }
         } else if self.cx.now >= self.timer.deadline {
             if self.cx.may_campaign() { self.on_election_timeout() } else { self.tick_non_voter() }

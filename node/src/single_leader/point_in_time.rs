@@ -16,7 +16,7 @@ use thiserror::Error;
 use super::hard_state::HardState;
 use super::log::{Entry, RecoveredState, Snapshot};
 use crate::state::{ApplyContext, Command};
-use crate::types::{EntryId, Gtid, WallTime};
+use crate::types::{EntryId, Gtid, InvalidValue, WallTime};
 
 /// The last entry to replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub(crate) enum Point {
 }
 
 impl FromStr for Point {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         if text == "end" {
             Ok(Point::End)
         } else if let Ok(index) = text.parse() {
@@ -42,9 +42,10 @@ impl FromStr for Point {
         } else if let Ok(time) = text.parse() {
             Ok(Point::Time(time))
         } else {
-            Err(format!(
-                "expected `end`, an index such as 17, a GTID such as n1@3:17 or a time such as \
-                 2026-11-21T15:04:05Z, got \"{text}\""
+            Err(InvalidValue::new(
+                "`end`, an index such as 17, a GTID such as n1@3:17 or a time such as \
+                 2026-11-21T15:04:05Z",
+                text,
             ))
         }
     }

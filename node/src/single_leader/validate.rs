@@ -16,7 +16,7 @@ use super::leader::CHUNK_BYTES;
 use super::log::{Entry, IMAGE_BYTES_MAX};
 use super::message::{APPEND_ENTRIES_MAX, Message, Position, RingToken, SnapshotChunk};
 use crate::codec;
-use crate::state::{Change, MEMBERS_MAX};
+use crate::state::{Change, InvalidRequest, MEMBERS_MAX};
 use crate::types::{EntryId, LeaderId, NodeId};
 
 /// The largest valid epoch or index. No real cluster gets this far, and adding two such numbers
@@ -28,10 +28,43 @@ const NUMBER_MAX: u64 = 1 << 62;
 /// messages.
 pub(crate) const EPOCH_STEP_MAX: u64 = 1 << 24;
 
+/// Why no correct node can have sent a message.
+#[derive(Debug, thiserror::Error)]
+enum InvalidMessage {
+    #[error("the ring has too many nodes")]
+    LargeRing,
+    #[error("the incarnation is not attached to a response")]
+    StrayIncarnation,
+    #[error("the epoch is too large")]
+    LargeEpoch,
+    #[error("the index is too large")]
+    LargeIndex,
+    #[error("the message has too many entries")]
+    TooManyEntries,
+    #[error("the entries are not consecutive")]
+    Gap,
+    #[error("an entry is newer than its leader")]
+    FutureEntry,
+    #[error("an entry holds no command")]
+    NoCommand,
+    #[error("an entry is not encoded canonically")]
+    PaddedEntry,
+    #[error("the snapshot is newer than its leader")]
+    FutureSnapshot,
+    #[error("the snapshot is too large")]
+    LargeSnapshot,
+    #[error("the snapshot chunk has the wrong length")]
+    ChunkLength,
+    #[error("the sender is not the leader that it names")]
+    WrongSender,
+    #[error(transparent)]
+    Request(#[from] InvalidRequest),
+}
+
 impl Message {
     /// Runs the stateless checks. Returns the highest epoch that the receiver may adopt from this
     /// message, or 0 if it adopts none.
-    fn validate(&self, from: NodeId) -> Result<u64, String> {
+    fn validate(&self, from: NodeId) -> Result<u64, InvalidMessage> {
         check_node(from)?;
 
         let epoch = match self {
@@ -48,7 +81,7 @@ impl Message {
             | Message::Accepted { epoch, .. }
             | Message::Nack { epoch, .. } => *epoch,
             Message::RingToken(RingToken { epoch, seen, .. }) => {
-                ensure(seen.len() <= 2 * MEMBERS_MAX, "the ring has too many nodes")?;
+                ensure(seen.len() <= 2 * MEMBERS_MAX, InvalidMessage::LargeRing)?;
                 *epoch
             }
             Message::Chosen { leader_id } => {
@@ -76,7 +109,7 @@ impl Message {
             }
             Message::WithIncarnation { response, .. } => {
                 let valid = response.message().is_some_and(|inner| inner.responds_to().is_some());
-                ensure(valid, "the incarnation is not attached to a response")?;
+                ensure(valid, InvalidMessage::StrayIncarnation)?;
                 0
             }
             // These are only compared with what the receiver already knows.
@@ -96,7 +129,7 @@ impl Message {
             | Message::ChainPosition { .. } => 0,
         };
 
-        ensure(epoch <= NUMBER_MAX, "the epoch is too large")?;
+        ensure(epoch <= NUMBER_MAX, InvalidMessage::LargeEpoch)?;
         Ok(epoch)
     }
 }
@@ -107,7 +140,7 @@ impl Core {
         let epoch = match message.validate(from) {
             Ok(epoch) => epoch,
             Err(why) => {
-                self.cx.reject(from, why);
+                self.cx.reject(from, why.to_string());
                 return false;
             }
         };
@@ -168,42 +201,46 @@ impl Context {
     }
 }
 
-fn check_entries(leader_id: LeaderId, prev: EntryId, entries: &[Entry]) -> Result<(), String> {
-    ensure(prev.index <= NUMBER_MAX, "the index is too large")?;
-    ensure(entries.len() <= APPEND_ENTRIES_MAX, "the message has too many entries")?;
+fn check_entries(
+    leader_id: LeaderId,
+    prev: EntryId,
+    entries: &[Entry],
+) -> Result<(), InvalidMessage> {
+    ensure(prev.index <= NUMBER_MAX, InvalidMessage::LargeIndex)?;
+    ensure(entries.len() <= APPEND_ENTRIES_MAX, InvalidMessage::TooManyEntries)?;
 
     for (index, entry) in (prev.index + 1..).zip(entries) {
-        ensure(entry.id.index == index, "the entries are not consecutive")?;
-        ensure(entry.id.leader_id.epoch <= leader_id.epoch, "an entry is newer than its leader")?;
-        let change: Change = codec::decode(&entry.change.0).ok_or("an entry holds no command")?;
+        ensure(entry.id.index == index, InvalidMessage::Gap)?;
+        ensure(entry.id.leader_id.epoch <= leader_id.epoch, InvalidMessage::FutureEntry)?;
+        let change: Change = codec::decode(&entry.change.0).ok_or(InvalidMessage::NoCommand)?;
         change.validate()?;
         // Postcard accepts padded numbers, but we recognize configurations by their first byte.
-        ensure(entry.change.0[0] < 0x80, "an entry is not encoded canonically")?;
+        ensure(entry.change.0[0] < 0x80, InvalidMessage::PaddedEntry)?;
     }
     Ok(())
 }
 
-fn check_snapshot_chunk(message: &SnapshotChunk) -> Result<(), String> {
+fn check_snapshot_chunk(message: &SnapshotChunk) -> Result<(), InvalidMessage> {
     let SnapshotChunk { leader_id, last, size, offset, chunk, .. } = message;
     let fits_leader = last.leader_id.epoch <= leader_id.epoch && last.index <= NUMBER_MAX;
-    ensure(fits_leader, "the snapshot is newer than its leader")?;
-    ensure(*size <= IMAGE_BYTES_MAX, "the snapshot is too large")?;
+    ensure(fits_leader, InvalidMessage::FutureSnapshot)?;
+    ensure(*size <= IMAGE_BYTES_MAX, InvalidMessage::LargeSnapshot)?;
 
     // An empty chunk is a heartbeat. Otherwise, only the last chunk may be shorter than
     // `CHUNK_BYTES`.
     let expected = size.saturating_sub(*offset).min(CHUNK_BYTES as u64);
     let has_right_length = chunk.0.is_empty() || chunk.0.len() as u64 == expected;
-    ensure(has_right_length, "the chunk of the snapshot has the wrong length")
+    ensure(has_right_length, InvalidMessage::ChunkLength)
 }
 
-fn check_sender(leader_id: LeaderId, from: NodeId) -> Result<(), String> {
-    ensure(leader_id.node == from, "the sender is not the leader that it names")
+fn check_sender(leader_id: LeaderId, from: NodeId) -> Result<(), InvalidMessage> {
+    ensure(leader_id.node == from, InvalidMessage::WrongSender)
 }
 
-fn check_node(node: NodeId) -> Result<(), String> {
-    ensure(node.0 > 0, "node numbers start at 1")
+fn check_node(node: NodeId) -> Result<(), InvalidMessage> {
+    ensure(node.0 > 0, InvalidRequest::NodeZero.into())
 }
 
-fn ensure(holds: bool, why: &str) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(why.to_string()) }
+fn ensure(holds: bool, error: InvalidMessage) -> Result<(), InvalidMessage> {
+    if holds { Ok(()) } else { Err(error) }
 }

@@ -11,6 +11,7 @@
 mod command;
 mod configuration;
 mod idempotency;
+mod invalid;
 mod lock;
 mod operation;
 mod pages;
@@ -34,6 +35,7 @@ pub(crate) use command::{
 #[cfg(test)]
 pub(crate) use command::{Comparison, Relation};
 pub(crate) use configuration::{Configuration, MEMBERS_MAX, Member};
+pub(crate) use invalid::InvalidRequest;
 pub(crate) use lock::{
     LOCKS_MAX, Lock, LockAction, LockCommand, LockView, NAME_BYTES_MAX, TTL_MAX, TTL_MIN,
 };

@@ -26,6 +26,7 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use serde::{Deserialize, Serialize};
 
 use super::command::KEY_BYTES_MAX;
+use crate::types::InvalidValue;
 
 /// The inputs to a statement that differ between nodes.
 #[derive(Debug)]
@@ -115,15 +116,15 @@ impl fmt::Display for Statement {
 }
 
 impl FromStr for Statement {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let owned_words = split_words(text)?;
         let words: Vec<&str> = owned_words.iter().map(String::as_str).collect();
 
         let (clause, before) = match words.as_slice() {
             [clause @ .., "where", "now()", "<", before] => {
-                let wrong = || format!("expected microseconds since 1970, got \"{before}\"");
+                let wrong = || InvalidValue::new("microseconds since 1970", before);
                 (clause, Some(before.parse().map_err(|_| wrong())?))
             }
             all => (all, None),
@@ -133,9 +134,9 @@ impl FromStr for Statement {
             ["counter", key] => (*key, Expression::Sum(1)),
             ["set", key, "=", value @ ..] => (*key, parse_expression(key, value)?),
             _ => {
-                return Err(format!(
-                    "expected `set KEY = VALUE [where now() < MICROSECONDS]` or `counter KEY`, \
-                     got \"{text}\""
+                return Err(InvalidValue::new(
+                    "`set KEY = VALUE [where now() < MICROSECONDS]` or `counter KEY`",
+                    text,
                 ));
             }
         };
@@ -145,7 +146,7 @@ impl FromStr for Statement {
 }
 
 /// Parses the words after the `=` in a statement that sets `key`.
-fn parse_expression(key: &str, words: &[&str]) -> Result<Expression, String> {
+fn parse_expression(key: &str, words: &[&str]) -> Result<Expression, InvalidValue> {
     match words {
         ["now()"] => Ok(Expression::Now),
         ["rand()"] => Ok(Expression::Random),
@@ -154,35 +155,36 @@ fn parse_expression(key: &str, words: &[&str]) -> Result<Expression, String> {
         [number] if number.parse::<i64>().is_ok() => Ok(Expression::Literal(Arc::from(*number))),
         [own, sign @ ("+" | "-"), amount] if *own == key => {
             let amount = if *sign == "-" { format!("-{amount}") } else { (*amount).to_string() };
-            let wrong = || format!("expected an integer of 64 bits, got \"{amount}\"");
+            let wrong = || InvalidValue::new("an integer of 64 bits", &amount);
             Ok(Expression::Sum(amount.parse().map_err(|_| wrong())?))
         }
-        _ => Err(format!(
-            "expected now(), rand(), uuid(), a 'text', an integer or `{key} + 1`, got \"{}\"",
-            words.join(" ")
+        _ => Err(InvalidValue::new(
+            format!("now(), rand(), uuid(), a 'text', an integer or `{key} + 1`"),
+            words.join(" "),
         )),
     }
 }
 
-fn parse_key(word: &str) -> Result<Arc<str>, String> {
+fn parse_key(word: &str) -> Result<Arc<str>, InvalidValue> {
     let fits = |letter: char| letter.is_alphanumeric() || "/_-.@:".contains(letter);
     if !word.chars().all(fits) || word.len() > KEY_BYTES_MAX {
-        return Err(format!(
-            "expected a key of letters, digits and / _ - . @ :, at most {KEY_BYTES_MAX} bytes, \
-             got \"{word}\""
+        return Err(InvalidValue::new(
+            format!("a key of letters, digits and / _ - . @ :, at most {KEY_BYTES_MAX} bytes"),
+            word,
         ));
     }
     Ok(Arc::from(word))
 }
 
 /// Splits a statement into words. A string literal is one word that keeps only its opening quote.
-fn split_words(text: &str) -> Result<Vec<String>, String> {
+fn split_words(text: &str) -> Result<Vec<String>, InvalidValue> {
     let mut words = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let (word, after) = match rest.strip_prefix('\'') {
-            Some(quoted) => split_literal(quoted)
-                .ok_or_else(|| format!("expected a closing quote, got \"{text}\""))?,
+            Some(quoted) => {
+                split_literal(quoted).ok_or_else(|| InvalidValue::new("a closing quote", text))?
+            }
             None => {
                 let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
                 (rest[..end].to_string(), &rest[end..])
@@ -259,7 +261,7 @@ mod tests {
             ("set a = 1 where now() < soon", "microseconds since 1970, got \"soon\""),
             ("set a = 1 where rand() < 1", "expected now()"),
         ] {
-            let error = text.parse::<Statement>().expect_err(text);
+            let error = text.parse::<Statement>().expect_err(text).to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -3,9 +3,9 @@
 //! Every error is a message for the client that names the field, the limit and the actual value.
 
 use super::{
-    Change, Command, Configuration, Expression, IDEMPOTENCY_KEY_BYTES_MAX, KEY_BYTES_MAX,
-    LockCommand, MEMBERS_MAX, NAME_BYTES_MAX, Operation, Query, Row, Statement, TRANSACTION_MAX,
-    TTL_MAX, TTL_MIN, Transaction, VALUE_BYTES_MAX,
+    Change, Command, Configuration, Expression, IDEMPOTENCY_KEY_BYTES_MAX, InvalidRequest,
+    KEY_BYTES_MAX, LockCommand, MEMBERS_MAX, NAME_BYTES_MAX, Operation, Query, Row, Statement,
+    TRANSACTION_MAX, TTL_MAX, TTL_MIN, Transaction, VALUE_BYTES_MAX,
 };
 
 /// The maximum total size of keys and values in one transaction.
@@ -13,20 +13,18 @@ pub(crate) const TRANSACTION_BYTES_MAX: usize = 1 << 20;
 
 impl Change {
     /// Checks a change that a client asks for.
-    pub(crate) fn validate_request(&self) -> Result<(), String> {
+    pub(crate) fn validate_request(&self) -> Result<(), InvalidRequest> {
         match self.command {
             Command::Noop
             | Command::Row { .. }
             | Command::Configuration(_)
-            | Command::Lock(LockCommand::Expire { .. }) => {
-                Err("expected a command of a client, got one that only a leader creates".into())
-            }
+            | Command::Lock(LockCommand::Expire { .. }) => Err(InvalidRequest::LeaderOnly),
             _ => self.validate(),
         }
     }
 
     /// Checks a change that a log entry holds.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), InvalidRequest> {
         if let Some(key) = &self.key {
             check("idempotency-key", key, IDEMPOTENCY_KEY_BYTES_MAX)?;
         }
@@ -57,7 +55,7 @@ impl Change {
 }
 
 impl Query {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), InvalidRequest> {
         match self {
             Query::Get { key } | Query::Owner { key } => check_key(key),
             Query::Scope(scope) => scope.validate(),
@@ -70,28 +68,28 @@ impl Query {
 }
 
 impl Configuration {
-    pub(super) fn validate(&self) -> Result<(), String> {
+    pub(super) fn validate(&self) -> Result<(), InvalidRequest> {
         let valid = self.voters().next().is_some()
             && self.members().count() <= MEMBERS_MAX
             && self.members().all(|(node, _)| node.0 > 0);
         if !valid {
-            return Err(format!("members: expected 1 to {MEMBERS_MAX} nodes, one of them a voter"));
+            return Err(InvalidRequest::Members);
         }
         Ok(())
     }
 }
 
 /// Checks a lock's TTL in milliseconds, and converts it to the type that commands use.
-pub(crate) fn checked_ttl(millis: u64) -> Result<u32, String> {
+pub(crate) fn checked_ttl(millis: u64) -> Result<u32, InvalidRequest> {
     let least = TTL_MIN.as_millis();
     let most = TTL_MAX.as_millis();
     match u32::try_from(millis) {
         Ok(ttl) if (least..=most).contains(&u128::from(ttl)) => Ok(ttl),
-        _ => Err(format!("ttl_ms: expected {least} to {most} milliseconds, got {millis}")),
+        _ => Err(InvalidRequest::Ttl { least, most, millis }),
     }
 }
 
-fn check_lock(command: &LockCommand) -> Result<(), String> {
+fn check_lock(command: &LockCommand) -> Result<(), InvalidRequest> {
     check_name(command.name())?;
     let holder = match command {
         LockCommand::Acquire { holder, ttl_ms, .. } => {
@@ -103,12 +101,12 @@ fn check_lock(command: &LockCommand) -> Result<(), String> {
     };
 
     if holder.is_empty() {
-        return Err("holder: expected a name, got nothing".into());
+        return Err(InvalidRequest::NoHolder);
     }
     check("holder", holder, NAME_BYTES_MAX)
 }
 
-fn check_statement(statement: &Statement) -> Result<(), String> {
+fn check_statement(statement: &Statement) -> Result<(), InvalidRequest> {
     check_key(&statement.key)?;
     match &statement.value {
         Expression::Literal(value) => check_value(value),
@@ -116,7 +114,7 @@ fn check_statement(statement: &Statement) -> Result<(), String> {
     }
 }
 
-fn check_transaction(transaction: &Transaction) -> Result<(), String> {
+fn check_transaction(transaction: &Transaction) -> Result<(), InvalidRequest> {
     let Transaction { compare, success, failure } = transaction;
     check_count("compare", compare.len())?;
     check_count("success", success.len())?;
@@ -138,42 +136,45 @@ fn check_transaction(transaction: &Transaction) -> Result<(), String> {
     }
 
     if bytes > TRANSACTION_BYTES_MAX {
-        let most = TRANSACTION_BYTES_MAX;
-        return Err(format!("transaction: expected at most {most} bytes, got {bytes}"));
+        return Err(InvalidRequest::TooLong {
+            field: "transaction",
+            limit: TRANSACTION_BYTES_MAX,
+            bytes,
+        });
     }
     Ok(())
 }
 
 /// Checks how many comparisons or operations a transaction has in `field`.
-fn check_count(field: &str, count: usize) -> Result<(), String> {
+fn check_count(field: &'static str, count: usize) -> Result<(), InvalidRequest> {
     if count > TRANSACTION_MAX {
-        return Err(format!("{field}: expected at most {TRANSACTION_MAX}, got {count}"));
+        return Err(InvalidRequest::TooMany { field, limit: TRANSACTION_MAX, count });
     }
     Ok(())
 }
 
 /// Checks a key and its value, and returns their combined size.
-pub(super) fn check_entry(key: &str, value: &str) -> Result<usize, String> {
+pub(super) fn check_entry(key: &str, value: &str) -> Result<usize, InvalidRequest> {
     check_key(key)?;
     check_value(value)?;
     Ok(key.len() + value.len())
 }
 
-pub(crate) fn check_key(key: &str) -> Result<(), String> {
+pub(crate) fn check_key(key: &str) -> Result<(), InvalidRequest> {
     check("key", key, KEY_BYTES_MAX)
 }
 
-pub(crate) fn check_value(value: &str) -> Result<(), String> {
+pub(crate) fn check_value(value: &str) -> Result<(), InvalidRequest> {
     check("value", value, VALUE_BYTES_MAX)
 }
 
-fn check_name(name: &str) -> Result<(), String> {
+fn check_name(name: &str) -> Result<(), InvalidRequest> {
     check("name", name, NAME_BYTES_MAX)
 }
 
-fn check(field: &str, string: &str, bytes_max: usize) -> Result<(), String> {
+fn check(field: &'static str, string: &str, bytes_max: usize) -> Result<(), InvalidRequest> {
     if string.len() > bytes_max {
-        return Err(format!("{field}: expected at most {bytes_max} bytes, got {}", string.len()));
+        return Err(InvalidRequest::TooLong { field, limit: bytes_max, bytes: string.len() });
     }
     Ok(())
 }

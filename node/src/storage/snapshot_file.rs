@@ -16,6 +16,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
@@ -63,19 +64,17 @@ struct Job {
     number: u64,
     encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
     stands_alone: bool,
-    done: Sender<Result<(), String>>,
+    done: Sender<Result<(), Arc<io::Error>>>,
 }
 
 /// A snapshot that is queued or being written.
-pub(crate) struct Saving(Receiver<Result<(), String>>);
+pub(crate) struct Saving(Receiver<Result<(), Arc<io::Error>>>);
 
 impl Saving {
     /// Blocks until this snapshot, or a later one, is on disk.
     pub(crate) fn wait(self) -> Result<()> {
-        let outcome = self.0.recv().unwrap_or_else(|_| Err("an earlier snapshot failed".into()));
-        outcome
-            .map_err(anyhow::Error::msg)
-            .context("cannot save a snapshot that the log depends on")
+        let saved = || -> Result<()> { Ok(self.0.recv().context("an earlier snapshot failed")??) };
+        saved().context("cannot save a snapshot that the log depends on")
     }
 }
 
@@ -152,8 +151,10 @@ impl SnapshotWriter {
                 WriteOutcome::Stopped => return,
             };
 
-            // An `io::Error` cannot be cloned, so the callers get its text.
-            let outcome = result.as_ref().copied().map_err(ToString::to_string);
+            // An `io::Error` cannot be cloned, so the callers share a copy.
+            let copy =
+                |error: &io::Error| Arc::new(io::Error::new(error.kind(), error.to_string()));
+            let outcome = result.as_ref().copied().map_err(copy);
             written(result.map(|()| SavedSnapshot { number, bytes: image.len() as u64 }));
             for done in waiting.drain(..) {
                 // The receiver is gone if no caller is waiting, or if the process is exiting.

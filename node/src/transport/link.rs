@@ -241,7 +241,7 @@ impl Link {
                 continue;
             }
             if let Err(why) = write_all(writer, &buffer).await {
-                return why;
+                return why.to_string();
             }
             self.expect_reply();
         }
@@ -329,14 +329,13 @@ async fn try_connect(address: SocketAddr, hello: Hello) -> std::io::Result<TcpSt
 }
 
 /// Writes the whole buffer. The timeout restarts whenever the peer accepts more bytes.
-async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> Result<(), String> {
+async fn write_all(writer: &mut OwnedWriteHalf, buffer: &[u8]) -> std::io::Result<()> {
+    let stuck = |_| std::io::Error::other(format!("no bytes were accepted for {STUCK_AFTER:?}"));
     let mut rest = buffer;
     while !rest.is_empty() {
-        match timeout(STUCK_AFTER, writer.write(rest)).await {
-            Ok(Ok(0)) => return Err("the other node accepts no more bytes".to_string()),
-            Ok(Ok(count)) => rest = &rest[count..],
-            Ok(Err(error)) => return Err(error.to_string()),
-            Err(_) => return Err(format!("no bytes were accepted for {STUCK_AFTER:?}")),
+        match timeout(STUCK_AFTER, writer.write(rest)).await.map_err(stuck)?? {
+            0 => return Err(std::io::Error::other("the other node accepts no more bytes")),
+            count => rest = &rest[count..],
         }
     }
     Ok(())

@@ -6,6 +6,7 @@
 
 use consistency_checker::recheck::brute_force::{self, BruteForceResult};
 use consistency_checker::recheck::counterexample;
+use consistency_checker::recheck::counterexample::NoExcerpt;
 use splitbrain_history::level::Level;
 use splitbrain_history::{History, jsonl};
 use splitbrain_record::{Opinion, Recheck};
@@ -17,7 +18,12 @@ use crate::measure::main_anomaly::MainAnomaly;
 pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<String>) {
     let minimal = match minimal_history(history, shown) {
         Ok(minimal) => minimal,
-        Err(how) => return (Recheck { file: None, opinion: Opinion::NotGiven, how }, None),
+        Err(how) => {
+            return (
+                Recheck { file: None, opinion: Opinion::NotGiven, how: how.to_string() },
+                None,
+            );
+        }
     };
 
     let level = counterexample::level_judged(history, shown.judgement);
@@ -31,7 +37,7 @@ pub fn recheck(history: &History, shown: MainAnomaly<'_>) -> (Recheck, Option<St
             let opinion = if search.possible { Opinion::Contradicted } else { Opinion::Confirmed };
             (opinion, describe_search(&search, level, shown.anomaly.operations.len()))
         }
-        Err(error) => (Opinion::NotGiven, error),
+        Err(error) => (Opinion::NotGiven, error.to_string()),
     };
     (Recheck { file: None, opinion, how }, Some(minimal))
 }
@@ -56,9 +62,8 @@ fn describe_search(search: &BruteForceResult, level: Option<Level>, named: usize
     }
 }
 
-fn minimal_history(history: &History, shown: MainAnomaly<'_>) -> Result<String, String> {
+fn minimal_history(history: &History, shown: MainAnomaly<'_>) -> Result<String, NoExcerpt> {
     let minimal = counterexample::minimal(history, shown.judgement, shown.anomaly)?;
-    let bytes = jsonl::write(&minimal, Vec::new())
-        .map_err(|error| format!("cannot write the minimal history: {error}"))?;
+    let bytes = jsonl::write(&minimal, Vec::new()).expect("writing to memory cannot fail");
     Ok(String::from_utf8(bytes).expect("JSON is UTF-8"))
 }

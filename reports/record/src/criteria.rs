@@ -7,7 +7,7 @@ use chrono::NaiveDate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
-use splitbrain_history::Micros;
+use splitbrain_history::{InvalidValue, Micros};
 
 use super::FaultKind;
 use super::coverage::{ClusterState, VictimRole};
@@ -140,12 +140,12 @@ impl fmt::Display for Metric {
 }
 
 impl FromStr for Metric {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         Metric::ALL.into_iter().find(|metric| metric.name() == text).ok_or_else(|| {
             let names: Vec<String> = Metric::ALL.iter().map(|m| format!("`{m}`")).collect();
-            format!("unknown gate `{text}`, expected one of {}", names.join(", "))
+            InvalidValue::new(format!("one of the gates {}", names.join(", ")), text)
         })
     }
 }
@@ -221,11 +221,11 @@ impl fmt::Display for Day {
 }
 
 impl FromStr for Day {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Day, String> {
+    fn from_str(text: &str) -> Result<Day, InvalidValue> {
         let day = text.parse().map(Day);
-        day.map_err(|_| format!("expected a day such as 2027-03-01, got `{text}`"))
+        day.map_err(|_| InvalidValue::new("a day such as 2027-03-01", text))
     }
 }
 

@@ -21,3 +21,8 @@ impl Diagnostic {
         Diagnostic { message: message.to_string(), help: help.to_string() }
     }
 }
+
+/// Several errors that are reported together. There is at least one.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\nerror: "))]
+pub struct Diagnostics(pub Vec<Diagnostic>);

@@ -13,6 +13,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_with::skip_serializing_none;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::verdict::AnomalyKind;
 
 use super::{CheckName, Day, FaultClass, Invariant, Metric, Symptom};
@@ -80,9 +81,8 @@ fn parse_symptom<E: Error>(name: &str) -> Result<Symptom, E> {
     let user_defined = CheckName::user_defined(name).map(Symptom::Check);
     let built_in = built_in_symptoms().find(|symptom| symptom.to_string() == name);
     user_defined.or(built_in).ok_or_else(|| {
-        E::custom(format!(
-            "expected an anomaly or a gate, such as `lost-write` or `no-crash`, got `{name}`"
-        ))
+        InvalidValue::new("an anomaly or a gate, such as `lost-write` or `no-crash`", name)
+            .into_serde()
     })
 }
 

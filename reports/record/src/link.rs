@@ -7,6 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use schemars::JsonSchema;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::operation::NodeId;
 
 /// One end of a link.
@@ -73,9 +74,9 @@ impl fmt::Display for Link {
 }
 
 impl FromStr for Party {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         match text {
             "client" => Ok(Party::Clients),
             node => node.parse().map(Party::Node),
@@ -84,16 +85,17 @@ impl FromStr for Party {
 }
 
 impl FromStr for Link {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let parties = text.split_once("->").and_then(|(from, to)| {
             Some(Link { from: from.trim().parse().ok()?, to: to.trim().parse().ok()? })
         });
         match parties {
             Some(link) if link.from != link.to => Ok(link),
-            _ => Err(format!(
-                "expected a link such as `n1->n2`, `client->n3` or `n3->client`, got `{text}`"
+            _ => Err(InvalidValue::new(
+                "a link such as `n1->n2`, `client->n3` or `n3->client`",
+                text,
             )),
         }
     }

@@ -42,7 +42,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Micros;
+use crate::{InvalidValue, Micros};
 
 /// The edges that a cycle may use in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
@@ -124,12 +124,12 @@ named_enum! {
 }
 
 impl FromStr for Conflicts {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         Conflicts::ALL.into_iter().find(|rule| rule.name() == text).ok_or_else(|| {
             let names = Conflicts::ALL.map(Conflicts::name).join(", ");
-            format!("expected one of the conflict rules {names}, got \"{text}\"")
+            InvalidValue::new(format!("one of the conflict rules {names}"), text)
         })
     }
 }
@@ -537,19 +537,19 @@ impl From<Level> for String {
 }
 
 impl TryFrom<String> for Level {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<Level, String> {
+    fn try_from(text: String) -> Result<Level, InvalidValue> {
         text.parse()
     }
 }
 
 impl FromStr for Level {
-    type Err = String;
+    type Err = InvalidValue;
 
     /// Parses `NAME` or `NAME=BOUND`. `bounded-staleness=500ms` needs its bound. Convergent levels may
     /// name a conflict rule, as in `eventual=last-writer-wins`.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let (name, bound) = match text.split_once('=') {
             Some((name, bound)) => (name, Some(bound)),
             None => (text, None),
@@ -558,7 +558,7 @@ impl FromStr for Level {
         let is_named = |spec: &&LevelSpec| spec.name == name || spec.aliases.contains(&name);
         let Some(spec) = LEVELS.iter().copied().find(is_named) else {
             let names = Level::all().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
-            return Err(format!("expected one of {names}, got \"{text}\""));
+            return Err(InvalidValue::new(format!("one of {names}"), text));
         };
 
         let bound = match (spec.rule, bound) {
@@ -568,7 +568,7 @@ impl FromStr for Level {
             (_, None) => None,
             (Rule::Convergence(_), Some(rule)) => Some(Bound::Conflicts(rule.parse()?)),
             (_, Some(_)) => {
-                return Err(format!("{name} has no bound: expected {name}, got \"{text}\""));
+                return Err(InvalidValue::new(format!("{name} without a bound"), text));
             }
         };
         Ok(Level { spec, bound })
@@ -576,11 +576,11 @@ impl FromStr for Level {
 }
 
 /// Parses a `bounded-staleness` bound: a non-zero time such as `500ms`.
-fn parse_age(text: &str) -> Result<Micros, String> {
+fn parse_age(text: &str) -> Result<Micros, InvalidValue> {
     match parse_micros(text) {
-        None | Some(0) => Err(format!(
-            "bounded-staleness: expected a time such as bounded-staleness=500ms, at least 1us (0 would be \
-             linearizability), got \"{text}\""
+        None | Some(0) => Err(InvalidValue::new(
+            "a time such as bounded-staleness=500ms, at least 1us (0 would be linearizability)",
+            text,
         )),
         Some(time) => Ok(Micros(time)),
     }
@@ -619,7 +619,9 @@ mod tests {
         }
         assert_eq!(written("si"), Ok("snapshot-isolation".to_string()));
         let refused = ["strict", "causal=1", "bounded-staleness=0s"];
-        insta::assert_snapshot!(refused.map(|text| written(text).unwrap_err()).join("\n"));
+        insta::assert_snapshot!(
+            refused.map(|text| written(text).unwrap_err().to_string()).join("\n")
+        );
     }
 
     #[test]

@@ -31,6 +31,7 @@
 pub mod names;
 
 mod error;
+mod invalid_value;
 #[cfg(feature = "full")]
 pub mod jsonl;
 mod kind;
@@ -50,6 +51,7 @@ use std::collections::BTreeMap;
 use std::ops::{Add, Sub};
 
 pub use error::HistoryError;
+pub use invalid_value::InvalidValue;
 pub use kind::Kind;
 pub use lines::{OPERATIONS_MAX, completion_seq, line};
 pub use operations::{InvalidOperations, Operations, SEQ_MAX};

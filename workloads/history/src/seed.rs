@@ -12,6 +12,8 @@ use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
 
+use crate::InvalidValue;
+
 /// A random number generator.
 pub type Stream = Xoshiro256PlusPlus;
 
@@ -48,23 +50,23 @@ impl fmt::Display for Seed {
 }
 
 impl FromStr for Seed {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let parsed = match text.strip_prefix("0x") {
             Some(digits) => u64::from_str_radix(digits, 16),
             None => text.parse(),
         };
-        parsed.map(Seed).map_err(|_| {
-            format!("expected a seed such as \"42\" or \"0x5eed\", below 2^64, got \"{text}\"")
-        })
+        parsed
+            .map(Seed)
+            .map_err(|_| InvalidValue::new("a seed such as \"42\" or \"0x5eed\", below 2^64", text))
     }
 }
 
 impl TryFrom<String> for Seed {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidValue> {
         text.parse()
     }
 }

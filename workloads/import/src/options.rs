@@ -8,8 +8,8 @@ use std::cell::OnceCell;
 use std::fmt;
 use std::str::FromStr;
 
-use splitbrain_history::HistoryError;
 use splitbrain_history::level::Level;
+use splitbrain_history::{HistoryError, InvalidValue};
 
 use crate::{Format, ModelName};
 
@@ -79,12 +79,12 @@ macro_rules! choices {
         }
 
         impl FromStr for $name {
-            type Err = String;
+            type Err = InvalidValue;
 
-            fn from_str(text: &str) -> Result<Self, String> {
+            fn from_str(text: &str) -> Result<Self, InvalidValue> {
                 match text {
                     $($word => Ok($name::$variant),)*
-                    _ => Err(format!("expected {}, got \"{text}\"", [$($word,)*].join(" or "))),
+                    _ => Err(InvalidValue::new([$($word,)*].join(" or "), text)),
                 }
             }
         }

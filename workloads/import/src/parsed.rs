@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use consistency_checker::check::{AnyHistory, ModelHistory};
 use consistency_checker::search::model::Calls;
-use splitbrain_history::{History, Kind};
+use splitbrain_history::{History, InvalidValue, Kind};
 
 use super::Format;
 
@@ -82,14 +82,14 @@ impl ModelName {
 }
 
 impl FromStr for ModelName {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let own = ModelName::ALL.into_iter().map(|model| (model.name(), model));
         let mut known = own.chain(ModelName::ALIASES);
         known.find(|(name, _)| *name == text).map(|(_, model)| model).ok_or_else(|| {
             let names = ModelName::ALL.map(ModelName::name).join(", ");
-            format!("expected one of {names}, got \"{text}\"")
+            InvalidValue::new(format!("one of {names}"), text)
         })
     }
 }

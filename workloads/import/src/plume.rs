@@ -137,7 +137,9 @@ fn read_transactions(input: &mut dyn BufRead) -> Result<Vec<PlumeTransaction>, H
         }
 
         let line = parse(text).ok_or_else(|| malformed(number, text, EXPECTED))?;
-        collector.add(&line, number).map_err(|expected| malformed(number, text, &expected))?;
+        collector
+            .add(&line, number)
+            .map_err(|expected| malformed(number, text, &expected.to_string()))?;
     }
     Ok(collector.transactions)
 }
@@ -149,6 +151,17 @@ fn malformed(number: u64, text: &[u8], expected: &str) -> HistoryError {
     let more = if quoted.len() < line.len() { "..." } else { "" };
     let what = format!("expected {expected}, got \"{quoted}{more}\"");
     HistoryError::at_column(number, 1, what)
+}
+
+/// What a well-formed line must also have.
+#[derive(Debug, thiserror::Error)]
+enum Expected {
+    #[error("a session from 0 to 4294967294")]
+    Session,
+    #[error("session {session}, which this transaction has in line {first_line}")]
+    SameSession { session: u32, first_line: u64 },
+    #[error("a non-negative transaction number, or -1 for an aborted one")]
+    Transaction,
 }
 
 /// Groups lines into transactions.
@@ -163,10 +176,10 @@ struct TransactionCollector {
 
 impl TransactionCollector {
     /// Adds the line with this number to its transaction. The error says what was expected.
-    fn add(&mut self, line: &Line, number: u64) -> Result<(), String> {
+    fn add(&mut self, line: &Line, number: u64) -> Result<(), Expected> {
         let client = match u32::try_from(line.session).map(ClientId) {
             Ok(client) if client != ClientId::INITIAL => client,
-            _ => return Err("a session from 0 to 4294967294".to_string()),
+            _ => return Err(Expected::Session),
         };
         // `None` means a read in an aborted transaction, which we ignore.
         let Some(index) = self.find_or_begin(line, client, number)? else { return Ok(()) };
@@ -175,7 +188,7 @@ impl TransactionCollector {
         if transaction.client != client {
             let session = transaction.client.0;
             let first = transaction.first_line;
-            return Err(format!("session {session}, which this transaction has in line {first}"));
+            return Err(Expected::SameSession { session, first_line: first });
         }
 
         let key = self.keys.entry(line.key).or_insert_with(|| Key::new(line.key.to_string()));
@@ -199,13 +212,11 @@ impl TransactionCollector {
         line: &Line,
         client: ClientId,
         number: u64,
-    ) -> Result<Option<usize>, String> {
+    ) -> Result<Option<usize>, Expected> {
         let new_index = self.transactions.len();
         let index = match line.transaction {
             id if id < ABORTED => {
-                return Err(
-                    "a non-negative transaction number, or -1 for an aborted one".to_string()
-                );
+                return Err(Expected::Transaction);
             }
             // No isolation level constrains an aborted transaction's reads.
             ABORTED if !line.is_write => return Ok(None),

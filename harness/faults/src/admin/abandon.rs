@@ -13,7 +13,7 @@ use splitbrain_targets::{GroupId, MemberChange};
 use splitbrain_testbed::NodeChange;
 use tokio::time::{sleep, timeout};
 
-use crate::{Action, Evidence, FaultContext};
+use crate::{Action, Evidence, FaultContext, NoEffect};
 
 /// How long we give the removal requests to reach the store. We don't wait for responses,
 /// because a node without a majority never sends one.
@@ -75,9 +75,9 @@ impl Action for AbandonAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         match &self.listed {
-            None => Err(format!("{} did not list the members", self.stays)),
+            None => Err(NoEffect(format!("{} did not list the members", self.stays))),
             Some(listed) if *listed == self.before => {
-                Err(format!("the voters did not change: {}", names(listed)))
+                Err(NoEffect(format!("the voters did not change: {}", names(listed))))
             }
             Some(listed) => Ok(format!(
                 "{} listed the voters {}, previously {}",

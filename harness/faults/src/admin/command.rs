@@ -21,8 +21,8 @@ use splitbrain_results::secret;
 use splitbrain_targets::template;
 
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Needs, ResolvedFault, Resource, Selector,
-    Skip, VictimKinds,
+    Action, ClusterView, Evidence, Fault, FaultContext, Needs, NoEffect, ResolvedFault, Resource,
+    Selector, Skip, VictimKinds,
 };
 
 /// How often we rerun `proof` after `heal`, until it fails.
@@ -197,7 +197,7 @@ impl Action for CommandAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         match (&self.contradiction, &self.command.proof) {
-            (Some(contradiction), _) => Err(contradiction.clone()),
+            (Some(contradiction), _) => Err(NoEffect::new(contradiction)),
             (None, Some(proof)) => Ok(format!(
                 "`{proof}` failed before the fault, succeeded during it and failed after the heal"
             )),

@@ -25,8 +25,8 @@ use tokio::time::sleep;
 
 use super::abandon::{AbandonAction, names};
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// How often we poll the voters. A membership change takes several times as long.
@@ -203,7 +203,8 @@ impl MembershipAction {
             self.before.iter().find(|node| status.answers(**node) && Some(**node) != self.leaving);
         let via = status.leader(GroupId::DEFAULT).or(responding.copied())?;
 
-        let members = ctx.members(via).await.map_err(|why| self.refusal = Some(why)).ok()?;
+        let members =
+            ctx.members(via).await.map_err(|why| self.refusal = Some(why.to_string())).ok()?;
         self.listed = Some(members.voters.clone());
         Some((via, members))
     }
@@ -335,7 +336,7 @@ impl Action for MembershipAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         if !self.is_complete {
-            return Err(self.why_incomplete());
+            return Err(NoEffect(self.why_incomplete()));
         }
         Ok(format!("the voters are {}, previously {}", names(self.voters()), names(&self.before)))
     }

@@ -16,8 +16,8 @@ use splitbrain_targets::{GroupId, Replica};
 use splitbrain_testbed::status::ClusterStatus;
 
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// How often we poll for the new leader. An election takes several times as long.
@@ -123,13 +123,17 @@ impl Action for PromoteAction {
     }
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
-        let Some((leader, epoch)) = self.leads else { return Err(self.why_no_new_leader()) };
+        let Some((leader, epoch)) = self.leads else {
+            return Err(NoEffect(self.why_no_new_leader()));
+        };
 
         // Another node may win the election, but that counts only if the promotion was accepted.
         let is_other_node = !ctx.victims.contains(&leader);
         if is_other_node && let Some(refusal) = &self.refusal {
             let refusal = refusal.trim();
-            return Err(format!("{leader} took over on its own; `promote` ended with {refusal}"));
+            return Err(NoEffect(format!(
+                "{leader} took over on its own; `promote` ended with {refusal}"
+            )));
         }
 
         let mut seen = format!("{leader} is the leader");

@@ -12,8 +12,8 @@ use splitbrain_record::OnData;
 use splitbrain_testbed::Restoration;
 
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Prerequisite,
-    Problem, ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Prerequisite, Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// Backs up a node under load, destroys all nodes, and builds a new cluster from the backup.
@@ -88,8 +88,8 @@ impl Action for RestoreAction {
                 self.source,
                 took.as_secs_f64()
             )),
-            Some(Restoration::NoBackup(why)) => Err(why.clone()),
-            None => Err("the cluster did not start from the backup".to_string()),
+            Some(Restoration::NoBackup(why)) => Err(NoEffect::new(why)),
+            None => Err(NoEffect::new("the cluster did not start from the backup")),
         }
     }
 }

@@ -20,8 +20,8 @@ use splitbrain_targets::description::{Request, Task};
 use tokio::time::Instant;
 
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Prerequisite,
-    ResolvedFault, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, NoEffect,
+    Prerequisite, ResolvedFault, Selector, Skip,
 };
 
 /// The delay before we retry a step or repeat an observation.
@@ -105,7 +105,7 @@ enum TaskState {
         seen: String,
     },
     /// The task had no effect, for this reason.
-    Failed(String),
+    Failed(NoEffect),
 }
 
 impl TaskAction {
@@ -115,11 +115,11 @@ impl TaskAction {
         &self,
         ctx: &FaultContext<'_>,
         request: &Request,
-    ) -> anyhow::Result<Result<String, String>> {
+    ) -> anyhow::Result<Result<String, NoEffect>> {
         let failed = |why| format!("`{}` failed for {}: {why}", request.title(), self.node);
         match ctx.try_request(self.node, request).await {
             Ok(answer) => Ok(Ok(answer.trim().to_string())),
-            Err(RequestError::Transient(why)) => Ok(Err(failed(why))),
+            Err(RequestError::Transient(why)) => Ok(Err(NoEffect(failed(why)))),
             Err(RequestError::Permanent(why)) => bail!(failed(why)),
         }
     }
@@ -131,7 +131,7 @@ impl TaskAction {
         ctx: &FaultContext<'_>,
         observe: &Request,
         time: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), NoEffect> {
         let mut answers: Vec<String> = Vec::new();
         let mut since = Instant::now();
         while since.elapsed() < time {
@@ -144,7 +144,7 @@ impl TaskAction {
             }
 
             if answers.len() > CHANGES_MAX {
-                return Err(changes_by_itself(&answers[0], &answers[1]));
+                return Err(NoEffect(changes_by_itself(&answers[0], &answers[1])));
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -163,7 +163,7 @@ impl TaskAction {
         for step in &task.steps {
             while let Err(why) = self.attempt(ctx, step).await? {
                 if !period.continues_after(PAUSE).await {
-                    return Ok(Err(format!("the task did not finish in time: {why}")));
+                    return Ok(Err(NoEffect(format!("the task did not finish in time: {why}"))));
                 }
             }
         }
@@ -195,7 +195,10 @@ impl TaskAction {
 fn evidence_of_change(observe: &Request, before: &str, after: &str) -> Evidence {
     let title = observe.title();
     if after == before || after.is_empty() {
-        return Err(format!("the steps succeeded, but `{title}` still returns {}", excerpt(after)));
+        return Err(NoEffect(format!(
+            "the steps succeeded, but `{title}` still returns {}",
+            excerpt(after)
+        )));
     }
     Ok(format!(
         "`{title}` returned {} before the task and {} after it",
@@ -233,7 +236,9 @@ impl Action for TaskAction {
             (Ok(first), Ok(before)) if first == before => {
                 TaskState::Running { task: Box::new(task), before }
             }
-            (Ok(first), Ok(second)) => TaskState::Failed(changes_by_itself(&first, &second)),
+            (Ok(first), Ok(second)) => {
+                TaskState::Failed(NoEffect(changes_by_itself(&first, &second)))
+            }
             (Err(why), _) | (_, Err(why)) => TaskState::Failed(why),
         };
         Ok(())
@@ -263,12 +268,12 @@ impl Action for TaskAction {
             TaskState::Changed { seen, .. } => Ok(seen.clone()),
             TaskState::Failed(why) => Err(why.clone()),
             TaskState::Pending | TaskState::Running { .. } => {
-                Err("the task did not finish".to_string())
+                Err(NoEffect::new("the task did not finish"))
             }
         }
     }
 
-    async fn control(&mut self, ctx: &FaultContext<'_>) -> Result<(), String> {
+    async fn control(&mut self, ctx: &FaultContext<'_>) -> Result<(), NoEffect> {
         let TaskState::Changed { observe, took, .. } = &self.state else { return Ok(()) };
 
         // The judge must also learn when a key moved that clients no longer use.

@@ -10,7 +10,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_testbed::NodeChange;
 use splitbrain_tracer::{ClockKind, Skew};
 
-use crate::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs, Resource};
+use crate::{Action, ActivePeriod, Evidence, FaultContext, Feature, Needs, NoEffect, Resource};
 
 /// How often we check each victim. One check at the end isn't enough, because the server may be
 /// down by then.
@@ -53,14 +53,14 @@ impl SkewAction {
 
     fn evidence_for(&self, node: NodeId) -> Evidence {
         if let Some(source) = self.unshifted.get(&node) {
-            return Err(format!(
+            return Err(NoEffect(format!(
                 "{node} read the real time from {source}, which clock faults cannot shift"
-            ));
+            )));
         }
 
         let clocks = match self.read.get(&node).map(Vec::as_slice) {
             None | Some([]) => {
-                return Err(format!("{node}'s server never read a skewed clock"));
+                return Err(NoEffect(format!("{node}'s server never read a skewed clock")));
             }
             Some([clock]) => format!("its {clock} clock"),
             Some(_) => "both clocks".to_string(),

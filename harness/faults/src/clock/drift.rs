@@ -6,6 +6,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::as_text;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Stream;
 use splitbrain_tracer::Skew;
 
@@ -57,13 +58,13 @@ impl fmt::Display for ClockRate {
 }
 
 impl FromStr for ClockRate {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let percent = text.strip_suffix('%').and_then(|number| number.parse().ok());
         match percent {
             Some(percent @ 1..=10_000) => Ok(ClockRate(percent)),
-            _ => Err(format!("expected a rate from `1%` to `10000%`, got `{text}`")),
+            _ => Err(InvalidValue::new("a rate from `1%` to `10000%`", text)),
         }
     }
 }

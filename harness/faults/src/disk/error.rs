@@ -10,8 +10,8 @@ use splitbrain_testbed::NodeChange;
 
 use crate::support::disk_counters::{DiskCounters, order_disks};
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Resource,
-    Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, ResolvedFault,
+    Resource, Selector, Skip,
 };
 
 /// Makes nodes' writes or syncs fail with EIO.
@@ -99,7 +99,7 @@ impl Action for DiskErrorAction {
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let what = call_name(self.on);
         let failed = self.counters.growth_of_each(ctx, |now| self.failed(now)).await;
-        let failed = failed.map_err(|node| format!("no {what} of {node} failed"))?;
+        let failed = failed.map_err(|node| NoEffect(format!("no {what} of {node} failed")))?;
         let lines = failed.into_iter().map(|(node, calls)| {
             format!(
                 "{} failed and {}",

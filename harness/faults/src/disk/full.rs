@@ -12,8 +12,8 @@ use splitbrain_testbed::NodeChange;
 
 use crate::support::disk_counters::{DiskCounters, order_disks};
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Resource,
-    Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, ResolvedFault,
+    Resource, Selector, Skip,
 };
 
 /// Makes nodes run out of disk space.
@@ -139,8 +139,8 @@ impl Action for DiskFullAction {
         }
 
         let refused = self.counters.growth_of_each(ctx, |now| now.refused).await;
-        let refused =
-            refused.map_err(|node| format!("{node} needed no disk space during the fault"))?;
+        let refused = refused
+            .map_err(|node| NoEffect(format!("{node} needed no disk space during the fault")))?;
         let lines = refused.into_iter().map(|(node, calls)| {
             let calls = units::counted(calls, "call");
             format!("{calls} failed for lack of space, and {}", self.counters.describe_exit(node))
@@ -165,12 +165,12 @@ impl DiskFullAction {
     fn effect_of_limits(&self, ctx: &FaultContext<'_>) -> Evidence {
         for node in ctx.victims {
             if !self.limited.contains(node) {
-                return Err(format!("{node} was always allowed to write files"));
+                return Err(NoEffect(format!("{node} was always allowed to write files")));
             }
             if !self.counters.ended(*node) {
-                return Err(format!(
+                return Err(NoEffect(format!(
                     "{node} was not allowed to write files, but nothing proves that it tried"
-                ));
+                )));
             }
         }
 

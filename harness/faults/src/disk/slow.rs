@@ -10,8 +10,8 @@ use splitbrain_targets::disk::DiskControl;
 
 use crate::support::disk_counters::{DiskCounters, order_disks};
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
-    Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, Problem,
+    ResolvedFault, Resource, Selector, Skip,
 };
 
 /// The longest delay that the file layer accepts.
@@ -79,7 +79,7 @@ impl Action for DiskSlowAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let late = self.counters.growth_of_each(ctx, |now| now.late_syncs).await;
-        let late = late.map_err(|node| format!("no sync of {node} was delayed"))?;
+        let late = late.map_err(|node| NoEffect(format!("no sync of {node} was delayed")))?;
         let by = self.counters.total(ctx, |now| now.late_ms).await;
         let syncs: u64 = late.iter().map(|(_, syncs)| syncs).sum();
         Ok(format!("{syncs} syncs were delayed, by {by} ms in total"))

@@ -13,8 +13,8 @@ use splitbrain_testbed::clock::micros;
 use splitbrain_testbed::{HeldCall, NodeChange};
 
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, Prerequisite,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, HasSelector, Needs, NoEffect,
+    Prerequisite, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// Delays the system call that triggered the fault, or makes it fail.
@@ -82,7 +82,7 @@ impl Fault for Syscall {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        let evidence = Err("no system call was waiting".to_string());
+        let evidence = Err(NoEffect::new("no system call was waiting"));
         let action = SyscallAction { error: self.errno(), call: None, evidence };
         Ok(ResolvedFault::new(Selector::Source.pick(view, rng)?, action))
     }

@@ -10,8 +10,8 @@ use splitbrain_testbed::{DataChange, DataDir, Listing, NodeChange};
 
 use crate::support::process_snapshot::ProcessSnapshot;
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, InRandomPlans, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// Kills a node, deletes its data, and restarts it with an empty disk.
@@ -104,14 +104,16 @@ impl Action for WipeAction {
         let replaced = self.before.exits(ctx).await?;
 
         let Some(old) = &self.data else {
-            return Err(format!("{node} had no data to delete: it has not created `{{data}}`"));
+            return Err(NoEffect(format!(
+                "{node} had no data to delete: it has not created `{{data}}`"
+            )));
         };
         if self.survived {
-            return Err(format!("{node}'s data was still there while it was down"));
+            return Err(NoEffect(format!("{node}'s data was still there while it was down")));
         }
 
         let listing = ctx.list_data(node, DataDir::Live).await;
-        if let Some(new) = listing.map_err(|error| format!("{error:#}"))? {
+        if let Some(new) = listing.map_err(|error| NoEffect(format!("{error:#}")))? {
             check_nothing_kept(node, old, &new)?;
         }
         Ok(format!("{} bytes of {node} deleted, {replaced}", old.bytes))
@@ -120,15 +122,15 @@ impl Action for WipeAction {
 
 /// Verifies that `node` really lost its data: the data directory must be a new one, and must not
 /// keep any old symlink that points outside it.
-fn check_nothing_kept(node: NodeId, old: &Listing, new: &Listing) -> Result<(), String> {
+fn check_nothing_kept(node: NodeId, old: &Listing, new: &Listing) -> Result<(), NoEffect> {
     let kept_link = old.outside_links.iter().find(|link| new.outside_links.contains(link));
     if let Some((link, target)) = kept_link {
-        return Err(format!(
+        return Err(NoEffect(format!(
             "{node} kept `{link}`: it is a link to {target}, and links are not followed"
-        ));
+        )));
     }
     if new.identity == old.identity {
-        return Err(format!("{node} still has its old data directory"));
+        return Err(NoEffect(format!("{node} still has its old data directory")));
     }
     Ok(())
 }

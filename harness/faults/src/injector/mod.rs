@@ -10,6 +10,8 @@
 //! earlier faults have started or were skipped. When the load ends, we skip pending faults and heal
 //! active ones at once.
 
+use crate::NoEffect;
+
 mod shared;
 mod start;
 #[cfg(test)]
@@ -393,7 +395,7 @@ impl FaultTask {
             if let Err(error) = &ended
                 && !error.is::<TargetFailure>()
             {
-                self.finish_record(record, vec![Err(first_line(error))], healed).ok();
+                self.finish_record(record, vec![Err(NoEffect(first_line(error)))], healed).ok();
                 return ended.map(drop);
             }
 
@@ -490,7 +492,7 @@ impl FaultTask {
 
         if let Some(why) = results.into_iter().find_map(Result::err) {
             self.note(format!("had no effect after all: {why}"));
-            record.effect = Effect::None(why);
+            record.effect = Effect::None(why.0);
         }
     }
 
@@ -648,9 +650,9 @@ impl FaultTask {
         }
 
         // A fault that follows the leader is injected several times, and each must take effect.
-        record.effect = match effects.into_iter().collect::<Result<Vec<String>, String>>() {
+        record.effect = match effects.into_iter().collect::<Result<Vec<String>, NoEffect>>() {
             Ok(seen) => Effect::Seen(seen.join("; then ")),
-            Err(why) => Effect::None(why),
+            Err(NoEffect(why)) => Effect::None(why),
         };
         self.note(match &record.effect {
             Effect::Seen(evidence) => format!("took effect: {evidence}"),
@@ -713,7 +715,7 @@ impl FaultTask {
 async fn run_control(
     mut injection: ResolvedFault,
     testbed: Arc<dyn Testbed>,
-) -> Result<(), String> {
+) -> Result<(), NoEffect> {
     let (action, ctx) = injection.on(&*testbed);
     action.control(&ctx).await
 }

@@ -114,15 +114,15 @@ impl FaultTask {
     /// Decides whether an event starts the fault. For a held system call, we either reserve the
     /// victims right away or reject the event. We can't keep the call waiting for another fault,
     /// because that fault's heal may need the call to finish.
-    fn accept(&mut self, event: &Occurrence) -> Result<Option<ResolvedFault>, String> {
+    fn accept(&mut self, event: &Occurrence) -> Result<Option<ResolvedFault>, Skip> {
         self.source = Some(event.record.node);
         if event.call.is_none() {
             return Ok(None);
         }
         if self.quiet_period().is_some() {
-            return Err("the workload had asked for a quiet period".to_string());
+            return Err(Skip::wait("the workload had asked for a quiet period"));
         }
-        self.reserve().map(Some).map_err(|skip| skip.reason)
+        self.reserve().map(Some)
     }
 
     /// Waits until the previous fault allows this one to start. That fault's own wait is bounded.

@@ -80,7 +80,7 @@ impl Testbed for TaskTestbed {
         Ok(None)
     }
 
-    async fn members(&self, _: NodeId) -> Result<Members, String> {
+    async fn members(&self, _: NodeId) -> Result<Members, RequestError> {
         Ok(Members::default())
     }
 

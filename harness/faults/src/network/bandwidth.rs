@@ -8,12 +8,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_config::as_text;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::{Link, OnLinks};
 use splitbrain_testbed::network::{DelayStats, LinkProfile};
 
 use crate::support::links::{Direction, LinkSelection, Scope};
-use crate::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::{
+    ClusterView, Evidence, Fault, Needs, NoEffect, Problem, ResolvedFault, Selector, Skip,
+};
 
 /// Limits the bytes per second on nodes' links.
 #[skip_serializing_none]
@@ -61,16 +64,16 @@ impl fmt::Display for BytesPerSecond {
 }
 
 impl FromStr for BytesPerSecond {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let units = [("kB", BytesPerSecond::KILO), ("MB", BytesPerSecond::MEGA)];
         let bytes = units.iter().find_map(|(unit, size)| {
             text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*size)
         });
         match bytes {
             Some(bytes @ 1..=BytesPerSecond::MAX) => Ok(BytesPerSecond(bytes)),
-            _ => Err(format!("expected bytes per second from `1kB` to `1000MB`, got `{text}`")),
+            _ => Err(InvalidValue::new("bytes per second from `1kB` to `1000MB`", text)),
         }
     }
 }
@@ -117,13 +120,13 @@ impl Fault for Bandwidth {
 /// Requires that some chunks waited for the limit, and that none was delivered early.
 fn evidence(_profile: &LinkProfile, seen: DelayStats, lasted: Duration) -> Evidence {
     if seen.early > 0 {
-        return Err(format!("{} chunks did not wait for the limit", seen.early));
+        return Err(NoEffect(format!("{} chunks did not wait for the limit", seen.early)));
     }
     let rate = seen.bytes as f64 / lasted.as_secs_f64().max(f64::MIN_POSITIVE);
     if seen.waited == 0 {
-        return Err(format!(
+        return Err(NoEffect(format!(
             "no link reached the limit: all links together carried {rate:.0} bytes/s"
-        ));
+        )));
     }
     Ok(format!(
         "{} of {} chunks waited for the limit; all links together carried {rate:.0} bytes/s",

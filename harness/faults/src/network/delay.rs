@@ -10,7 +10,9 @@ use splitbrain_record::{Link, OnLinks};
 use splitbrain_testbed::network::{DelayStats, LinkProfile};
 
 use crate::support::links::{Direction, LinkSelection, Scope};
-use crate::{ClusterView, Evidence, Fault, Needs, Problem, ResolvedFault, Selector, Skip};
+use crate::{
+    ClusterView, Evidence, Fault, Needs, NoEffect, Problem, ResolvedFault, Selector, Skip,
+};
 
 /// The longest delay. It already exceeds every client timeout.
 const DELAY_MAX: Time = Time::from_secs(60);
@@ -111,13 +113,13 @@ impl Fault for Delay {
 /// Requires that no chunk was delivered early, and that the mean delay reached the minimum.
 fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration) -> Evidence {
     if seen.early > 0 {
-        return Err(format!("{} chunks were delayed less than planned", seen.early));
+        return Err(NoEffect(format!("{} chunks were delayed less than planned", seen.early)));
     }
     if lasted < profile.ramp {
-        return Err(format!(
+        return Err(NoEffect(format!(
             "it was healed after {} ms, while the delay was still growing",
             lasted.as_millis()
-        ));
+        )));
     }
 
     let mean_millis = |total_micros: u64| total_micros as f64 / 1000.0 / seen.chunks.max(1) as f64;
@@ -129,7 +131,7 @@ fn evidence(profile: &LinkProfile, seen: DelayStats, lasted: std::time::Duration
         planned
     };
     if measured < minimum {
-        return Err(format!("bytes were delayed by only {measured:.1} ms"));
+        return Err(NoEffect(format!("bytes were delayed by only {measured:.1} ms")));
     }
 
     Ok(format!(

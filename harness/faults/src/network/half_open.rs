@@ -19,8 +19,8 @@ use splitbrain_testbed::LinkChange;
 use crate::support::links::{LinkSelection, Scope};
 use crate::support::traffic::{LinkCounters, check_every_part, connections};
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Needs, Problem, ResolvedFault, Selector,
-    Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Needs, NoEffect, Problem, ResolvedFault,
+    Selector, Skip,
 };
 
 /// Resets nodes' connections at their own end only; the other end is not notified.
@@ -110,7 +110,7 @@ impl Action for HalfOpenAction {
         let nothing = "no connection was left half open";
         let count = connections(&seen, |link| link.connections_half_open);
         if count == 0 {
-            return Err(nothing.to_string());
+            return Err(NoEffect::new(nothing));
         }
         check_every_part(ctx, ctx.links, |link| seen[&link].connections_half_open > 0, nothing)?;
 

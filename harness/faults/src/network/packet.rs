@@ -17,8 +17,8 @@ use splitbrain_testbed::network::{LinkEvidence, PacketProfile, PacketStats};
 use crate::support::links::{Direction, LinkSelection, Scope};
 use crate::support::traffic::{LinkCounters, check_every_part};
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem, ResolvedFault,
-    Selector, Skip,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, Problem,
+    ResolvedFault, Selector, Skip,
 };
 
 /// The default for `hold`. It is longer than a typical heartbeat interval.
@@ -178,7 +178,10 @@ impl Action for PacketAction {
         // Every effect must have hit a packet.
         let all = tcp + udp;
         if let Some((what, _)) = self.effects(all).into_iter().find(|(_, count)| *count == 0) {
-            return Err(format!("of {}, none was {what}", units::counted(all.sent, "packet")));
+            return Err(NoEffect(format!(
+                "of {}, none was {what}",
+                units::counted(all.sent, "packet")
+            )));
         }
 
         let was_hit = |link: Link| {

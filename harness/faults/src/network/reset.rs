@@ -12,7 +12,7 @@ use splitbrain_testbed::LinkChange;
 use crate::support::links::{LinkSelection, Scope};
 use crate::support::traffic::{LinkCounters, check_every_part, connections};
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, Problem,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Needs, NoEffect, Problem,
     ResolvedFault, Selector, Skip,
 };
 
@@ -113,7 +113,7 @@ impl Action for ResetAction {
         let nothing = "no connection was reset";
         let count = connections(&seen, |link| link.connections_reset);
         if count == 0 {
-            return Err(nothing.to_string());
+            return Err(NoEffect::new(nothing));
         }
         check_every_part(ctx, ctx.links, |link| seen[&link].connections_reset > 0, nothing)?;
         Ok(format!("{} reset", units::counted(count, "connection")))

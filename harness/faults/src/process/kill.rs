@@ -13,8 +13,8 @@ use crate::process::one_command::OneCommandAction;
 use crate::support::process_snapshot::ProcessSnapshot;
 use crate::support::restart_order;
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip, VictimKinds,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip, VictimKinds,
 };
 
 /// Kills nodes with SIGKILL, and restarts them on the same data.
@@ -159,13 +159,15 @@ impl Action for KillAction {
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let seen = self.before.evidence(ctx).await?;
         if let Some((node, pid)) = self.survivors.first() {
-            return Err(match pid {
+            return Err(NoEffect(match pid {
                 0 => format!("the `process` command shows that {node} survived the kill"),
                 _ => format!("process {pid} of {node} survived the kill"),
-            });
+            }));
         }
         if let Some(node) = self.order.get(self.started.len()) {
-            return Err(format!("the fault ended before {node}'s turn; `for` is too short"));
+            return Err(NoEffect(format!(
+                "the fault ended before {node}'s turn; `for` is too short"
+            )));
         }
 
         if self.started.is_empty() {

@@ -12,7 +12,7 @@ use splitbrain_targets::ProcessRole;
 use splitbrain_testbed::CommandProcess;
 use tokio::time::sleep;
 
-use crate::{Action, ClusterView, Evidence, FaultContext, MAX_WAIT, Selector};
+use crate::{Action, ClusterView, Evidence, FaultContext, MAX_WAIT, NoEffect, Selector};
 
 /// How long we give the kernel to act on a signal before we look at the command.
 const SIGNAL_DELAY: Duration = Duration::from_millis(5);
@@ -93,10 +93,10 @@ impl Action for OneCommandAction {
 
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let CommandProcess { name, pid, .. } =
-            self.victim.as_ref().ok_or("no command was running")?;
+            self.victim.as_ref().ok_or_else(|| NoEffect::new("no command was running"))?;
         let state = if self.kills { "dead" } else { "stopped" };
         if !self.has_worked {
-            return Err(format!("{name} (process {pid}) was not {state}"));
+            return Err(NoEffect(format!("{name} (process {pid}) was not {state}")));
         }
         Ok(format!("the kernel reported {name} (process {pid}) as {state}"))
     }

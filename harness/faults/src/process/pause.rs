@@ -9,8 +9,8 @@ use splitbrain_testbed::NodeChange;
 
 use crate::process::one_command::OneCommandAction;
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Resource,
-    Selector, Skip, VictimKinds,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, ResolvedFault,
+    Resource, Selector, Skip, VictimKinds,
 };
 
 /// Freezes nodes with SIGSTOP, and resumes them with SIGCONT.
@@ -65,15 +65,15 @@ struct Observation {
 
 impl Observation {
     /// Verifies that the victim had processes, and that all of them were stopped.
-    fn check_stopped(&self) -> Result<(), String> {
+    fn check_stopped(&self) -> Result<(), NoEffect> {
         let Observation { node, when, count, running } = *self;
         if count > 0 && running == 0 {
             return Ok(());
         }
-        Err(match count {
+        Err(NoEffect(match count {
             0 | 1 => format!("{node} was not stopped {when}"),
             _ => format!("{running} of {count} processes of {node} were not stopped {when}"),
-        })
+        }))
     }
 }
 

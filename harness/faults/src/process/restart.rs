@@ -18,8 +18,8 @@ use super::stop::evidence_of_restarts;
 use crate::support::process_snapshot::ProcessSnapshot;
 use crate::support::restart_order;
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// Restarts nodes gracefully, one after the other, the leader last.
@@ -113,7 +113,7 @@ impl RestartAction {
         ctx.change(node, NodeChange::Terminate).await?;
         let Some(exit) = ctx.exit(node).await else {
             // Two processes must not share a data directory.
-            return Ok(Err(format!("{node} did not exit")));
+            return Ok(Err(NoEffect(format!("{node} did not exit"))));
         };
 
         ctx.change(node, NodeChange::Configure(self.step.set.clone())).await?;
@@ -160,7 +160,7 @@ impl Action for RestartAction {
     async fn evidence(&self, _ctx: &FaultContext<'_>) -> Evidence {
         let lines: Vec<String> = self.seen.iter().cloned().collect::<Result<_, _>>()?;
         match self.order.get(lines.len()) {
-            Some(node) => Err(format!("{node} did not restart")),
+            Some(node) => Err(NoEffect(format!("{node} did not restart"))),
             None => Ok(lines.join("; ")),
         }
     }
@@ -178,9 +178,9 @@ fn describe_change(node: NodeId, old: &Identity, new: &Identity) -> Evidence {
     let before = &old.configuration;
     let after = &new.configuration;
     if before.settings != after.settings && before.inputs == after.inputs {
-        return Err(format!(
+        return Err(NoEffect(format!(
             "the new settings don't change {node}'s command line, environment or files"
-        ));
+        )));
     }
 
     let mut text = String::new();

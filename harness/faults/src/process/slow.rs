@@ -18,8 +18,8 @@ use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_testbed::{NodeChange, ProcessSample};
 
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Problem,
-    ResolvedFault, Resource, Selector, Skip, VictimKinds,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Problem, ResolvedFault, Resource, Selector, Skip, VictimKinds,
 };
 
 /// The shortest phase. On a busy machine a signal can take milliseconds to arrive, which would
@@ -213,7 +213,9 @@ impl SlowAction {
         let phases = self.stops.count;
 
         if fewest < STOPS_REQUIRED {
-            return Err(format!("a process was stopped in only {fewest} of {phases} phases"));
+            return Err(NoEffect(format!(
+                "a process was stopped in only {fewest} of {phases} phases"
+            )));
         }
         Ok(format!("the kernel reported stopped processes in at least {fewest} of {phases} phases"))
     }
@@ -253,11 +255,15 @@ impl Action for SlowAction {
         for (stats, what) in [(stops, "stopped"), (runs, "running")] {
             let PhaseStats { confirmed, count, .. } = *stats;
             if confirmed < count {
-                return Err(format!("was {what} at the end of only {confirmed} of {count} phases"));
+                return Err(NoEffect(format!(
+                    "was {what} at the end of only {confirmed} of {count} phases"
+                )));
             }
         }
         if stops.count < 2 {
-            return Err("the fault ended before the process was stopped a second time".to_string());
+            return Err(NoEffect::new(
+                "the fault ended before the process was stopped a second time",
+            ));
         }
 
         let whole = (stops.lasted + runs.lasted).as_secs_f64();

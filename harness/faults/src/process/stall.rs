@@ -17,8 +17,8 @@ use splitbrain_testbed::NodeChange;
 use splitbrain_tracer::{self as tracer, FunctionPattern};
 
 use crate::{
-    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, Prerequisite,
-    Problem, ResolvedFault, Resource, Selector, Skip,
+    Action, ActivePeriod, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect,
+    Prerequisite, Problem, ResolvedFault, Resource, Selector, Skip,
 };
 
 /// The maximum for `late` and `within`. We need a limit because neither wait is cut short when the
@@ -109,7 +109,9 @@ impl StallAction {
     fn evidence_for(&self, node: NodeId) -> Evidence {
         let Some(stall) = self.stalls.get(&node) else {
             let Stall { function, within, .. } = &self.fault;
-            return Err(format!("no thread of {node} entered {function} within {within}"));
+            return Err(NoEffect(format!(
+                "no thread of {node} entered {function} within {within}"
+            )));
         };
 
         let tracer::Stall { thread, function, others, stopped } = stall;

@@ -9,8 +9,8 @@ use splitbrain_testbed::{ExitStatus, NodeChange};
 
 use crate::support::process_snapshot::ProcessSnapshot;
 use crate::{
-    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, ResolvedFault, Resource,
-    Selector, Skip, VictimKinds,
+    Action, ClusterView, Evidence, Fault, FaultContext, Feature, Needs, NoEffect, ResolvedFault,
+    Resource, Selector, Skip, VictimKinds,
 };
 
 /// Stops nodes with SIGTERM, and restarts them on the same data.
@@ -84,14 +84,16 @@ pub(crate) async fn evidence_of_restarts(
     ends: &[(NodeId, Option<ExitStatus>)],
     before: &ProcessSnapshot,
     ctx: &FaultContext<'_>,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, NoEffect> {
     const SIGKILL: i32 = nix::sys::signal::Signal::SIGKILL as i32;
 
     let mut lines = before.replacements(ctx).await?;
     for ((node, end), line) in ends.iter().zip(&mut lines) {
         match end {
-            None => return Err(format!("{node} did not exit")),
-            Some(ExitStatus::Signal(SIGKILL)) => return Err(format!("{node} was killed")),
+            None => return Err(NoEffect(format!("{node} did not exit"))),
+            Some(ExitStatus::Signal(SIGKILL)) => {
+                return Err(NoEffect(format!("{node} was killed")));
+            }
             Some(end) => line.push_str(&format!(" ({end})")),
         }
     }

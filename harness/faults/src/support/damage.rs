@@ -19,7 +19,7 @@ use splitbrain_testbed::{DataChange, DataDir, NodeChange};
 
 use super::process_snapshot::ProcessSnapshot;
 use super::stored_byte::{BLOCK, ByteKind, StoredByte};
-use crate::{Action, Evidence, FaultContext, Feature, Needs, Problem, Selector};
+use crate::{Action, Evidence, FaultContext, Feature, Needs, NoEffect, Problem, Selector};
 
 /// We only damage files with at least this many non-zero bytes. In a shorter log, even the first
 /// half may be unsynced.
@@ -274,15 +274,15 @@ impl Action for DamageAction {
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         self.before.evidence(ctx).await?;
         if self.differences.is_empty() {
-            return Err(self.why_unchanged(ctx).await);
+            return Err(NoEffect(self.why_unchanged(ctx).await));
         }
         let Some(reaction) = &self.reaction else {
-            return Err(format!(
+            return Err(NoEffect(format!(
                 "{} neither responded nor exited on the damaged data within {:?}; if it is only \
                  slow, raise `timeouts.start`",
                 self.node,
                 ctx.timeouts().start
-            ));
+            )));
         };
 
         let (shown, omitted) = self.differences.split_at(self.differences.len().min(FILES_SHOWN));

@@ -26,7 +26,7 @@ use splitbrain_testbed::{HeldCall, LinkChange, NodeChange};
 
 use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
-use crate::{Action, ActivePeriod, Evidence, FaultContext, Problem, Selector};
+use crate::{Action, ActivePeriod, Evidence, FaultContext, NoEffect, Problem, Selector};
 
 /// The default for `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
@@ -111,7 +111,7 @@ impl PowerCutAction {
 
     /// Describes the unsynced data that the victims lost in the power failure. If there was none,
     /// the fault had no effect and we return an error, unless a trigger chose the moment.
-    async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
+    async fn describe_losses(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, NoEffect> {
         let bytes = self.counters.total(ctx, |now| now.lost_bytes).await;
         let names = self.counters.total(ctx, |now| now.lost_names).await;
         // In a torn write, some unsynced sectors survive.
@@ -124,7 +124,7 @@ impl PowerCutAction {
             // A trigger asks what a power failure at that exact moment loses, and "nothing" is a
             // valid result.
             if !self.is_triggered {
-                return Err(nothing);
+                return Err(NoEffect(nothing));
             }
             parts.push(nothing);
         }
@@ -132,11 +132,11 @@ impl PowerCutAction {
         let mut lost = Vec::new();
         for (count, noun) in [(bytes, "byte"), (names, "file name")] {
             if count > 0 {
-                lost.push(units::counted(count, noun));
+                lost.push(units::counted(count, &format!("unsynced {noun}")));
             }
         }
         if !lost.is_empty() {
-            parts.push(format!("{} lost that were not synced", lost.join(" and ")));
+            parts.push(format!("lost {}", lost.join(" and ")));
         }
 
         parts.extend(files_with_losses(ctx).await);
@@ -191,13 +191,13 @@ impl Action for PowerCutAction {
             // The power failure is simulated at the next start, so a failed restart is the better
             // explanation.
             replaced?;
-            return Err(format!(
+            return Err(NoEffect(format!(
                 "{node} was killed, but its file layer did not simulate a power failure"
-            ));
+            )));
         }
 
         // The fault also took effect if a node refuses to start on the remaining data.
-        let mut seen = replaced.unwrap_or_else(|refused| vec![refused]);
+        let mut seen = replaced.unwrap_or_else(|NoEffect(refused)| vec![refused]);
         seen.extend(self.describe_losses(ctx).await?);
         Ok(seen.join(", "))
     }

@@ -4,7 +4,7 @@
 use splitbrain_history::operation::NodeId;
 use splitbrain_testbed::ProcessInfo;
 
-use crate::{Evidence, FaultContext};
+use crate::{Evidence, FaultContext, NoEffect};
 
 /// The main processes of some nodes before a fault.
 #[derive(Debug, Default)]
@@ -27,10 +27,13 @@ impl ProcessSnapshot {
     }
 
     /// Verifies that every node now has a new process. Returns one line of evidence per node.
-    pub(crate) async fn replacements(&self, ctx: &FaultContext<'_>) -> Result<Vec<String>, String> {
+    pub(crate) async fn replacements(
+        &self,
+        ctx: &FaultContext<'_>,
+    ) -> Result<Vec<String>, NoEffect> {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
-            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            let old = old.ok_or_else(|| NoEffect(format!("{node} had no process to stop")))?;
             if ctx.membership(node) == splitbrain_targets::Membership::Outside
                 && ctx.exit(node).await.is_some()
             {
@@ -40,7 +43,10 @@ impl ProcessSnapshot {
                 ));
                 continue;
             }
-            let new = ctx.process(node).await.ok_or_else(|| format!("{node} did not restart"))?;
+            let new = ctx
+                .process(node)
+                .await
+                .ok_or_else(|| NoEffect(format!("{node} did not restart")))?;
             lines.push(evidence_of_replacement(node, old, new)?);
         }
         Ok(lines)
@@ -51,7 +57,7 @@ impl ProcessSnapshot {
     pub(crate) async fn exits(&self, ctx: &FaultContext<'_>) -> Evidence {
         let mut lines = Vec::new();
         for &(node, old) in &self.0 {
-            let old = old.ok_or_else(|| format!("{node} had no process to stop"))?;
+            let old = old.ok_or_else(|| NoEffect(format!("{node} had no process to stop")))?;
             lines.push(match ctx.process(node).await {
                 Some(new) => evidence_of_replacement(node, old, new)?,
                 None => format!("{node} did not start again"),
@@ -70,13 +76,15 @@ impl ProcessSnapshot {
 fn evidence_of_replacement(node: NodeId, old: ProcessInfo, new: ProcessInfo) -> Evidence {
     if old.is_from_command() {
         if old.started == new.started {
-            return Err(format!("the `process` command reports the same process for {node}"));
+            return Err(NoEffect(format!(
+                "the `process` command reports the same process for {node}"
+            )));
         }
         return Ok(format!("the `process` command reports that {node} was replaced"));
     }
 
     if (old.pid, old.started) == (new.pid, new.started) {
-        return Err(format!("{node} is still process {}", old.pid));
+        return Err(NoEffect(format!("{node} is still process {}", old.pid)));
     }
     if old.pid == new.pid {
         return Ok(format!("{node}'s container exited, and a new one replaced it"));

@@ -11,7 +11,7 @@ use splitbrain_testbed::network::{DelayStats, LinkProfile};
 
 use super::links::LinkSelection;
 use super::traffic::{LinkCounters, check_every_part};
-use crate::{Action, ClusterView, Evidence, FaultContext, ResolvedFault, Skip};
+use crate::{Action, ClusterView, Evidence, FaultContext, NoEffect, ResolvedFault, Skip};
 
 impl LinkSelection<'_> {
     /// Resolves to an action that applies `profile` to these links.
@@ -28,7 +28,7 @@ impl LinkSelection<'_> {
             evaluate,
             before: LinkCounters::default(),
             began: Instant::now(),
-            stats: Err("nothing was measured".to_string()),
+            stats: Err(NoEffect::new("nothing was measured")),
             hit: Vec::new(),
             lasted: Duration::ZERO,
         };
@@ -42,7 +42,7 @@ struct SlowLinksAction {
     before: LinkCounters,
     began: Instant,
     /// The traffic during the fault, or the reason why it proves nothing.
-    stats: Result<TotalTraffic, String>,
+    stats: Result<TotalTraffic, NoEffect>,
     /// The links on which traffic was delayed.
     hit: Vec<Link>,
     lasted: Duration,
@@ -68,11 +68,14 @@ pub(crate) type EvidenceFn = fn(&LinkProfile, DelayStats, Duration) -> Evidence;
 impl SlowLinksAction {
     /// Sums the traffic since the injection, and records the links that had delayed traffic. Fails
     /// if a link exceeded the bandwidth limit.
-    fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<TotalTraffic, String> {
+    fn measure(&mut self, ctx: &FaultContext<'_>) -> Result<TotalTraffic, NoEffect> {
         let mut total = TotalTraffic::default();
         for (link, traffic) in self.before.since(ctx)? {
             if self.exceeds_limit(traffic.passed) {
-                return Err(format!("{} bytes passed on {link}, above the limit", traffic.passed));
+                return Err(NoEffect(format!(
+                    "{} bytes passed on {link}, above the limit",
+                    traffic.passed
+                )));
             }
 
             if traffic.slowed.chunks > 0 {
@@ -109,10 +112,10 @@ impl Action for SlowLinksAction {
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let TotalTraffic { slowed, passed } = self.stats.clone()?;
         if slowed.chunks == 0 {
-            return Err(match passed {
+            return Err(NoEffect(match passed {
                 0 => "no bytes were sent on the links".to_string(),
                 _ => format!("{passed} bytes passed, and none were delayed"),
-            });
+            }));
         }
 
         let seen = (self.evaluate)(&self.profile, slowed, self.lasted)?;

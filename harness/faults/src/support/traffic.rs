@@ -8,7 +8,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Link, Party};
 use splitbrain_testbed::network::LinkEvidence;
 
-use crate::FaultContext;
+use crate::{FaultContext, NoEffect};
 
 /// A snapshot of some links' counters.
 #[derive(Default)]
@@ -32,11 +32,11 @@ impl LinkCounters {
     pub(crate) fn since(
         &self,
         ctx: &FaultContext<'_>,
-    ) -> Result<BTreeMap<Link, LinkEvidence>, String> {
+    ) -> Result<BTreeMap<Link, LinkEvidence>, NoEffect> {
         let mut growth = BTreeMap::new();
         for (&link, &before) in &self.0 {
             let Some((now, before)) = ctx.links().traffic(link).zip(before) else {
-                return Err(format!("{link} has no counters"));
+                return Err(NoEffect(format!("{link} has no counters")));
             };
             growth.insert(link, now.since(before));
         }
@@ -52,22 +52,22 @@ pub(crate) fn check_every_part(
     links: &[Link],
     was_hit: impl Fn(Link) -> bool,
     nothing: &str,
-) -> Result<(), String> {
+) -> Result<(), NoEffect> {
     // We missed a part if it has links, but none of them had traffic affected.
     let is_missed = |part: &[Link]| !part.is_empty() && !part.iter().any(|link| was_hit(*link));
 
     let (peer_links, client_links): (Vec<Link>, Vec<Link>) =
         links.iter().copied().partition(Link::is_between_nodes);
     if is_missed(&peer_links) {
-        return Err(format!("{nothing} between nodes"));
+        return Err(NoEffect(format!("{nothing} between nodes")));
     }
 
     for &victim in ctx.victims {
         if is_missed(&links_of(victim, &peer_links)) && !uses_spared_link(ctx, links, victim) {
-            return Err(format!("{nothing} between {victim} and other nodes"));
+            return Err(NoEffect(format!("{nothing} between {victim} and other nodes")));
         }
         if is_missed(&links_of(victim, &client_links)) {
-            return Err(format!("{nothing} between {victim} and its clients"));
+            return Err(NoEffect(format!("{nothing} between {victim} and its clients")));
         }
     }
     Ok(())

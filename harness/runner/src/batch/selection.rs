@@ -10,6 +10,7 @@ use std::str::FromStr;
 
 use anyhow::Context as _;
 use splitbrain_config::usage::usage;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, PartRecord};
 use splitbrain_results::hash::{hash, hexadecimal, sha256};
@@ -30,13 +31,13 @@ pub struct Part {
 }
 
 impl FromStr for Part {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let numbers = text.split_once('/');
         match numbers.and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?))) {
             Some((number, of)) if 1 <= number && number <= of => Ok(Part { number, of }),
-            _ => Err(format!("expected a part such as `2/5`, the second of five, got `{text}`")),
+            _ => Err(InvalidValue::new("a part such as `2/5`, the second of five", text)),
         }
     }
 }

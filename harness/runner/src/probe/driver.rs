@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use anyhow::{anyhow, bail};
 use splitbrain_history::operation::{Consistency, Key, NodeId, Op, Outcome, Reply, Value};
 use splitbrain_results::logs;
 use splitbrain_targets::client::Driver;
@@ -61,7 +62,7 @@ pub fn probe(
         // If the driver exited or violated the protocol, that is the defect, whatever the checks say.
         let checks = match driver.fault() {
             Some(fault) => Err(fault),
-            None => checks,
+            None => checks.map_err(|error| error.to_string()),
         };
 
         driver.stop().await;
@@ -78,7 +79,7 @@ pub(super) async fn write_and_read(
     command: &[String],
     nodes: &[SocketAddr],
     limit: Duration,
-) -> anyhow::Result<Result<(), String>> {
+) -> anyhow::Result<Result<(), Defect>> {
     let directory = tempfile::TempDir::with_prefix("splitbrain-driver-")
         .context("cannot create a temporary directory")?;
     let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
@@ -99,24 +100,21 @@ pub(super) async fn write_and_read(
 
     driver.stop().await;
     let log = tail(&directory.path().join("driver.log"), logs::CHUNK).unwrap_or_default();
-    Ok(result.map_err(|problem| match log.lines().next_back() {
-        Some(line) => format!("{problem}\n  | {line}"),
-        None => problem,
-    }))
+    Ok(result.map_err(|problem| Defect { problem: problem.to_string(), log }))
 }
 
-async fn write_and_read_once(driver: &Driver, node: SocketAddr) -> Result<(), String> {
+async fn write_and_read_once(driver: &Driver, node: SocketAddr) -> anyhow::Result<()> {
     const VALUE: i64 = 42;
 
     let write = write("splitbrain", VALUE);
     if !matches!(call(driver, node, &write).await?, Outcome::Ok(_)) {
-        return Err(format!("`{write}` did not succeed"));
+        bail!("`{write}` did not succeed");
     }
 
     let read = read("splitbrain");
     match call(driver, node, &read).await? {
         Outcome::Ok(Reply::Read(Some(Value(VALUE)))) => Ok(()),
-        _ => Err(format!("`{read}` did not return the {VALUE} that was written")),
+        _ => Err(anyhow!("`{read}` did not return the {VALUE} that was written")),
     }
 }
 
@@ -137,21 +135,20 @@ fn write(key: &str, value: i64) -> Op {
 }
 
 /// Sends one operation. The driver must respond, even if the operation fails.
-async fn call(driver: &Driver, node: SocketAddr, op: &Op) -> Result<Outcome, String> {
+async fn call(driver: &Driver, node: SocketAddr, op: &Op) -> anyhow::Result<Outcome> {
     match driver.ask(node, op, false, TIMEOUT).await {
         Outcome::Info(reason) if &*reason.0 == "driver-silent" => {
-            Err(format!("it did not respond to `{op}` within {} s", TIMEOUT.as_secs()))
+            Err(anyhow!("it did not respond to `{op}` within {} s", TIMEOUT.as_secs()))
         }
         outcome => Ok(outcome),
     }
 }
 
 /// Checks that the driver responds to concurrent requests for a closed port, and never with success.
-async fn without_node(driver: &Driver) -> Result<Vec<String>, String> {
+async fn without_node(driver: &Driver) -> anyhow::Result<Vec<String>> {
     // The listener is dropped at once, which leaves its port closed.
-    let closed = std::net::TcpListener::bind("127.0.0.1:0")
-        .and_then(|socket| socket.local_addr())
-        .map_err(|error| error.to_string())?;
+    let closed =
+        std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr())?;
 
     let calls = (0..CONCURRENT).map(|number| call_closed_port(driver, closed, number));
     for result in futures_util::future::join_all(calls).await {
@@ -171,15 +168,15 @@ async fn call_closed_port(
     driver: &Driver,
     closed: SocketAddr,
     number: usize,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     let op = if number.is_multiple_of(2) { read("r0") } else { write("r0", number as i64) };
     let outcome = call(driver, closed, &op).await?;
 
     if matches!(outcome, Outcome::Ok(_)) {
-        return Err(format!("it returned ok for `{op}`, although no node can be reached"));
+        bail!("it returned ok for `{op}`, although no node can be reached");
     }
     match outcome.as_invalid() {
-        Some((_, text)) => Err(format!("it returned {text} for `{op}`")),
+        Some((_, text)) => Err(anyhow!("it returned {text} for `{op}`")),
         None => Ok(()),
     }
 }
@@ -190,7 +187,7 @@ async fn call_closed_port(
 ///
 /// A wrong response is always a defect. An error is only a defect if no trial passes, because a
 /// driver doesn't have to support every operation.
-async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>, String> {
+async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> anyhow::Result<Vec<String>> {
     let usage = Usage::unknown();
     let connect = |_| driver.client(node, TIMEOUT);
     let nodes = vec![NodeId(1)];
@@ -207,11 +204,11 @@ async fn with_node(driver: &Arc<Driver>, node: SocketAddr) -> Result<Vec<String>
             Err(rejection) if rejection.is_error() => {
                 unsupported.push(format!("not compared: {}", rejection.describe("it")));
             }
-            Err(rejection) => return Err(rejection.describe("it")),
+            Err(rejection) => bail!(rejection.describe("it")),
         }
     }
     if passed.is_empty() {
-        return Err(format!("no operation worked; {}", unsupported[0]));
+        bail!("no operation worked; {}", unsupported[0]);
     }
 
     let median = read_latency(driver, node).await.as_micros();

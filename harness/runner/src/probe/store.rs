@@ -98,7 +98,13 @@ impl Store<'_> {
             self.nodes.iter().map(|node| self.topology.nodes[node].client).collect();
 
         let tried = driver::write_and_read(pool, &command, &addresses, READY_WITHIN).await?;
-        tried.map_err(|why| anyhow!("the driver does not work with your store yet: {why}"))
+        tried.map_err(|driver::Defect { problem, log }| {
+            let last_line = log.lines().next_back().map(|line| format!("\n  | {line}"));
+            anyhow!(
+                "the driver does not work with your store yet: {problem}{}",
+                last_line.unwrap_or_default()
+            )
+        })
     }
 
     /// Finds out how to interpret the responses to reads and writes. Returns the leader, if it is
@@ -220,7 +226,7 @@ impl Store<'_> {
     /// placeholder with the [`MARKER`].
     async fn call(&self, node: NodeId, request: &Json, key: &str) -> anyhow::Result<Response> {
         let base = format!("http://{}", self.topology.nodes[&node].client);
-        let request: Request = splitbrain_config::from_json(request).map_err(anyhow::Error::msg)?;
+        let request: Request = splitbrain_config::from_json(request)?;
         let values = |name: &str| Some(json!(if name == "key" { key } else { MARKER }));
         let built = request.build(&self.client, (&base, &Default::default()), &values, TIMEOUT);
 

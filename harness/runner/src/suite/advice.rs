@@ -67,14 +67,18 @@ pub(super) fn refine(failure: &Failure<'_>, advice: &mut Advice) {
             Some("for example, write `- kill: { node: leader, at: 2s, for: 1s }`".to_string())
         }
         (ErrorKind::WrongType(_), _) => lookup(&WRONG_TYPE, key),
-        (ErrorKind::Invalid(_), [.., Step::Key(gates), _]) if gates == "gates" => {
+        (ErrorKind::Unparsable(_), [.., Step::Key(gates), _]) if gates == "gates" => {
             // Replace the invalid rule with an example and keep parsing, so that the gate still
             // gets validated.
             let example = key.parse().map(Metric::example);
             advice.repair = example.ok().map(|rule| Repair::Replace(rule.to_string()));
             None
         }
-        (ErrorKind::Invalid(_), _) => None,
+        (ErrorKind::Invalid(_), _) if key == "partition" => Some(
+            "for example, write `isolate: leader`; a second partition needs a fault of its own"
+                .to_string(),
+        ),
+        (ErrorKind::Unparsable(_) | ErrorKind::Invalid(_), _) => None,
     };
 
     if let Some(help) = help {

@@ -5,6 +5,7 @@
 //! `1-set` and `2-set`. A single healthy node is rarely wrong, so any anomaly in this suite points
 //! to the driver.
 
+use anyhow::{anyhow, bail};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Configuration, Description};
 use splitbrain_targets::loading::TargetSpec;
@@ -19,12 +20,12 @@ use super::{Run, Suite};
 /// # Errors
 ///
 /// If a configuration names an unknown or unsupported load, or has invalid settings.
-pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String> {
+pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> anyhow::Result<Suite> {
     let (mut suite, _) =
         splitbrain_config::parse::<Suite>("conformance.yaml", include_str!("conformance.yaml"))
             .expect("the embedded suite is well-formed");
     let loads = std::mem::take(&mut suite.tests);
-    let kind = target.kind_in(kinds).ok_or_else(|| format!("unknown target `{}`", target.kind))?;
+    let kind = target.kind_in(kinds).ok_or_else(|| anyhow!("unknown target `{}`", target.kind))?;
 
     for (number, configuration) in (1..).zip(kind.configurations()) {
         // One node is enough by default, but an external cluster has a fixed size.
@@ -47,7 +48,7 @@ pub fn suite(target: &TargetSpec, kinds: &KnownTargets) -> Result<Suite, String>
     }
 
     match validate(&suite, kinds).into_iter().next() {
-        Some(problem) => Err(problem.message),
+        Some(problem) => Err(anyhow!(problem.message)),
         None => Ok(suite),
     }
 }
@@ -57,7 +58,7 @@ fn select<'l>(
     loads: &'l [Run],
     configuration: &Configuration,
     description: &Description,
-) -> Result<Vec<&'l Run>, String> {
+) -> anyhow::Result<Vec<&'l Run>> {
     if configuration.loads.is_empty() {
         let capabilities = description.capabilities();
         let is_possible = |load: &&Run| {
@@ -71,7 +72,7 @@ fn select<'l>(
     for name in &configuration.loads {
         let Some(load) = loads.iter().find(|load| load.name == *name) else {
             let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
-            return Err(format!("expected one of the loads {}, got `{name}`", names.join(", ")));
+            bail!("expected one of the loads {}, got `{name}`", names.join(", "));
         };
         selected.push(load);
     }
@@ -84,7 +85,7 @@ mod tests {
 
     use super::*;
 
-    fn runs(description: &str) -> Result<Vec<Run>, String> {
+    fn runs(description: &str) -> anyhow::Result<Vec<Run>> {
         let description = Description::parse(&format!("run: kv\n{description}")).unwrap();
         let kinds = KnownTargets::default();
         let target = TargetSpec::named("").with_description(description, &kinds);
@@ -118,7 +119,10 @@ mod tests {
             ["1-set: kv, 1 node", "2-register: kv, 1 node, reads c", "3-set: kv, 1 node, reads b"]
         );
         assert!(
-            runs("driver: d\nconformance: [{ loads: [sett] }]").unwrap_err().contains("`sett`")
+            runs("driver: d\nconformance: [{ loads: [sett] }]")
+                .unwrap_err()
+                .to_string()
+                .contains("`sett`")
         );
     }
 }

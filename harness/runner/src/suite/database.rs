@@ -5,8 +5,10 @@
 //! isolation levels hold. With `--inject`, we instead run the user's failover script at 3 s and
 //! look for lost writes.
 
+use anyhow::anyhow;
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
+use splitbrain_history::InvalidValue;
 use splitbrain_targets::description::to_json;
 pub use splitbrain_targets::loading::by_url::description;
 use splitbrain_targets::{KnownTargets, embedded};
@@ -63,11 +65,14 @@ pub fn store_of(url: &str) -> Option<&'static str> {
 /// # Errors
 ///
 /// If it isn't a time, or doesn't fit in a run.
-pub fn parse_observe(text: &str) -> Result<Time, String> {
+pub fn parse_observe(text: &str) -> Result<Time, InvalidValue> {
     let time: Time = text.parse()?;
     let longest = super::limits::DURATION_MAX.minus(COMMANDS_AND_RECOVERY);
     if time.is_zero() || time > longest {
-        return Err(format!("expected 1ms to {}m", longest.duration().as_secs() / 60));
+        return Err(InvalidValue::new(
+            format!("1ms to {}m", longest.duration().as_secs() / 60),
+            text,
+        ));
     }
     Ok(time)
 }
@@ -77,7 +82,7 @@ pub fn parse_observe(text: &str) -> Result<Time, String> {
 /// # Errors
 ///
 /// If the store can't be tested by URL, or the test is invalid.
-pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
+pub fn suite(test: &Test, kinds: &KnownTargets) -> anyhow::Result<Suite> {
     let mut run = match &test.failover {
         None => isolation_run(),
         Some(failover) => failover_run(failover),
@@ -89,12 +94,12 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> Result<Suite, String> {
 
     let suite = json!({ "suite": test.store, "target": target(test)?, "tests": [run] });
 
-    super::parse("--url", &super::write(&suite, &[]), kinds).map_err(|error| error.to_string())
+    super::parse("--url", &super::write(&suite, &[]), kinds).map_err(anyhow::Error::from)
 }
 
-fn target(test: &Test) -> Result<Json, String> {
+fn target(test: &Test) -> anyhow::Result<Json> {
     let own = description(&test.store).ok_or_else(|| {
-        format!("--url: expected one of {} before it, got \"{}\"", stores().join(", "), test.store)
+        anyhow!("--url: expected one of {} before it, got \"{}\"", stores().join(", "), test.store)
     })?;
     let driver = own.client.driver.as_deref().expect("a database has a driver");
 
@@ -179,7 +184,7 @@ mod tests {
     #[test]
     fn an_observation_that_does_not_fit_into_a_run_is_rejected() {
         for time in ["0s", "40m"] {
-            assert_eq!(parse_observe(time).unwrap_err(), "expected 1ms to 35m");
+            assert_eq!(parse_observe(time).unwrap_err().expected, "1ms to 35m");
         }
     }
 }

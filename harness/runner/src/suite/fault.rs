@@ -9,7 +9,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json, json};
-use splitbrain_config::from_json;
+use splitbrain_config::{ValueError, from_json};
 use splitbrain_faults::schedule::Schedule;
 use splitbrain_faults::{AnyFault, KINDS};
 
@@ -24,7 +24,7 @@ pub struct FaultSpec {
 
 impl FaultSpec {
     /// Reads a fault of this kind from its parameters.
-    pub fn with(kind: &str, parameters: &Json) -> Result<AnyFault, String> {
+    pub fn with(kind: &str, parameters: &Json) -> Result<AnyFault, ValueError> {
         from_json(&json!({ kind: parameters })).map(|spec: FaultSpec| spec.fault)
     }
 }

@@ -11,7 +11,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::json;
 use splitbrain_config::units::{Percent, Time};
-use splitbrain_history::Micros;
+use splitbrain_history::{InvalidValue, Micros};
 use splitbrain_record::{Bound, Comparison, Gate, Metric};
 
 /// A run's gates, at most one per metric.
@@ -32,10 +32,9 @@ impl Gates {
 
 /// Parses a rule such as `<= 3s`. The comparison must limit the metric in its bad direction, and
 /// the bound must use the metric's unit.
-pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
+pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, InvalidValue> {
     let example = metric.example();
-    let expected =
-        |what: &str| format!("`{text}` is not a valid rule for {metric}, expected {what}");
+    let expected = |what: &str| InvalidValue::new(what, text);
 
     let Some((comparison, bound)) = split_comparison(text) else {
         return Err(expected(&format!("a comparison, such as `{example}`")));
@@ -49,8 +48,7 @@ pub fn parse_rule(metric: Metric, text: &str) -> Result<Gate, String> {
         return Err(expected(&what));
     }
 
-    let bound =
-        parse_bound(metric, bound).map_err(|why| expected(why.trim_start_matches("expected ")))?;
+    let bound = parse_bound(metric, bound).map_err(|why| expected(&why.expected))?;
     Ok(Gate { metric, comparison, bound })
 }
 
@@ -74,7 +72,7 @@ fn bounds_worse_side(comparison: Comparison, metric: Metric) -> bool {
 }
 
 /// Parses a bound in its metric's unit. The error says what was expected.
-fn parse_bound(metric: Metric, text: &str) -> Result<Bound, String> {
+fn parse_bound(metric: Metric, text: &str) -> Result<Bound, InvalidValue> {
     let share = |text: &str| text.parse::<Percent>().map(|share| share.hundredths());
 
     match metric {
@@ -88,7 +86,7 @@ fn parse_bound(metric: Metric, text: &str) -> Result<Bound, String> {
         Metric::Availability => share(text).map(Bound::Share),
         Metric::DiscardedWrites if text.ends_with('%') => share(text).map(Bound::Share),
         Metric::LostWrites | Metric::DiscardedWrites | Metric::LeaderChanges => {
-            text.parse().map(Bound::Count).map_err(|_| format!("a whole number, got `{text}`"))
+            text.parse().map(Bound::Count).map_err(|_| InvalidValue::new("a whole number", text))
         }
     }
 }
@@ -137,7 +135,7 @@ impl<'de> Visitor<'de> for GatesVisitor {
         while let Some(name) = map.next_key::<String>()? {
             let metric = name.parse().map_err(|_| A::Error::unknown_variant(&name, &*NAMES))?;
             let rule = parse_rule(metric, &map.next_value::<String>()?);
-            gates.insert(metric, rule.map_err(A::Error::custom)?);
+            gates.insert(metric, rule.map_err(InvalidValue::into_serde)?);
         }
         Ok(Gates(gates))
     }

@@ -9,7 +9,8 @@ use std::mem;
 use std::str::FromStr;
 
 use splitbrain_config::{Problem, Step};
-use splitbrain_record::{Diagnostic, Expect};
+use splitbrain_history::InvalidValue;
+use splitbrain_record::{Diagnostic, Diagnostics, Expect};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::installed::{self, VERSION};
 use splitbrain_targets::loading::TargetSpec;
@@ -47,18 +48,21 @@ impl Assignment {
 }
 
 impl FromStr for Assignment {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         match text.split_once('=') {
             Some(("nodes", number)) => match number.parse() {
                 Ok(nodes @ 1..=limits::NODES_MAX) => Ok(Assignment::Nodes(nodes)),
-                _ => Err(format!("expected 1 to {} nodes", limits::NODES_MAX)),
+                _ => Err(InvalidValue::new(format!("1 to {} nodes", limits::NODES_MAX), number)),
             },
             Some((name, value)) if !name.is_empty() => {
                 Ok(Assignment::Setting(name.to_string(), value.to_string()))
             }
-            _ => Err("expected NAME=VALUE; `splitbrain list targets` prints the names".to_string()),
+            _ => Err(InvalidValue::new(
+                "NAME=VALUE, with a name from `splitbrain list targets`",
+                text,
+            )),
         }
     }
 }
@@ -73,12 +77,12 @@ pub fn apply(
     mut suite: Suite,
     assignments: &[Assignment],
     kinds: &KnownTargets,
-) -> Result<(Suite, Alternatives), String> {
+) -> Result<(Suite, Alternatives), Diagnostic> {
     if assignments.is_empty() {
         return Ok((suite, Alternatives::default()));
     }
 
-    let change = combine(assignments).map_err(|error| error.to_string())?;
+    let change = combine(assignments)?;
     // Sidecars and services are numbered after the nodes, so `n4` may be a sidecar in a cluster of three
     // but a node in one of five. `change.nodes` is 0 if the size stays as it is.
     if let Some(run) = suite.tests.iter().find(|run| is_renumbered(&suite, run, change.nodes)) {
@@ -90,7 +94,7 @@ pub fn apply(
             "write a suite for {} nodes; `splitbrain plan` prints the numbers",
             change.nodes
         );
-        return Err(Diagnostic::new(message, help).to_string());
+        return Err(Diagnostic::new(message, help));
     }
 
     let alternatives = make_canaries_ordinary(&mut suite, kinds);
@@ -146,7 +150,7 @@ fn combine(assignments: &[Assignment]) -> Result<TargetSpec, Diagnostic> {
 }
 
 /// Validates a suite that [`apply`] has changed, as if its file had these settings.
-pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
+pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), Diagnostics> {
     // Deduplicate by message, since every test with its own target repeats the suite target's
     // errors.
     let mut errors = BTreeMap::new();
@@ -165,8 +169,7 @@ pub fn check(suite: &Suite, kinds: &KnownTargets) -> Result<(), String> {
     if errors.is_empty() {
         return Ok(());
     }
-    let texts: Vec<String> = errors.values().map(ToString::to_string).collect();
-    Err(texts.join("\nerror: "))
+    Err(Diagnostics(errors.into_values().collect()))
 }
 
 /// Returns whether any of the run's faults names a sidecar or service, whose number would change
@@ -257,12 +260,12 @@ tests:
   - { name: local, workload: set, target: { set: { reads: local } } }
 "#;
 
-    fn planned(assignments: &[&str]) -> Result<Vec<String>, String> {
+    fn planned(assignments: &[&str]) -> anyhow::Result<Vec<String>> {
         planned_in(SUITE, assignments)
     }
 
     /// Returns each planned run's name and target.
-    fn planned_in(text: &str, assignments: &[&str]) -> Result<Vec<String>, String> {
+    fn planned_in(text: &str, assignments: &[&str]) -> anyhow::Result<Vec<String>> {
         let text = text.replace("workload: set", "workload: { register: { compare-and-sets: 0 } }");
         let suite = parse("s.yaml", &text, &kinds()).unwrap_or_else(|error| panic!("{error}"));
         let assignments: Vec<_> =
@@ -312,19 +315,26 @@ tests:
 
     #[test]
     fn settings_are_validated_and_each_error_is_reported_once() {
-        let error = planned(&["synk=2"]).unwrap_err();
+        let error = planned(&["synk=2"]).unwrap_err().to_string();
         assert_eq!(error.matches("has no setting `synk`").count(), 1, "{error}");
         assert!(error.contains("`sync`?"), "{error}");
-        assert!(planned(&["sync=always"]).unwrap_err().contains("`sync` is not a number"));
-        assert!(planned(&["nodes=2"]).unwrap_err().contains("in the test `killed`, "));
-        assert!(planned(&["sync=0", "sync=1"]).unwrap_err().contains("`sync` is given twice"));
+        assert!(
+            planned(&["sync=always"]).unwrap_err().to_string().contains("`sync` is not a number")
+        );
+        assert!(planned(&["nodes=2"]).unwrap_err().to_string().contains("in the test `killed`, "));
+        assert!(
+            planned(&["sync=0", "sync=1"])
+                .unwrap_err()
+                .to_string()
+                .contains("`sync` is given twice")
+        );
     }
 
     #[test]
     fn the_number_of_nodes_cannot_change_if_a_fault_names_a_sidecar() {
         let text =
             SUITE.replace("driver: d", "driver: d, sidecars: { agent: a }").replace("n3", "n4");
-        let error = planned_in(&text, &["nodes=5"]).unwrap_err();
+        let error = planned_in(&text, &["nodes=5"]).unwrap_err().to_string();
         assert!(error.contains("`killed` names a sidecar or a service"), "{error}");
         assert!(planned_in(&text, &["nodes=3", "sync=0"]).is_ok());
     }

@@ -14,7 +14,7 @@ pub fn kinds() -> KnownTargets {
           spares: { values: ["1"] }
         check: >-
           sh -c 'test "{fsync}" != sometimes ||
-          { echo "fsync=sometimes: expected always or never; help: say when" >&2; exit 1; }'
+          { echo "fsync=sometimes: expected always or never" >&2; echo "say when" >&2; exit 1; }'
         status: { GET: / }
         leader: /leader
         applied: /applied

@@ -69,7 +69,7 @@ fn converse(nodes: Vec<String>, commands: &Commands, exit: &Sender<Exit>) -> any
             Ok(PromptCommand::Check) => break (Exit::Check, PromptCommand::Check),
             Ok(PromptCommand::Quit) => break (reason_of_quit, PromptCommand::Quit),
             Ok(command) => ask(commands, command),
-            Err(why) => Some(Err(why)),
+            Err(why) => Some(Err(why.to_string())),
         };
         match reply {
             Some(Ok(text)) if text.is_empty() => {}

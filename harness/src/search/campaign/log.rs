@@ -9,6 +9,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 use anyhow::Context as _;
+use anyhow::{anyhow, bail};
 use serde::{Deserialize, Serialize};
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
@@ -164,7 +165,7 @@ impl Log {
     /// Reads the log in `directory`.
     pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
         let path = directory.join(FILE);
-        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
+        let text = std::fs::read_to_string(&path).map_err(anyhow::Error::from);
 
         text.and_then(|text| Log::parse(&text)).map_err(|problem| {
             let message = format!("{}: {problem}", path.display());
@@ -173,16 +174,16 @@ impl Log {
     }
 
     /// Parses a log. Ignores an incomplete last line, which a killed campaign can leave behind.
-    fn parse(text: &str) -> Result<Log, String> {
+    fn parse(text: &str) -> anyhow::Result<Log> {
         let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
         let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
         let Some(header) = header.filter(Header::is_valid) else {
-            return Err(format!("expected version {VERSION}"));
+            bail!("expected version {VERSION}");
         };
 
         let mut trials = Vec::new();
         for (number, line) in (2..).zip(lines) {
-            trials.push(parse_trial(line).map_err(|problem| format!("line {number}: {problem}"))?);
+            trials.push(parse_trial(line).map_err(|problem| anyhow!("line {number}: {problem}"))?);
         }
         Ok(Log { header, trials })
     }
@@ -261,12 +262,12 @@ impl Log {
     }
 }
 
-fn parse_trial(line: &str) -> Result<Trial, String> {
-    let trial: Trial = serde_json::from_str(line).map_err(|error| error.to_string())?;
+fn parse_trial(line: &str) -> anyhow::Result<Trial> {
+    let trial: Trial = serde_json::from_str(line)?;
 
     // We use the name as a path, so it must be safe.
     if !trial.name.starts_with(char::is_alphanumeric) || trial.name.contains('/') {
-        return Err("expected the name of a run".to_string());
+        bail!("expected the name of a run");
     }
     Ok(trial)
 }
@@ -305,6 +306,11 @@ mod tests {
 
         let text = std::fs::read_to_string(path.join(FILE)).unwrap();
         assert_eq!(Log::parse(&text[..text.len() - 3]).unwrap().trials, log.trials[..1]);
-        assert!(Log::parse(&text.replace(r#""b""#, r#""../b""#)).unwrap_err().contains("line 3"));
+        assert!(
+            Log::parse(&text.replace(r#""b""#, r#""../b""#))
+                .unwrap_err()
+                .to_string()
+                .contains("line 3")
+        );
     }
 }

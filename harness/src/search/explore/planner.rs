@@ -23,12 +23,12 @@ use super::composer::{self, CANDIDATES};
 use super::coverage::Coverage;
 use super::opening::Opening;
 use super::survey;
+use crate::search::Refusal;
 use crate::search::campaign::Proposal;
 use crate::search::campaign::log::Log;
 use crate::search::plans::calibration::{Calibration, Failover};
 use crate::search::plans::catalog::{CRASH_POINT, Dimension, Part, size_name};
 use crate::search::plans::space::Space;
-use crate::search::plans::template::Refusal;
 
 /// The workloads that we prefer for a guarantee's first two recordings. With few keys, reading them
 /// all after each recovery is quick. Overwritten values and deleted keys also make a store compact

@@ -10,10 +10,10 @@ use splitbrain_history::seed::Seed;
 
 use super::composer;
 use super::coverage::Coverage;
+use crate::search::Refusal;
 use crate::search::plans::calibration::Calibration;
 use crate::search::plans::catalog::{Dimension, Part};
 use crate::search::plans::space::Space;
-use crate::search::plans::template::Refusal;
 
 /// How many random plans we try with a part before we call it unusable.
 const ATTEMPTS: usize = 40;
@@ -57,7 +57,7 @@ pub(super) fn try_part(
     let mut fixed = vec![part];
     if part.dimension != Dimension::Shape {
         let shape = first_shape_for(part, usable)
-            .ok_or_else(|| "no plan that is possible here uses it".to_string())?;
+            .ok_or_else(|| Refusal::unsupported("no plan that is possible here uses it"))?;
         fixed.insert(0, shape);
     }
 

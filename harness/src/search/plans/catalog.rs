@@ -17,6 +17,7 @@ use splitbrain_record::{Diagnostic, Leaders, Use};
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
+use crate::search::Refusal;
 use crate::search::subject::{Subject, Variant};
 
 /// The shape for plans that we record for crash images.
@@ -293,7 +294,7 @@ pub(in crate::search) fn check_need(
     need: Need,
     variant: &Variant,
     calibration: Calibration,
-) -> Result<(), String> {
+) -> Result<(), Refusal> {
     let has_leader = variant.description.reports_leader();
     let (is_met, otherwise) = match need {
         Need::NoSingleLeader => {
@@ -326,5 +327,5 @@ pub(in crate::search) fn check_need(
             (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")
         }
     };
-    if is_met { Ok(()) } else { Err(otherwise.to_string()) }
+    if is_met { Ok(()) } else { Err(Refusal::unsupported(otherwise)) }
 }

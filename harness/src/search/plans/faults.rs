@@ -23,10 +23,10 @@ use super::calibration::{Calibration, Cause};
 use super::catalog::{CRASH_POINT, MAIN_FAULT, Need, Part, check_need};
 use super::random;
 use super::steps::{self, Step};
-use super::template::{Draw, Refusal, draw_list, read, value};
+use super::template::{Draw, draw_list, read, value};
 use super::variables::max_drift;
-use crate::search::exception;
 use crate::search::subject::Variant;
+use crate::search::{Refusal, exception};
 
 /// A fault's default start time. The clients have written some data by then.
 const START: Time = Time::from_millis(600);
@@ -137,15 +137,15 @@ impl<'a> FaultContext<'a> {
     pub(super) fn check_images(&self) -> Result<(), Refusal> {
         let description = &self.variant.description;
         if !description.has_own_processes() || !self.variant.base.hosts.is_empty() {
-            return Err("crash images need nodes that Splitbrain starts on this machine"
-                .to_string()
-                .into());
+            return Err(Refusal::unsupported(
+                "crash images need nodes that Splitbrain starts on this machine",
+            ));
         }
         // Only a node's own processes see its file layer, as they do for a power failure.
         if !description.launch.sidecars.is_empty()
             && let Some(why) = description.general.refuses.get(&FaultKind::PowerFailure)
         {
-            return Err(why.clone().into());
+            return Err(Refusal::unsupported(why));
         }
         if let WorkloadSpec::Commands(spec) = &self.variant.base.workload
             && !template::commands(spec)
@@ -153,14 +153,14 @@ impl<'a> FaultContext<'a> {
                 .flatten()
                 .any(|command| command.kind == CommandKind::Eventually)
         {
-            return Err("a crash image needs an `eventually_` command that checks it"
-                .to_string()
-                .into());
+            return Err(Refusal::unsupported(
+                "a crash image needs an `eventually_` command that checks it",
+            ));
         }
         if self.crashes().is_empty() {
-            return Err("the store does not claim to survive a kill of all nodes"
-                .to_string()
-                .into());
+            return Err(Refusal::unsupported(
+                "the store does not claim to survive a kill of all nodes",
+            ));
         }
 
         let why = disk::cannot_mount().map(String::from).or_else(sandbox::unavailable);
@@ -246,12 +246,12 @@ impl<'a> FaultContext<'a> {
         &self,
         calibration: Calibration,
         rng: &mut Stream,
-    ) -> Result<Vec<FaultSpec>, String> {
+    ) -> Result<Vec<FaultSpec>, Refusal> {
         let mut candidates = random::candidates(&self.variant.description, self.nodes);
         candidates.retain(|fault| self.allows_at_random(fault, calibration));
 
         if candidates.is_empty() {
-            return Err("the target supports no fault".to_string());
+            return Err(Refusal::unsupported("the target supports no fault"));
         }
         Ok(random::draw(&candidates, self.nodes, rng))
     }
@@ -267,7 +267,7 @@ impl<'a> FaultContext<'a> {
     }
 
     /// Checks that the target supports a fault, and that the fault makes sense in this plan.
-    fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), String> {
+    fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
         let name = fault.named(schedule.trigger.as_ref());
         let (description, nodes) = match name.and_then(|name| self.variant.services.get(&name)) {
             Some((service, description)) => (description, service.nodes),
@@ -277,14 +277,14 @@ impl<'a> FaultContext<'a> {
             }
         };
         if let Some(refusal) = fault.refusal(schedule, description) {
-            return Err(refusal.reason);
+            return Err(Refusal::unsupported(refusal.reason));
         }
 
         if let Some(why) = exception::kinds_of(fault)
             .into_iter()
             .find_map(|kind| description.general.refuses.get(&kind))
         {
-            return Err(why.clone());
+            return Err(Refusal::unsupported(why));
         }
 
         // Services are numbered after the nodes.
@@ -293,13 +293,13 @@ impl<'a> FaultContext<'a> {
             _ => nodes,
         };
         if let Some(problem) = fault.problems(last).first() {
-            return Err(problem.message.clone());
+            return Err(Refusal::unsupported(&problem.message));
         }
         if nodes == 1 && schedule.needs_leader() {
-            return Err("a single-node cluster has no other leader".to_string());
+            return Err(Refusal::unsupported("a single-node cluster has no other leader"));
         }
         if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
-            return Err("no event singles out a node".to_string());
+            return Err(Refusal::unsupported("no event singles out a node"));
         }
 
         self.check_clocks(fault)
@@ -307,7 +307,7 @@ impl<'a> FaultContext<'a> {
 
     /// Checks that an application's workers use what a fault acts on. A store gets no such benefit of
     /// the doubt, because it may write or replicate only later.
-    fn check_resources(&self, fault: &AnyFault) -> Result<(), String> {
+    fn check_resources(&self, fault: &AnyFault) -> Result<(), Refusal> {
         let needs = fault.needs();
         let (usage, why) = if needs.only_peers {
             (self.resources.peer_links, "the workers don't talk to each other")
@@ -320,22 +320,24 @@ impl<'a> FaultContext<'a> {
         };
 
         let is_unused = self.variant.description.is_application() && usage == Use::Unused;
-        if is_unused { Err(why.to_string()) } else { Ok(()) }
+        if is_unused { Err(Refusal::unsupported(why)) } else { Ok(()) }
     }
 
     /// Checks that a clock fault is fair. A lease may assume that the monotonic clock's error is
     /// bounded, and only the target description knows that bound.
-    fn check_clocks(&self, fault: &AnyFault) -> Result<(), String> {
+    fn check_clocks(&self, fault: &AnyFault) -> Result<(), Refusal> {
         match fault.needs().skew {
             Skew::None => Ok(()),
-            _ if self.has_leases => Err("this workload's leases need correct clocks".to_string()),
+            _ if self.has_leases => {
+                Err(Refusal::unsupported("this workload's leases need correct clocks"))
+            }
             Skew::SteadyJump(_) => {
-                Err("a jump in the monotonic clock can break any lease".to_string())
+                Err(Refusal::unsupported("a jump in the monotonic clock can break any lease"))
             }
             Skew::Rate(percent) if percent.abs_diff(100) > max_drift(&self.variant.description) => {
-                Err(format!(
+                Err(Refusal::Unsupported(format!(
                     "`explore.max-drift` in the target does not allow a clock at {percent}%"
-                ))
+                )))
             }
             _ => Ok(()),
         }

@@ -26,8 +26,9 @@ use super::calibration::Calibration;
 use super::catalog::{Catalog, Part, check_need};
 use super::faults::{FaultContext, relies_on_leases};
 use super::steps;
-use super::template::{Draw, Refusal, draw_list, literal, read, value};
+use super::template::{Draw, draw_list, literal, read, value};
 use super::variables::variables_of;
+use crate::search::Refusal;
 use crate::search::subject::{Subject, Variant};
 
 /// With several workloads, each gets at least this many operations per second, and this many
@@ -101,23 +102,23 @@ impl Space {
     }
 
     /// Validates a plan as we would any suite.
-    pub(in crate::search) fn check(&self, plan: &PlannedRun) -> Result<(), String> {
+    pub(in crate::search) fn check(&self, plan: &PlannedRun) -> Result<(), Refusal> {
         self.plan(plan.to_suite(&plan.name).tests.remove(0)).map(drop)
     }
 
     /// Validates and plans a test.
-    pub(in crate::search) fn plan(&self, run: Run) -> Result<PlannedRun, String> {
+    pub(in crate::search) fn plan(&self, run: Run) -> Result<PlannedRun, Refusal> {
         let kinds = &self.subject.kinds;
         let mut suite = self.subject.variants[0].base.to_suite(&run.name);
         suite.consistency = None;
         suite.require_assertions.clone_from(&self.subject.variants[0].base.required_assertions);
         suite.tests = vec![run];
         if let Some(problem) = validate::validate(&suite, kinds).first() {
-            return Err(problem.message.clone());
+            return Err(Refusal::unsupported(&problem.message));
         }
 
         let plans = plan::expand(&suite, kinds, Seed(0), None);
-        Ok(plans.map_err(|error| error.to_string())?.remove(0))
+        Ok(plans.map_err(Refusal::unsupported)?.remove(0))
     }
 
     /// Builds a test from `parts`. Each part is a template from `parts.yaml` with variables, such
@@ -263,7 +264,7 @@ impl Space {
         }
 
         if chosen.is_empty() {
-            return Err("no workload fits the target and its guarantee".to_string().into());
+            return Err(Refusal::unsupported("no workload fits the target and its guarantee"));
         }
         Ok((chosen.remove(0), chosen))
     }
@@ -275,13 +276,13 @@ impl Space {
         parts: &[&Part],
         variant: &Variant,
         workload: &WorkloadSpec,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Refusal> {
         if self.subject.given.is_suite || !prevents_snapshots(workload, &variant.description) {
             return Ok(true);
         }
 
         if parts.iter().any(|part| part.choose.contains_key("snapshots")) {
-            return Err("the target's snapshots need few keys".to_string());
+            return Err(Refusal::unsupported("the target's snapshots need few keys"));
         }
         Ok(false)
     }
@@ -347,10 +348,10 @@ impl Space {
     }
 
     /// Returns the workload if the user's selection and the guarantee allow it.
-    fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, String> {
+    fn workload(&self, variant: &Variant, workload: WorkloadSpec) -> Result<WorkloadSpec, Refusal> {
         if !self.workloads.is_empty() && !self.workloads.iter().any(|name| name == workload.name())
         {
-            return Err("--workload selects a different one".to_string());
+            return Err(Refusal::unsupported("--workload selects a different one"));
         }
         if !self.subject.given.is_suite {
             variant.check_workload(&workload)?;
@@ -366,7 +367,7 @@ impl Space {
         nodes: u16,
         spare: bool,
         snapshots: bool,
-    ) -> Result<TargetSpec, String> {
+    ) -> Result<TargetSpec, Refusal> {
         let mut target = if snapshots {
             self.subject.with_snapshots(variant)
         } else {
@@ -378,7 +379,7 @@ impl Space {
             if variant.description.launch.spare.is_none()
                 || !variant.description.general.set.contains_key(SPARES)
             {
-                return Err("the target has no `spare`, `add` and `remove`".to_string());
+                return Err(Refusal::unsupported("the target has no `spare`, `add` and `remove`"));
             }
             target.settings.insert(SPARES.to_string(), "1".to_string());
         }
@@ -387,9 +388,13 @@ impl Space {
 }
 
 /// Checks that the guarantee skips none of these parts, and that the store has what they need.
-fn check_parts(parts: &[&Part], variant: &Variant, calibration: Calibration) -> Result<(), String> {
+fn check_parts(
+    parts: &[&Part],
+    variant: &Variant,
+    calibration: Calibration,
+) -> Result<(), Refusal> {
     if let Some(why) = parts.iter().find_map(|part| variant.guarantee.skip.get(&part.name)) {
-        return Err(why.clone());
+        return Err(Refusal::unsupported(why));
     }
     for need in parts.iter().flat_map(|part| &part.needs) {
         check_need(*need, variant, calibration)?;
@@ -409,12 +414,12 @@ fn check_key_count(
     workload: &WorkloadSpec,
     description: &Description,
     is_long: bool,
-) -> Result<(), String> {
+) -> Result<(), Refusal> {
     let WorkloadSpec::Set(set) = workload.adapted(&description.capabilities()) else {
         return Ok(());
     };
     if is_long && set.by_key {
-        return Err("without `list`, reading the set would take too long".to_string());
+        return Err(Refusal::unsupported("without `list`, reading the set would take too long"));
     }
     Ok(())
 }

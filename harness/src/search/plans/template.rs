@@ -13,6 +13,8 @@ use splitbrain_config::from_json;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 
+use crate::search::Refusal;
+
 /// The key whose value we merge into the enclosing map.
 const SPLICE: &str = "...";
 
@@ -56,14 +58,15 @@ impl<'a> Draw<'a> {
     }
 
     /// Returns a variable's value. Fails if it has no options.
-    pub(in crate::search) fn value(&mut self, name: &str) -> Result<Json, String> {
+    pub(in crate::search) fn value(&mut self, name: &str) -> Result<Json, Refusal> {
         if let Some(value) = self.values.get(name) {
             return Ok(value.clone());
         }
 
         let options = self.scopes.iter().find_map(|scope| scope.get(name));
         let option = options.and_then(|options| options.choose(self.rng));
-        let option = option.ok_or_else(|| format!("the target has no {name}"))?;
+        let option =
+            option.ok_or_else(|| Refusal::Unsupported(format!("the target has no {name}")))?;
 
         // If a variable refers to itself, it sees null instead of recursing forever.
         self.values.insert(name.to_string(), Json::Null);
@@ -73,7 +76,7 @@ impl<'a> Draw<'a> {
     }
 
     /// Replaces a template's variables, ranges and sums with values, and leaves out nulls.
-    pub(in crate::search) fn fill(&mut self, template: &Json) -> Result<Json, String> {
+    pub(in crate::search) fn fill(&mut self, template: &Json) -> Result<Json, Refusal> {
         match template {
             Json::String(text) => self.evaluate(text),
             Json::Array(items) => {
@@ -89,7 +92,7 @@ impl<'a> Draw<'a> {
         }
     }
 
-    fn fill_map(&mut self, entries: &serde_json::Map<String, Json>) -> Result<Json, String> {
+    fn fill_map(&mut self, entries: &serde_json::Map<String, Json>) -> Result<Json, Refusal> {
         let mut filled = serde_json::Map::new();
         for (key, value) in entries {
             match self.fill(value)? {
@@ -97,7 +100,9 @@ impl<'a> Draw<'a> {
                 Json::Object(spliced) if key == SPLICE => filled.extend(spliced),
                 value => {
                     let key = self.evaluate(key)?;
-                    let key = key.as_str().ok_or_else(|| format!("{key} cannot be a key"))?;
+                    let key = key
+                        .as_str()
+                        .ok_or_else(|| Refusal::Unsupported(format!("{key} cannot be a key")))?;
                     filled.insert(key.to_string(), value);
                 }
             }
@@ -105,7 +110,7 @@ impl<'a> Draw<'a> {
         Ok(Json::Object(filled))
     }
 
-    fn evaluate(&mut self, text: &str) -> Result<Json, String> {
+    fn evaluate(&mut self, text: &str) -> Result<Json, Refusal> {
         if let Some((first, rest)) = text.split_once(" + ") {
             return Ok(self.time(first)?.plus(self.time(rest)?).to_string().into());
         }
@@ -118,7 +123,7 @@ impl<'a> Draw<'a> {
         Ok(self.in_units(text).unwrap_or_else(|| text.into()))
     }
 
-    fn random_between(&mut self, low: &str, high: &str) -> Result<Json, String> {
+    fn random_between(&mut self, low: &str, high: &str) -> Result<Json, Refusal> {
         if let Ok(low) = low.parse::<u64>()
             && let Ok(high) = high.parse::<u64>()
         {
@@ -144,25 +149,12 @@ impl<'a> Draw<'a> {
         Some(Time::from_millis((factor("E")? * election_ms).round() as u32).to_string().into())
     }
 
-    fn time(&mut self, text: &str) -> Result<Time, String> {
-        self.evaluate(text)?.as_str().ok_or_else(|| format!("`{text}` is not a time"))?.parse()
-    }
-}
-
-/// The reason why a choice of parts gives no plan.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::search) enum Refusal {
-    /// The target lacks something, or does not guarantee it.
-    Unsupported(String),
-    /// The target supports the plan, but this machine does not.
-    Machine(String),
-    /// A part is not valid for any target.
-    Malformed(String),
-}
-
-impl From<String> for Refusal {
-    fn from(why: String) -> Refusal {
-        Refusal::Unsupported(why)
+    fn time(&mut self, text: &str) -> Result<Time, Refusal> {
+        self.evaluate(text)?
+            .as_str()
+            .ok_or_else(|| Refusal::Unsupported(format!("`{text}` is not a time")))?
+            .parse()
+            .map_err(Refusal::unsupported)
     }
 }
 
@@ -173,7 +165,7 @@ pub(super) fn value<T: DeserializeOwned>(draw: &mut Draw<'_>, name: &str) -> Res
 
 /// Parses a filled-in template.
 pub(super) fn read<T: DeserializeOwned>(json: &Json) -> Result<T, Refusal> {
-    from_json(json).map_err(Refusal::Malformed)
+    from_json(json).map_err(|error| Refusal::Malformed(error.to_string()))
 }
 
 /// Fills in a list, and parses its items. An item that is itself a list becomes several items.
@@ -198,7 +190,7 @@ mod tests {
 
     use super::*;
 
-    fn fill(template: &Json) -> Result<Json, String> {
+    fn fill(template: &Json) -> Result<Json, Refusal> {
         let choices = Choices::from([
             ("kind".to_string(), vec![json!("kill")]),
             ("wait".to_string(), vec![json!("1E..3E")]),
@@ -215,7 +207,7 @@ mod tests {
 
         assert_eq!(fill(&template), Ok(json!([{ "kill": { "for": "250ms", "at": "1s" } }])));
         assert_eq!(fill(&json!(["20/E", "1.5R", "7..7"])), Ok(json!([50, 45, 7])));
-        assert_eq!(fill(&json!("$task")), Err("the target has no task".to_string()));
+        assert_eq!(fill(&json!("$task")), Err(Refusal::unsupported("the target has no task")));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use splitbrain_workloads::WorkloadSpec;
 
 use super::points::{Point, Victim};
 use crate::search::subject::{Subject, Variant};
-use crate::search::{exception, from_yaml};
+use crate::search::{Refusal, exception, from_yaml};
 
 /// The client count and operation rate for each workload.
 const CLIENTS: u16 = 12;
@@ -237,13 +237,15 @@ fn roles(variant: &Variant) -> Vec<Victim> {
 
 /// Checks that the store supports stalling this role. A stall includes a pause, so the guarantee
 /// must hold under a pause too.
-fn check_allowed(variant: &Variant, victim: Victim) -> Result<(), String> {
-    let stall = FaultSpec::with("stall", &json!({ "node": victim.name(), "function": "main" }))?;
-    let pause = FaultSpec::with("pause", &json!({ "node": victim.name() }))?;
+fn check_allowed(variant: &Variant, victim: Victim) -> Result<(), Refusal> {
+    let stall = FaultSpec::with("stall", &json!({ "node": victim.name(), "function": "main" }))
+        .expect("this is a fault");
+    let pause =
+        FaultSpec::with("pause", &json!({ "node": victim.name() })).expect("this is a fault");
 
     for fault in [stall, pause] {
         if let Some(refusal) = fault.refusal(&Schedule::default(), &variant.description) {
-            return Err(refusal.reason);
+            return Err(Refusal::unsupported(refusal.reason));
         }
         exception::check(&variant.exceptions, &[&fault; 2], variant.base.target.nodes)?;
     }

@@ -13,12 +13,13 @@ use splitbrain_record::{Obstacle, Requirement, Use};
 use splitbrain_runner::suite::Run;
 
 use super::list::{Instance, Step, Test};
+use crate::search::Refusal;
 use crate::search::application::Victim;
 use crate::search::plans::calibration::Calibration;
 use crate::search::plans::catalog::Need;
 use crate::search::plans::catalog::{Part, check_need, size_name};
 use crate::search::plans::space::Space;
-use crate::search::plans::template::{Choices, Refusal};
+use crate::search::plans::template::Choices;
 use crate::search::subject::Variant;
 
 /// A store under one guarantee, and what we have measured so far.
@@ -163,7 +164,7 @@ impl Store<'_> {
         run.seed = None;
         require_faults(&mut run, test);
 
-        let plan = self.space.plan(run.clone()).map_err(Obstacle::Target)?;
+        let plan = self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
         match plan.refusal_of_hosts(&self.variant.description) {
             Some(why) => Err(Obstacle::Target(why)),
             None => Ok(run),

@@ -217,8 +217,9 @@ impl Survey {
             let name = simplest.name().to_string();
             if !workloads.contains(&name) {
                 let why = variant.check_workload(simplest).err();
-                let why =
-                    why.unwrap_or_else(|| "cannot run beside the other workloads".to_string());
+                let why = why.map_or("cannot run beside the other workloads".to_string(), |why| {
+                    why.to_string()
+                });
                 untested.push(Untested {
                     name,
                     is_partial: false,

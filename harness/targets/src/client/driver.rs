@@ -137,11 +137,11 @@ impl Driver {
         address: SocketAddr,
         what: &str,
         limit: Duration,
-    ) -> Result<Json, String> {
+    ) -> Result<Json, RequestError> {
         let Some(answer) = self.exchange(address, json!({ what: {} }), limit).await else {
             return Err(match self.fault() {
-                Some(why) => format!("the driver is broken: {why}"),
-                None => "no response".to_string(),
+                Some(why) => RequestError::Permanent(format!("the driver is broken: {why}")),
+                None => RequestError::Transient("no response".to_string()),
             });
         };
         if answer["ok"] == true {
@@ -149,7 +149,8 @@ impl Driver {
         }
 
         let reason = answer["failed"].as_str().or(answer["unknown"].as_str());
-        Err(reason.map_or_else(|| excerpt(&answer.to_string()), secret::masked))
+        let why = reason.map_or_else(|| excerpt(&answer.to_string()), secret::masked);
+        Err(RequestError::Transient(why))
     }
 
     /// Returns the process ID, by which the proxies recognize the driver's connections.

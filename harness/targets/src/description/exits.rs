@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::as_text;
+use splitbrain_history::InvalidValue;
 
 /// The exits that are a store's intended reaction to a fault, and therefore not crashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,14 +47,14 @@ impl fmt::Display for AllowedExit {
 }
 
 impl FromStr for AllowedExit {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<AllowedExit, String> {
+    fn from_str(text: &str) -> Result<AllowedExit, InvalidValue> {
         if let Ok(code) = text.parse() {
             return Ok(AllowedExit::Code(code));
         }
         text.parse().map(AllowedExit::Signal).map_err(|_| {
-            format!("expected an exit code up to 255 or a signal such as `SIGABRT`, got `{text}`")
+            InvalidValue::new("an exit code up to 255 or a signal such as `SIGABRT`", text)
         })
     }
 }

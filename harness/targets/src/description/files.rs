@@ -8,6 +8,7 @@ use glob::Pattern;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
+use splitbrain_history::InvalidValue;
 
 /// What a file in a data directory is for.
 #[derive(
@@ -82,12 +83,12 @@ impl FilePattern {
 }
 
 impl TryFrom<String> for FilePattern {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<FilePattern, String> {
-        Pattern::new(&text)
-            .map(FilePattern)
-            .map_err(|error| format!("`{text}` is not a valid file name pattern: {}", error.msg))
+    fn try_from(text: String) -> Result<FilePattern, InvalidValue> {
+        Pattern::new(&text).map(FilePattern).map_err(|error| {
+            InvalidValue::new(format!("a file name pattern ({})", error.msg), &text)
+        })
     }
 }
 
@@ -118,9 +119,9 @@ impl Files {
 }
 
 impl TryFrom<String> for Files {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<Files, String> {
+    fn try_from(text: String) -> Result<Files, InvalidValue> {
         match FileRole::ALL.iter().find(|(name, _)| *name == text) {
             Some((_, role)) => Ok(Files::Role(*role)),
             None => FilePattern::try_from(text).map(Files::Pattern),

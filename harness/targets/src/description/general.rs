@@ -45,7 +45,8 @@ pub struct General {
     pub install: Option<String>,
     /// A command that fails if the settings are invalid. It runs before the first run, and not in
     /// `validate`. It may print `{"progress": true}`, or `{"invariants": false}` if the invariants
-    /// do not hold with these settings.
+    /// do not hold with these settings. If it fails, its first line says why, and the other lines
+    /// say what to do.
     pub check: Option<String>,
     /// The settings, guarantees and known bugs for `splitbrain explore`; see
     /// docs/reference/search.md.

@@ -72,7 +72,7 @@ use super::template::{self, Values};
 use super::{Sidecar, installed};
 use crate::loading::spec::PASSWORD;
 use crate::loading::spec::VALUE_SIZE;
-use splitbrain_config::{DocumentError, from_json};
+use splitbrain_config::{DocumentError, ValueError, from_json};
 
 /// The script that assigns [`Launch::vars`].
 pub(super) const VARS_FILE: &str = "vars.sh";
@@ -398,7 +398,7 @@ impl Description {
     pub(super) fn with_constants(
         &self,
         settings: &BTreeMap<String, String>,
-    ) -> Result<Description, String> {
+    ) -> anyhow::Result<Description> {
         let values = |name: &str| Some(Json::String(template::setting(settings.get(name)?)));
         let mut environment =
             settings.values().try_for_each(|value| template::require_environment(value));
@@ -415,12 +415,12 @@ impl Description {
         });
 
         environment?;
-        from_json(&json)
+        Ok(from_json(&json)?)
     }
 
     /// Applies the `when` patches that match the settings, and completes each `create` request.
     /// Unless the store has a single leader, also removes the keys that need one.
-    pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, String> {
+    pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, ValueError> {
         let mut json = to_json(self);
         for (name, value) in settings {
             if let Some(patch) = self.patch_for(name, value) {

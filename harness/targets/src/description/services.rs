@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::anyhow;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
@@ -26,12 +27,12 @@ impl Description {
         &self,
         settings: &BTreeMap<String, String>,
         kinds: &KnownTargets,
-    ) -> Result<BTreeMap<String, TargetSpec>, String> {
+    ) -> anyhow::Result<BTreeMap<String, TargetSpec>> {
         let mut services = BTreeMap::new();
         for (name, written) in &self.launch.services {
             let spec = read_target(written, self, settings, kinds);
             services
-                .insert(name.clone(), spec.map_err(|why| format!("the service `{name}`: {why}"))?);
+                .insert(name.clone(), spec.map_err(|why| anyhow!("the service `{name}`: {why}"))?);
         }
         Ok(services)
     }
@@ -66,14 +67,14 @@ fn read_target(
     parent: &Description,
     settings: &BTreeMap<String, String>,
     kinds: &KnownTargets,
-) -> Result<TargetSpec, String> {
+) -> anyhow::Result<TargetSpec> {
     let mut spec: TargetSpec = from_json(written)?;
     spec.role = ProcessRole::Service;
     let mut description = spec.kind_in(kinds).cloned().ok_or_else(|| {
         let fallback =
             "`splitbrain list targets` prints all targets, and a single process needs `run`";
         let help = similar(&spec.kind, kinds.names(), fallback).unwrap_or_default();
-        format!("there is no target `{}`; {help}", spec.kind)
+        anyhow!("there is no target `{}`; {help}", spec.kind)
     })?;
 
     if spec.nodes == 0 {

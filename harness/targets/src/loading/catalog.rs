@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, LazyLock};
 
+use anyhow::anyhow;
 use serde::Deserialize;
 use splitbrain_config::from_json;
 use splitbrain_record::Diagnostic;
@@ -39,15 +40,14 @@ static EMBEDDED: LazyLock<KnownTargets> = LazyLock::new(|| {
 
 /// Resolves the embedded description in the directory `store`. Its `like` refers to another
 /// directory.
-fn load(store: &str, text: &str) -> Result<Description, String> {
-    let (mut own, document) =
-        splitbrain_config::parse::<Description>(store, text).map_err(|error| error.to_string())?;
+fn load(store: &str, text: &str) -> anyhow::Result<Description> {
+    let (mut own, document) = splitbrain_config::parse::<Description>(store, text)?;
     let read = |name: &str| embedded_file(store, name);
 
     let Some(like) = own.general.like.take() else {
         let mut whole = to_json(&own);
         inline_files(&mut whole, &read)?;
-        return from_json(&whole);
+        return Ok(from_json(&whole)?);
     };
 
     let base = load(&like, &embedded_file(&like, "target.yaml")?)?;
@@ -56,11 +56,13 @@ fn load(store: &str, text: &str) -> Result<Description, String> {
 
     let mut whole = to_json(&base);
     merge(&mut whole, &patch);
-    from_json(&whole)
+    Ok(from_json(&whole)?)
 }
 
-fn embedded_file(store: &str, name: &str) -> Result<String, String> {
-    embedded::file(store, name).map(String::from).ok_or(format!("there is no {store}/{name}"))
+fn embedded_file(store: &str, name: &str) -> anyhow::Result<String> {
+    embedded::file(store, name)
+        .map(String::from)
+        .ok_or_else(|| anyhow!("there is no {store}/{name}"))
 }
 
 /// Returns the embedded descriptions, without the built-in store's metadata.

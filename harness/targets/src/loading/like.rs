@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use serde_json::Value as Json;
 use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
 use splitbrain_results::nofollow::{Access, Dir};
@@ -172,8 +173,8 @@ impl Source<'_> {
         Path::new(&self.document.file).parent().unwrap_or(Path::new(""))
     }
 
-    fn error(&self, key: &str, message: String, help: String) -> DocumentError {
-        let problem = Problem::new(self.at.key(key), message);
+    fn error(&self, key: &str, message: impl ToString, help: String) -> DocumentError {
+        let problem = Problem::new(self.at.key(key), message.to_string());
         self.document.error(Problem { help: Some(help), ..problem })
     }
 }
@@ -250,28 +251,29 @@ pub fn in_file(
 /// Replaces `include` with entries in `files`, so that a saved plan depends on no other file.
 pub(super) fn inline_files(
     description: &mut Json,
-    read: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<(), String> {
+    read: &dyn Fn(&str) -> anyhow::Result<String>,
+) -> anyhow::Result<()> {
     let names = description.as_object_mut().and_then(|keys| keys.remove("include"));
     for name in names.iter().filter_map(Json::as_array).flatten().filter_map(Json::as_str) {
         let text = if name.contains('/') {
-            Err("expected a file name, got a path".to_string())
+            Err(anyhow!("expected a file name, got a path"))
         } else if description["files"].get(name).is_some() {
-            Err("it is already in `files`".to_string())
+            Err(anyhow!("it is already in `files`"))
         } else {
             read(name)
         };
         description["files"][name] =
-            text.map_err(|why| format!("cannot include `{name}`: {why}"))?.into();
+            text.map_err(|why| anyhow!("cannot include `{name}`: {why}"))?.into();
     }
     Ok(())
 }
 
 /// Reads an included file. We reject symbolic links: `validate` runs on untrusted suites, which
 /// could otherwise make it quote any of the user's files.
-fn read(file: &Path) -> Result<String, String> {
-    let file = std::path::absolute(file).map_err(|error| error.to_string())?;
-    let (directory, name) = file.parent().zip(file.file_name()).ok_or("it is not a file")?;
+fn read(file: &Path) -> anyhow::Result<String> {
+    let file = std::path::absolute(file)?;
+    let (directory, name) =
+        file.parent().zip(file.file_name()).ok_or_else(|| anyhow!("it is not a file"))?;
     let opened = Dir::trusted(directory).and_then(|directory| directory.file(name, Access::Read));
-    opened.and_then(std::io::read_to_string).map_err(|error| error.to_string())
+    Ok(std::io::read_to_string(opened?)?)
 }

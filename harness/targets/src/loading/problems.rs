@@ -38,7 +38,7 @@ pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String
             found.extend(check_local_level(description, &patched, spec.nodes));
             found
         }
-        Err(why) => vec![problem(&["when"], why)],
+        Err(why) => vec![problem(&["when"], why.to_string())],
     };
 
     let mut all = problems_with(&spec.all_settings());

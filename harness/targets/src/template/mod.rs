@@ -11,6 +11,7 @@
 //! This file expands text, URLs and JSON. `shell` keeps values from becoming code, and
 //! [`operators`] finds command lines that would need a shell.
 
+mod error;
 pub mod operators;
 pub(crate) mod shell;
 
@@ -21,6 +22,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value as Json;
 use splitbrain_results::secret;
+
+pub use error::TemplateError;
 
 /// Looks up the value of a name.
 pub(crate) type Values<'a> = &'a dyn Fn(&str) -> Option<Json>;
@@ -126,9 +129,9 @@ pub(super) fn path(name: &str) -> Option<String> {
 }
 
 /// Reads every environment variable that a template uses. Fails if one is not set.
-pub fn require_environment(text: &str) -> Result<(), String> {
+pub fn require_environment(text: &str) -> Result<(), TemplateError> {
     let mut variables = names(text).into_iter().filter_map(|name| name.strip_prefix(ENVIRONMENT));
-    variables.try_for_each(|variable| secret::read(variable).map(drop))
+    Ok(variables.try_for_each(|variable| secret::read(variable).map(drop))?)
 }
 
 /// Expands `{env.NAME}` in a setting's value.

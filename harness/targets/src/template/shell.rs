@@ -3,6 +3,8 @@
 //! We only insert plain values into a script, such as `127.0.0.1:7001`. A value like `a; rm x`
 //! would run as code, so we reject it and tell the user to pass it through a variable.
 
+use super::TemplateError;
+
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
 
 /// Programs that hand the argument of `-c` to a shell.
@@ -80,7 +82,7 @@ pub(crate) fn is_variable_name(name: &str) -> bool {
 ///
 /// For any other value. The message explains how to pass the value, but doesn't show it, as it may
 /// be secret.
-pub(crate) fn plain(name: &str, value: String) -> Result<String, String> {
+pub(crate) fn plain(name: &str, value: String) -> Result<String, TemplateError> {
     if value.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,=@+%".contains(c)) {
         return Ok(value);
     }
@@ -89,10 +91,7 @@ pub(crate) fn plain(name: &str, value: String) -> Result<String, String> {
         Some(_) => ("./FILE".to_string(), "FILE".to_string()),
         None => (format!("{{{name}}}"), name.to_uppercase().replace(['.', '-'], "_")),
     };
-    Err(format!(
-        "`{source}` has spaces or special characters, so it cannot be inserted into a script. Write \
-         \"${variable}\" instead, and put `env {variable}={source}` before the command or define it in `vars`"
-    ))
+    Err(TemplateError::UnsafeInScript { placeholder: source, variable })
 }
 
 /// Escapes text for use between single quotes.

@@ -76,7 +76,7 @@ impl Testbed for Cluster {
         refusal(key, request, via, result)
     }
 
-    async fn members(&self, node: NodeId) -> Result<Members, String> {
+    async fn members(&self, node: NodeId) -> Result<Members, RequestError> {
         let limit = self.members_timeout(self.target.description().status.members.as_ref());
         self.target.members(&self.topology, node, limit).await
     }
@@ -104,7 +104,7 @@ impl Testbed for Cluster {
 
         let result = match &answer {
             Ok(text) => format!("succeeded: {text}"),
-            Err(why) => format!("failed: {}", String::from(why.clone())),
+            Err(why) => format!("failed: {why}"),
         };
         let line = format!("`{}` for {node} {result}", request.title());
         append(&self.topology.run_directory().join("tasks.log"), &line)
@@ -495,12 +495,12 @@ fn refusal(
     key: &str,
     request: Option<&Request>,
     node: NodeId,
-    result: Result<(), String>,
+    result: Result<(), RequestError>,
 ) -> anyhow::Result<Option<String>> {
     match (result, request.and_then(|request| request.command.as_ref())) {
         (Err(output), Some(_)) => {
-            bail!("the `{key}` command failed for {node}: {}", output.trim())
+            bail!("the `{key}` command failed for {node}: {}", output.to_string().trim())
         }
-        (result, _) => Ok(result.err()),
+        (result, _) => Ok(result.err().map(|why| why.to_string())),
     }
 }

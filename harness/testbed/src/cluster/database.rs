@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Identity};
@@ -58,10 +58,10 @@ impl Cluster {
     }
 
     /// Connects to a node, and asks the server which host, database and user we reached.
-    async fn identify(&self, node: NodeId) -> Result<Identity, String> {
+    async fn identify(&self, node: NodeId) -> anyhow::Result<Identity> {
         let response = self.ask_driver(node, "identify").await?;
         serde_json::from_value(response)
-            .map_err(|error| format!("URL {}: invalid response to `identify`: {error}", node.0))
+            .map_err(|error| anyhow!("URL {}: invalid response to `identify`: {error}", node.0))
     }
 
     /// Waits until every node has the tables or keys. If a standby were promoted without them,
@@ -113,21 +113,21 @@ impl Cluster {
     }
 
     /// Sends the request to every node, and succeeds if any node accepts it.
-    async fn ask_any_node(&self, request: &str) -> Result<(), String> {
+    async fn ask_any_node(&self, request: &str) -> anyhow::Result<()> {
         let mut refusals = Vec::new();
         for node in NodeId::first(self.target.nodes()) {
-            refusals.extend(self.ask_driver(node, request).await.err());
+            refusals.extend(self.ask_driver(node, request).await.err().map(|why| why.to_string()));
         }
 
         let all_refuse = refusals.len() == usize::from(self.target.nodes());
-        if all_refuse { Err(refusals.join("; ")) } else { Ok(()) }
+        if all_refuse { Err(anyhow!(refusals.join("; "))) } else { Ok(()) }
     }
 
-    async fn ask_driver(&self, node: NodeId, request: &str) -> Result<Json, String> {
+    async fn ask_driver(&self, node: NodeId, request: &str) -> anyhow::Result<Json> {
         let driver: &Driver = self.topology.driver.as_ref().expect("`urls` needs a driver");
         let address = self.topology.nodes[&node].client;
 
         let done = driver.carry_out(address, request, self.timeouts().status).await;
-        done.map_err(|why| format!("URL {}: {why}", node.0))
+        done.map_err(|why| anyhow!("URL {}: {why}", node.0))
     }
 }

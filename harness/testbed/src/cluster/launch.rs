@@ -185,7 +185,7 @@ impl Cluster {
             };
 
             let is_permanent = matches!(error, RequestError::Permanent(_));
-            let why = String::from(error);
+            let why = error.to_string();
             if why != last_logged {
                 append(&log, &format!("{title} failed: {why}"))?;
             }

@@ -14,6 +14,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
+use anyhow::{Context, anyhow, bail};
 use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::getppid;
@@ -39,7 +40,7 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
     };
 
     // The reaper may already be gone.
-    let _ = socket.write_all(error.as_bytes());
+    let _ = socket.write_all(format!("{error:#}").as_bytes());
     ExitCode::from(NOT_STARTED)
 }
 
@@ -49,26 +50,26 @@ pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
 fn launch(
     socket: &mut UnixStream,
     args: Vec<OsString>,
-) -> Result<std::convert::Infallible, String> {
+) -> anyhow::Result<std::convert::Infallible> {
     let mut args = args.into_iter();
     let usage = "expected a pid and a program";
-    let reaper: i32 = args.next().and_then(|pid| pid.to_str()?.parse().ok()).ok_or(usage)?;
-    let program = args.next().ok_or(usage)?;
+    let reaper: i32 = args.next().and_then(|pid| pid.to_str()?.parse().ok()).context(usage)?;
+    let program = args.next().context(usage)?;
 
-    prctl::set_pdeathsig(Signal::SIGKILL).map_err(|error| format!("set PDEATHSIG: {error}"))?;
+    prctl::set_pdeathsig(Signal::SIGKILL).context("set PDEATHSIG")?;
     // If the reaper died before the line above, the signal will never come.
     if getppid().as_raw() != reaper {
-        return Err("the supervising process has exited".into());
+        bail!("the supervising process has exited");
     }
 
     // We inherited the reaper's blocked signals, but the node must start with none.
-    SigSet::empty().thread_set_mask().map_err(|error| format!("unblock signals: {error}"))?;
+    SigSet::empty().thread_set_mask().context("unblock signals")?;
 
     let mut go = [0];
-    if socket.read(&mut go).map_err(|error| format!("wait for the start: {error}"))? == 0 {
-        return Err("the supervising process has exited".into());
+    if socket.read(&mut go).context("wait for the start")? == 0 {
+        bail!("the supervising process has exited");
     }
 
     let error = Command::new(&program).args(args).stdin(Stdio::null()).exec();
-    Err(format!("exec {}: {error}", program.display()))
+    Err(anyhow!("exec {}: {error}", program.display()))
 }

@@ -21,6 +21,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
+use anyhow::{Context, anyhow};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
@@ -213,13 +214,13 @@ impl Supervisor {
             ReaperCall::Signal { pid, signal } => self.signal(pid, signal),
             ReaperCall::Stop { pid, stop } => self.stop(pid, stop),
         };
+        let result = result.map_err(|error| format!("{error:#}"));
         self.send(Message::Answer(number, Ok(serde_json::to_value(result)?)))
     }
 
     /// Forks a launcher for the process, and starts tracking it.
-    fn prepare(&mut self, spec: &ProcessSpec) -> Result<u32, String> {
-        let (release, theirs) =
-            UnixStream::pair().map_err(|error| format!("make a socket: {error}"))?;
+    fn prepare(&mut self, spec: &ProcessSpec) -> anyhow::Result<u32> {
+        let (release, theirs) = UnixStream::pair().context("make a socket")?;
         let since = SystemTime::now();
         let (pid, output) = spawn_launcher(spec, theirs)?;
 
@@ -236,17 +237,16 @@ impl Supervisor {
         };
         self.children.insert(pid, child);
 
-        self.report(&Report::Forked { pid, purpose: spec.purpose })
-            .map_err(|error| error.to_string())?;
+        self.report(&Report::Forked { pid, purpose: spec.purpose })?;
         Ok(pid)
     }
 
     /// Lets a launcher exec its program. The launcher either writes an error to its socket, or just
     /// closes it on success.
-    fn run(&mut self, pid: u32) -> Result<u32, String> {
+    fn run(&mut self, pid: u32) -> anyhow::Result<u32> {
         let release = self.children.get_mut(&pid).and_then(|child| child.release.take());
         let mut release =
-            release.ok_or_else(|| format!("process {pid} is not waiting to be run"))?;
+            release.with_context(|| format!("process {pid} is not waiting to be run"))?;
 
         let mut error = String::new();
         // Exec takes about a millisecond. The timeout keeps a stuck launcher from blocking the
@@ -255,12 +255,13 @@ impl Supervisor {
             .set_read_timeout(Some(Duration::from_secs(10)))
             .and_then(|()| release.write_all(b"!"))
             .and_then(|()| release.read_to_string(&mut error))
-            .map_err(|error| format!("start process {pid}: {error}"))?;
-        if error.is_empty() { Ok(pid) } else { Err(error) }
+            .with_context(|| format!("start process {pid}"))?;
+        if error.is_empty() { Ok(pid) } else { Err(anyhow!(error)) }
     }
 
-    fn defer(&mut self, pid: u32) -> Result<u32, String> {
-        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+    fn defer(&mut self, pid: u32) -> anyhow::Result<u32> {
+        let child =
+            self.children.get_mut(&pid).with_context(|| format!("process {pid} is gone"))?;
         child.is_deferred = true;
         Ok(pid)
     }
@@ -303,10 +304,11 @@ impl Supervisor {
 
     /// Signals a child and its family. We must still be tracking the child, or we couldn't be sure
     /// that its PID still refers to its process group.
-    fn signal(&mut self, pid: u32, signal: i32) -> Result<u32, String> {
-        let signal = Signal::try_from(signal).map_err(|_| format!("no signal {signal}"))?;
+    fn signal(&mut self, pid: u32, signal: i32) -> anyhow::Result<u32> {
+        let signal = Signal::try_from(signal).map_err(|_| anyhow!("no signal {signal}"))?;
         let started = self.started();
-        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+        let child =
+            self.children.get_mut(&pid).with_context(|| format!("process {pid} is gone"))?;
         child.killed |= signal == Signal::SIGKILL;
         signal_all(&child.root, &started, signal);
         signal_group(pid, signal)
@@ -314,10 +316,11 @@ impl Supervisor {
 
     /// Asks a process group to shut down. The node itself must stop any daemons that have left the
     /// group.
-    fn stop(&mut self, pid: u32, stop: StopRequest) -> Result<u32, String> {
+    fn stop(&mut self, pid: u32, stop: StopRequest) -> anyhow::Result<u32> {
         let signal =
-            Signal::try_from(stop.signal).map_err(|_| format!("no signal {}", stop.signal))?;
-        let child = self.children.get_mut(&pid).ok_or_else(|| format!("process {pid} is gone"))?;
+            Signal::try_from(stop.signal).map_err(|_| anyhow!("no signal {}", stop.signal))?;
+        let child =
+            self.children.get_mut(&pid).with_context(|| format!("process {pid} is gone"))?;
         end_wrappers(&ProcessTable::read(), pid, signal);
         child.stop = Some((stop, Instant::now()));
         signal_group(pid, signal)
@@ -453,12 +456,12 @@ impl Supervisor {
 fn spawn_launcher(
     spec: &ProcessSpec,
     release: UnixStream,
-) -> Result<(u32, Vec<OutputPipe>), String> {
+) -> anyhow::Result<(u32, Vec<OutputPipe>)> {
     // With one log, both streams share a pipe, which keeps their lines in order.
     let mut pipes = Vec::new();
     let stdout = open_log(&spec.stdout, &mut pipes)?;
     let stderr = if spec.stderr == spec.stdout {
-        stdout.try_clone().map_err(|error| format!("share a pipe: {error}"))?
+        stdout.try_clone().context("share a pipe")?
     } else {
         open_log(&spec.stderr, &mut pipes)?
     };
@@ -478,7 +481,7 @@ fn spawn_launcher(
         .stderr(stderr)
         .process_group(0)
         .spawn()
-        .map_err(|error| format!("fork in {}: {error}", spec.cwd.display()))?;
+        .with_context(|| format!("fork in {}", spec.cwd.display()))?;
 
     // Dropping the standard library's handle neither kills nor waits.
     Ok((child.id(), pipes))
@@ -488,11 +491,11 @@ fn is_alive(pid: u32) -> bool {
     ProcessStat::read(pid).is_some_and(|process| !process.is_dead())
 }
 
-fn signal_group(group: u32, signal: Signal) -> Result<u32, String> {
+fn signal_group(group: u32, signal: Signal) -> anyhow::Result<u32> {
     match killpg(Pid::from_raw(group as i32), signal) {
         // ESRCH: the process is dead but not yet reaped, and its exit will be reported shortly.
         Ok(()) | Err(Errno::ESRCH) => Ok(group),
-        Err(error) => Err(format!("send {signal} to process group {group}: {error}")),
+        Err(error) => Err(anyhow!("send {signal} to process group {group}: {error}")),
     }
 }
 
@@ -530,9 +533,9 @@ fn group_is_empty(group: u32) -> bool {
 }
 
 /// Adds a pipe that leads to a log, and returns the writing end for the process.
-fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> Result<PipeWriter, String> {
+fn open_log(path: &Path, pipes: &mut Vec<OutputPipe>) -> anyhow::Result<PipeWriter> {
     let opened = nofollow::open(path, Access::Append).and_then(OutputPipe::open);
-    let (pipe, writer) = opened.map_err(|error| format!("open {}: {error}", path.display()))?;
+    let (pipe, writer) = opened.with_context(|| format!("open {}", path.display()))?;
     pipes.push(pipe);
     Ok(writer)
 }

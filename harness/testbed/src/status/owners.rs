@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anyhow::bail;
 use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::Event;
-use splitbrain_targets::{GroupId, Target, Topology};
+use splitbrain_targets::{GroupId, RequestError, Target, Topology};
 use tokio::sync::watch;
 
 use super::ClusterStatus;
@@ -113,7 +114,7 @@ impl Owners {
     /// # Errors
     ///
     /// If a key gets no response in time. The message names the first such key, and the last error.
-    pub async fn refresh(&self, keys: &[&Key], bound: Duration) -> Result<(), String> {
+    pub async fn refresh(&self, keys: &[&Key], bound: Duration) -> anyhow::Result<()> {
         for key in keys {
             self.request(key);
         }
@@ -125,7 +126,7 @@ impl Owners {
                 if began.elapsed() >= bound {
                     let last_error = self.table.lock().error.clone();
                     let why = last_error.unwrap_or("no node has a replica".into());
-                    return Err(format!("the owner of {key} is unknown: {why}"));
+                    bail!("the owner of {key} is unknown: {why}");
                 }
                 tokio::time::sleep(INTERVAL / 10).await;
             }
@@ -162,7 +163,7 @@ impl Owners {
                 // A node that was just paused must not hold up the requests for all other keys.
                 let owner = tokio::select! {
                     owner = target.owner(&topology, node, &key, timeout) => owner,
-                    _ = status.wait_for(|status| !status.answers(node)) => Err("no response".to_string()),
+                    _ = status.wait_for(|status| !status.answers(node)) => Err(RequestError::Transient("no response".to_string())),
                 };
 
                 match owner {

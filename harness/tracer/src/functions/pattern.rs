@@ -4,6 +4,7 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_record::InvalidValue;
 
 /// Text that a function's name must contain, with `*` as a wildcard. No other character is special,
 /// so a name such as `main.(*Log).Append` matches itself.
@@ -25,11 +26,11 @@ impl FunctionPattern {
 }
 
 impl TryFrom<String> for FunctionPattern {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<FunctionPattern, String> {
+    fn try_from(text: String) -> Result<FunctionPattern, InvalidValue> {
         if text.is_empty() {
-            return Err("expected all or part of a function name, got an empty string".into());
+            return Err(InvalidValue::new("all or part of a function name", text));
         }
         Ok(FunctionPattern(text))
     }

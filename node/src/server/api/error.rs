@@ -36,9 +36,9 @@ impl ApiError {
         }
     }
 
-    pub(super) fn bad_request(message: impl Into<String>) -> Self {
+    pub(super) fn bad_request(message: impl ToString) -> Self {
         // The message may quote a large body, and errors don't count against the memory budget.
-        let shortened: String = message.into().chars().take(1024).collect();
+        let shortened: String = message.to_string().chars().take(1024).collect();
         ApiError::definite(StatusCode::BAD_REQUEST, "bad-request", shortened)
     }
 

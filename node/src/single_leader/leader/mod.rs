@@ -80,6 +80,23 @@ pub(crate) struct Leader {
     demote_at: Option<Now>,
 }
 
+/// Why a leader must give up its role.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StepDown {
+    LaterLeader,
+    NoMajority,
+}
+
+impl StepDown {
+    /// Returns the words for the log line that begins with the node's name.
+    pub(crate) fn describe(self) -> &'static str {
+        match self {
+            StepDown::LaterLeader => "steps down for a later leader",
+            StepDown::NoMajority => "has lost contact with a majority",
+        }
+    }
+}
+
 impl Leader {
     /// Takes over as leader `id`, and records that in the hard state.
     pub(crate) fn new(cx: &mut Context, id: LeaderId) -> Self {
@@ -212,11 +229,11 @@ impl Leader {
     }
 
     /// Runs the timers. If the leader must step down, returns the reason as an error.
-    pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), &'static str> {
+    pub(crate) fn tick(&mut self, cx: &mut Context) -> Result<(), StepDown> {
         let now = cx.now;
         // We heard from a later leader, and the `demote` delay is over.
         if self.demote_at.is_some_and(|at| now >= at) {
-            return Err("steps down for a later leader");
+            return Err(StepDown::LaterLeader);
         }
 
         // A long-overdue heartbeat means that this process was paused. The followers' responses are
@@ -243,7 +260,7 @@ impl Leader {
         }
 
         if self.has_lost_majority(cx) {
-            return Err("has lost contact to a majority");
+            return Err(StepDown::NoMajority);
         }
         self.shrink_in_sync_set(cx);
         self.heartbeat(cx);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::map::{GroupId, Range};
-use crate::state::TRANSACTION_BYTES_MAX;
 use crate::state::validate::check_entry;
+use crate::state::{InvalidRequest, TRANSACTION_BYTES_MAX};
 
 /// Identifies one attempt at a cross-shard transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -89,7 +89,7 @@ impl Scope {
         self.listing.iter().flat_map(|listing| &listing.ranges)
     }
 
-    pub(in crate::state) fn validate(&self) -> Result<(), String> {
+    pub(in crate::state) fn validate(&self) -> Result<(), InvalidRequest> {
         let prefix = self.listing.iter().map(|listing| &listing.prefix);
         check_entries(self.keys().chain(prefix).map(|key| (key, None)))?;
 
@@ -100,7 +100,7 @@ impl Scope {
 }
 
 impl ShardCommand {
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), InvalidRequest> {
         match self {
             ShardCommand::Move { range, .. } => check_range(range),
             ShardCommand::Install { range, entries, .. } => {
@@ -126,23 +126,23 @@ impl ShardCommand {
     }
 }
 
-fn check_range(range: &Range) -> Result<(), String> {
+fn check_range(range: &Range) -> Result<(), InvalidRequest> {
     check_entries(range.end.iter().chain([&range.start]).map(|bound| (bound, None)))?;
     if !range.ends_after(&range.start) {
-        return Err(format!("expected an end after the start, got {range}"));
+        return Err(InvalidRequest::EmptyRange(range.to_string()));
     }
     Ok(())
 }
 
 fn check_writes<'a>(
     writes: impl Iterator<Item = &'a (Arc<str>, Option<Arc<str>>)>,
-) -> Result<(), String> {
+) -> Result<(), InvalidRequest> {
     check_entries(writes.map(|(key, value)| (key, value.as_ref())))
 }
 
 fn check_entries<'a>(
     entries: impl Iterator<Item = (&'a Arc<str>, Option<&'a Arc<str>>)>,
-) -> Result<(), String> {
+) -> Result<(), InvalidRequest> {
     let mut bytes = 0;
     for (key, value) in entries {
         let value = value.map_or("", |value| value);
@@ -151,9 +151,13 @@ fn check_entries<'a>(
     check_size(bytes)
 }
 
-fn check_size(bytes: usize) -> Result<(), String> {
+fn check_size(bytes: usize) -> Result<(), InvalidRequest> {
     if bytes > TRANSACTION_BYTES_MAX {
-        return Err(format!("expected at most {TRANSACTION_BYTES_MAX} bytes, got {bytes}"));
+        return Err(InvalidRequest::TooLong {
+            field: "transaction",
+            limit: TRANSACTION_BYTES_MAX,
+            bytes,
+        });
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::fnv::fnv1a;
+use crate::types::InvalidValue;
 
 /// A replication group. Group 0 is displayed as `g1`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -33,12 +34,12 @@ impl fmt::Display for GroupId {
 }
 
 impl FromStr for GroupId {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let number = text.strip_prefix('g').and_then(|digits| digits.parse::<u8>().ok());
         let group = number.and_then(|number| number.checked_sub(1)).map(GroupId);
-        group.ok_or_else(|| format!("expected a group such as \"g1\", got \"{text}\""))
+        group.ok_or_else(|| InvalidValue::new("a group such as \"g1\"", text))
     }
 }
 

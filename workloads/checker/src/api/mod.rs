@@ -6,6 +6,7 @@
 //! linearizable level returns a failing report that shows both calls.
 
 mod excerpt;
+mod invalid_calls;
 mod model;
 mod recorder;
 mod report;

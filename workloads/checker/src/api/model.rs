@@ -15,6 +15,7 @@ use splitbrain_history::operation::ClientId;
 use splitbrain_history::verdict::AnomalyKind;
 
 use super::excerpt::Excerpt;
+use super::invalid_calls::InvalidCalls;
 use super::recorder::{Completion, RecordedCall};
 use super::report::{Counterexample, ShownCall};
 use super::{Recorder, Report, Specification};
@@ -226,7 +227,7 @@ impl<M: NondeterministicModel> Specification<M::Input, M::Output> for M {
 
         let parts = match split_by_partition(self, recorded) {
             Ok(parts) => parts,
-            Err(why) => return Report::undecided(why),
+            Err(why) => return Report::undecided(why.to_string()),
         };
 
         // Keep fewer states in memory than usual, because a user's states can be large.
@@ -254,7 +255,7 @@ type Partitions<M> = BTreeMap<Option<String>, Vec<Recorded<M>>>;
 fn split_by_partition<M: NondeterministicModel>(
     model: &M,
     recorded: Vec<Recorded<M>>,
-) -> Result<Partitions<M>, String> {
+) -> Result<Partitions<M>, InvalidCalls> {
     let mut parts: Partitions<M> = BTreeMap::new();
     for call in recorded {
         parts.entry(model.partition(&call.input)).or_default().push(call);
@@ -264,7 +265,7 @@ fn split_by_partition<M: NondeterministicModel>(
         && parts.len() > 1
     {
         let input = &calls[0].input;
-        return Err(format!("{input:?} has no partition, although other calls have one"));
+        return Err(InvalidCalls::NoPartition(format!("{input:?}")));
     }
     Ok(parts)
 }

@@ -12,6 +12,7 @@ use splitbrain_history::{
     Header, History, Kind, Micros, Operation, OperationId, Operations, Origin, Timestamp,
 };
 
+use super::invalid_calls::InvalidCalls;
 use super::recorder::{Completion, RecordedCall};
 use super::report::{Counterexample, ShownCall};
 use super::{Recorder, Report, Specification};
@@ -93,7 +94,7 @@ impl Specification<Request, Response> for Level {
         let calls = recorder.calls();
         let history = match expect_decidable(&calls, *self).and_then(|()| history(&calls, *self)) {
             Ok(history) => history,
-            Err(why) => return Report::undecided(why),
+            Err(why) => return Report::undecided(why.to_string()),
         };
 
         let assessment =
@@ -115,9 +116,9 @@ impl Specification<Request, Response> for Level {
 }
 
 /// Fails if the level needs timing or ordering information that the recorder doesn't have.
-fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
+fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), InvalidCalls> {
     if level.needs_times() {
-        return Err(format!("{level} needs times, and a recorder has no clock"));
+        return Err(InvalidCalls::NeedsTimes(level));
     }
     if !level.needs_sessions() {
         return Ok(());
@@ -127,17 +128,17 @@ fn expect_decidable(calls: &[Recorded], level: Level) -> Result<(), String> {
     for call in calls {
         let Some(ended) = call.ended() else { continue };
         if last_of_client.insert(call.client, ended) > Some(call.began) {
-            return Err(format!(
-                "{level} needs the order of each client's calls, but c{} has two open at event \
-                 {}; give each task a separate client number",
-                call.client, call.began
-            ));
+            return Err(InvalidCalls::ConcurrentClient {
+                level,
+                client: call.client,
+                event: call.began,
+            });
         }
     }
     Ok(())
 }
 
-fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
+fn history(calls: &[Recorded], level: Level) -> Result<History, InvalidCalls> {
     let kind = kind(calls)?;
     let translate = |call: &Recorded| match kind {
         Kind::RwRegister => to_operation(&as_transaction(call)),
@@ -151,7 +152,7 @@ fn history(calls: &[Recorded], level: Level) -> Result<History, String> {
 
     let mut header = Header::new(kind, 0);
     header.consistency = Some(level);
-    let operations = Operations::new(operations).map_err(|error| error.to_string())?;
+    let operations = Operations::new(operations)?;
     Ok(History { header, operations, complete: true })
 }
 
@@ -171,7 +172,7 @@ fn detach_unknown_calls(operations: &mut [Operation]) {
 }
 
 /// Returns the data type that all the calls share.
-fn kind(calls: &[Recorded]) -> Result<Kind, String> {
+fn kind(calls: &[Recorded]) -> Result<Kind, InvalidCalls> {
     let mut requests: Vec<&Request> = Vec::new();
     let mut register_kind = Kind::Register;
     for call in calls {
@@ -186,11 +187,9 @@ fn kind(calls: &[Recorded]) -> Result<Kind, String> {
     let has_counters = requests.iter().any(|request| matches!(request, Request::Increment { .. }));
     let kind_of = |request: &Request| request_kind(request, has_counters, &register_kind);
 
-    let first = *requests.first().ok_or("no call was recorded, so nothing can be checked")?;
+    let first = *requests.first().ok_or(InvalidCalls::Empty)?;
     match requests.into_iter().find(|other| kind_of(other) != kind_of(first)) {
-        Some(other) => Err(format!(
-            "expected one data type, got {first:?} and {other:?}; use a recorder for each"
-        )),
+        Some(other) => Err(InvalidCalls::MixedTypes(first.clone(), other.clone())),
         None => Ok(kind_of(first)),
     }
 }
@@ -210,7 +209,7 @@ fn request_kind(request: &Request, has_counters: bool, register_kind: &Kind) -> 
 /// Turns a plain read, write or delete into a single-step transaction.
 fn as_transaction(call: &Recorded) -> Recorded {
     let mut call = call.clone();
-    if step(&call.input).is_ok() {
+    if step(&call.input, call.began).is_ok() {
         call.input = Request::Transaction(vec![call.input]);
         if let Completion::Ok(ended, response) = call.completion {
             call.completion = Completion::Ok(ended, Response::Transaction(vec![response]));
@@ -221,17 +220,18 @@ fn as_transaction(call: &Recorded) -> Recorded {
 
 /// Converts a recorded call to a history operation, with a placeholder ID. Fails if the request
 /// cannot be converted, or the response does not match it.
-fn to_operation(call: &Recorded) -> Result<Operation, String> {
-    let at_event = |what: String| format!("the call at event {}: {what}", call.began);
-    let op = to_op(&call.input).map_err(at_event)?;
+fn to_operation(call: &Recorded) -> Result<Operation, InvalidCalls> {
+    let event = call.began;
+    let op = to_op(&call.input, event)?;
 
     let outcome = match &call.completion {
         Completion::Ok(_, response) => {
             let Some(reply) = reply(&op, response) else {
-                return Err(at_event(format!(
-                    "{response:?} is not a valid response to {:?}",
-                    call.input
-                )));
+                return Err(InvalidCalls::WrongResponse {
+                    event,
+                    request: call.input.clone(),
+                    response: response.clone(),
+                });
             };
             Outcome::Ok(reply)
         }
@@ -256,7 +256,7 @@ fn to_operation(call: &Recorded) -> Result<Operation, String> {
 
 /// Converts a public API request to the operation type that the checkers use. Fails if a
 /// transaction has a step other than a read, write, delete, append or list read.
-fn to_op(request: &Request) -> Result<Op, String> {
+fn to_op(request: &Request, event: u64) -> Result<Op, InvalidCalls> {
     let consistency = Consistency::Linearizable;
     // Each set element is stored as the key `SET/ELEMENT`. We escape slashes in the name, or else
     // the set `a` would contain the elements of set `a/b`.
@@ -284,20 +284,20 @@ fn to_op(request: &Request) -> Result<Op, String> {
         Request::ReadSet { key } => Op::List { prefix: Key::new(prefix(key)), consistency },
         // We can't use `Op::Increment`, because its reply must include the new sum.
         Request::Increment { key } => Op::Add { key: Key::new(key), by: 1 },
-        Request::Transaction(steps) => {
-            Op::transaction(steps.iter().map(step).collect::<Result<_, _>>()?)
-        }
+        Request::Transaction(steps) => Op::transaction(
+            steps.iter().map(|request| step(request, event)).collect::<Result<_, _>>()?,
+        ),
     })
 }
 
-fn step(request: &Request) -> Result<Step, String> {
+fn step(request: &Request, event: u64) -> Result<Step, InvalidCalls> {
     Ok(match request {
         Request::Read { key } => Step::Read(Key::new(key)),
         Request::Write { key, value } => Step::Write(Key::new(key), Value::number(*value)),
         Request::Delete { key } => Step::Delete(Key::new(key)),
         Request::Append { key, value } => Step::Append(Key::new(key), Value::number(*value)),
         Request::ReadList { key } => Step::ReadList(Key::new(key)),
-        other => return Err(format!("expected a step on a register or a list, got {other:?}")),
+        other => return Err(InvalidCalls::WrongStep { event, step: other.clone() }),
     })
 }
 

@@ -195,7 +195,7 @@ pub(super) fn has_transactions(history: &History) -> bool {
 fn judge_by_dependencies(history: &History, level: Level, budget: Budget<'_>) -> Judgement {
     let mut analysis = match Analysis::parse(history, budget) {
         Ok(analysis) => analysis,
-        Err(why) => return judge_by_search(history, level, why, budget),
+        Err(why) => return judge_by_search(history, level, why.to_string(), budget),
     };
     let Some(ambiguity) = analysis.ambiguity().map(str::to_string) else {
         return analysis.judge_level(level.spec);

@@ -32,7 +32,7 @@ use splitbrain_history::{History, Kind, OperationId};
 use self::table::{Checker, Role, Unsupported};
 use crate::final_state::agreement;
 use crate::search::Budget;
-use crate::support::unjudged;
+use crate::support::{Undecidable, unjudged};
 use crate::transactions::{self, Analysis, rw_register};
 
 /// A history of any data type.
@@ -78,7 +78,7 @@ pub fn check<'h>(
         AnyHistory::Operations(history) => check_operations(&declaring(history, level), options),
         AnyHistory::Model(history) => check_model(history, level, options),
     };
-    without_panic(assess).unwrap_or_else(|why| Ok(Assessment::undecided(why)))
+    without_panic(assess).unwrap_or_else(|why| Ok(Assessment::undecided(why.to_string())))
 }
 
 /// Calls [`check`] with the default options. A run declares its level and was validated before it
@@ -232,10 +232,10 @@ fn guarded(
 }
 
 /// Runs `check`, and converts a panic to an error message.
-fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, String> {
+fn without_panic<T>(check: impl FnOnce() -> T) -> Result<T, Undecidable> {
     catch_unwind(AssertUnwindSafe(check)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-        format!("the checker crashed: {}", text.unwrap_or("no message"))
+        Undecidable::Crashed(text.unwrap_or("no message").to_string())
     })
 }

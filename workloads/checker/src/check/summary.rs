@@ -175,7 +175,7 @@ fn summarize_with<'h>(
     };
     let mut analysis = match parsed {
         Ok(analysis) => analysis,
-        Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why)),
+        Err(why) => return Some(LevelSummary::without_analysis(&levels, refuted, why.to_string())),
     };
     analysis.lower_budget();
 

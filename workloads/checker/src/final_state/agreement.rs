@@ -75,7 +75,8 @@ pub fn check(history: &History) -> Judgement {
 
     // To pass, we need a response from every node (in an imported history, from every client that
     // made a final read). If the responses that we do have diverge, the check fails regardless.
-    let incomplete = finals.keys.values().find_map(|key| key.incomplete.clone());
+    let incomplete = finals.keys.values().find_map(|key| key.incomplete.as_ref());
+    let incomplete = incomplete.map(ToString::to_string);
     let (verdict, summary) = match incomplete.or(doubt).or_else(|| unanswered_client(history)) {
         Some(reason) => (Verdict::Unknown, reason),
         None => (Verdict::Pass, describe_agreement(&finals)),

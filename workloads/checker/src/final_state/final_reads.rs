@@ -17,6 +17,7 @@ use splitbrain_history::level::{EVENTUAL, Level, REGULAR};
 use splitbrain_history::operation::{ClientId, Key, NodeId, Op, Reply, StepReply};
 use splitbrain_history::{History, Kind, Operation};
 
+use crate::support::Undecidable;
 use crate::support::diverged::diverged_replicas;
 use crate::support::time::{begin, end};
 
@@ -59,7 +60,7 @@ pub(crate) struct Replicas<'h> {
     /// reads.
     pub(crate) reads: Vec<&'h Operation>,
     /// Why `reads` may not show every replica. If `None`, there is at least one read.
-    pub(crate) incomplete: Option<String>,
+    pub(crate) incomplete: Option<Undecidable>,
 }
 
 /// The last final reads of one key that got a response: one local read per node, and one ordinary
@@ -127,17 +128,20 @@ impl<'h> FinalReads<'h> {
     }
 
     /// Returns the reads from all replicas for a key, or the reason why we don't have them.
-    pub(crate) fn reads_of(&self, key: &'h str) -> Result<&[&'h Operation], String> {
+    pub(crate) fn reads_of(&self, key: &'h str) -> Result<&[&'h Operation], Undecidable> {
         self.reads_of_object(ObjectId { key, is_set: false })
     }
 
     /// Like [`FinalReads::reads_of`], for a key or a set.
-    pub(crate) fn reads_of_object(&self, object: ObjectId<'h>) -> Result<&[&'h Operation], String> {
+    pub(crate) fn reads_of_object(
+        &self,
+        object: ObjectId<'h>,
+    ) -> Result<&[&'h Operation], Undecidable> {
         match self.keys.get(&object) {
             Some(Replicas { reads, incomplete: None }) => Ok(reads),
             Some(Replicas { incomplete: Some(why), .. }) => Err(why.clone()),
-            None if self.keys.is_empty() => Err("no final read shows what the nodes hold".into()),
-            None => Err(format!("no final read of {} got a response", object.key)),
+            None if self.keys.is_empty() => Err(Undecidable::NoFinalReads),
+            None => Err(Undecidable::NoFinalRead(object.key.to_string())),
         }
     }
 }
@@ -236,22 +240,18 @@ impl<'h> LastReads<'h> {
     }
 
     /// If the local reads may not cover every replica of `key`, returns the reason.
-    fn why_incomplete(&self, key: &str, nodes: &BTreeSet<NodeId>) -> Option<String> {
+    fn why_incomplete(&self, key: &str, nodes: &BTreeSet<NodeId>) -> Option<Undecidable> {
         if let Some(node) = nodes.iter().find(|node| !self.local.contains_key(node)) {
-            return Some(format!(
-                "there is no final local read of {key} from {node}, so it cannot be compared"
-            ));
+            return Some(Undecidable::NoLocalRead { key: key.to_string(), node: *node });
         }
         if self.local.values().all(|read| read.reply().is_none()) {
-            return Some(format!("no node claims to be a replica of {key}"));
+            return Some(Undecidable::NoReplica(key.to_string()));
         }
 
         let denies =
             |node: &&NodeId| self.local.get(*node).is_some_and(|read| read.outcome.is_no_replica());
         let node = self.replicas.iter().find(denies)?;
-        Some(format!(
-            "{node} served a local read of {key}, but at the end reports that it is not a replica"
-        ))
+        Some(Undecidable::FormerReplica { key: key.to_string(), node: *node })
     }
 }
 

@@ -7,6 +7,7 @@ use splitbrain_history::operation::{Key, Op, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, DiscardedWrites, Judgement, Verdict};
 use splitbrain_history::{History, Operation};
 
+use crate::support::Undecidable;
 use crate::support::findings::{Candidate, Findings};
 use crate::support::time::{begin, end};
 
@@ -70,7 +71,7 @@ impl Tally {
     pub(crate) fn admit<'r, 'h>(
         &mut self,
         writes: &[&Operation],
-        reads: Result<&'r [&'h Operation], String>,
+        reads: Result<&'r [&'h Operation], Undecidable>,
     ) -> Option<&'r [&'h Operation]> {
         self.acknowledged += writes.len() as u64;
 
@@ -78,7 +79,7 @@ impl Tally {
         let why = match reads {
             Ok(reads) if reads.iter().all(|read| end(last) < begin(read)) => return Some(reads),
             Ok(_) => format!("\"{}\" was acknowledged after a final read began", last.op),
-            Err(why) => why,
+            Err(why) => why.to_string(),
         };
         self.skip(writes.len(), why);
         None

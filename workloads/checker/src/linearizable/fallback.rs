@@ -9,7 +9,7 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Verdict};
 use splitbrain_history::{History, Operation, OperationId, Operations};
 
-use super::{KeySink, NAME, check_key, explain};
+use super::{KeySink, NAME, NoWitness, check_key, explain};
 use crate::search::adapter::{self, SearchResult};
 use crate::search::model::register::{self, Register};
 use crate::search::model::{CallOf, Model};
@@ -49,16 +49,14 @@ pub(super) fn witness(
     history: &History,
     operations: &[OperationId],
     budget: Budget<'_>,
-) -> Result<Vec<OperationId>, String> {
+) -> Result<Vec<OperationId>, NoWitness> {
     let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
         register::calls(history, operations).into_iter().unzip();
     match search::witness(&Register, &calls, budget) {
         Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
         Err(decision) => Err(match *decision {
-            Decision::Undecided(UndecidedReason { why, .. }) => {
-                format!("the search gave up with {why}")
-            }
-            _ => "no order exists".to_string(),
+            Decision::Undecided(UndecidedReason { why, .. }) => NoWitness::GaveUp(why.to_string()),
+            _ => NoWitness::NotLinearizable,
         }),
     }
 }

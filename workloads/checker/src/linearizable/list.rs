@@ -26,7 +26,7 @@ use splitbrain_history::{History, Operation, OperationId};
 use crate::support::diverged::has_diverged;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, NEVER};
-use crate::support::{explanation, unjudged};
+use crate::support::{Undecidable, explanation, unjudged};
 
 pub(crate) const NAME: &str = "list";
 
@@ -126,7 +126,7 @@ pub(crate) struct List<'h> {
     pub(crate) appends: FxHashMap<Value, Append>,
     pub(crate) reads: Vec<ListRead<'h>>,
     /// The reason why this list cannot be judged. Other lists are not affected.
-    undecided: Option<String>,
+    undecided: Option<Undecidable>,
 }
 
 /// One element's append.
@@ -176,7 +176,7 @@ impl<'h> List<'h> {
 
         // A failed append had no effect, so it does not make the element ambiguous.
         if !before.failed && !failed && !matches!(operation.op, Op::Once { .. }) {
-            self.undecided = Some(format!("{value} was appended to {} twice: undecided", self.key));
+            self.undecided = Some(Undecidable::AppendedTwice { key: self.key.clone(), value });
         }
 
         // Explanations name the attempt that was acknowledged first.
@@ -191,7 +191,7 @@ impl<'h> List<'h> {
 
 /// Returns a history's lists in order of first use, ignoring local reads. Fails if any list cannot
 /// be judged.
-pub(crate) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
+pub(crate) fn lists(history: &History) -> Result<Vec<List<'_>>, Undecidable> {
     let lists = all_lists(history.operations.iter(), |_| true)?;
     match lists.iter().find_map(|list| list.undecided.clone()) {
         Some(why) => Err(why),
@@ -204,7 +204,7 @@ pub(crate) fn lists(history: &History) -> Result<Vec<List<'_>>, String> {
 fn all_lists<'h>(
     operations: impl Iterator<Item = &'h Operation>,
     is_selected: impl Fn(&Key) -> bool,
-) -> Result<Vec<List<'h>>, String> {
+) -> Result<Vec<List<'h>>, Undecidable> {
     let mut index: FxHashMap<&str, usize> = FxHashMap::default();
     let mut lists: Vec<List<'_>> = Vec::new();
     let mut deleted: FxHashSet<&str> = FxHashSet::default();
@@ -227,7 +227,7 @@ fn all_lists<'h>(
     }
 
     match deleted.into_iter().find(|key| index.contains_key(key)) {
-        Some(key) => Err(format!("{key} is a list that was deleted: undecided")),
+        Some(key) => Err(Undecidable::DeletedList(Key::new(key))),
         None => Ok(lists),
     }
 }

@@ -36,8 +36,8 @@ use splitbrain_history::{History, Operation, OperationId};
 use crate::search::Budget;
 use crate::search::adapter::{SearchResult, gave_up};
 use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
-use crate::support::unjudged;
 use crate::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
+use crate::support::{Undecidable, unjudged};
 
 pub use fast_path::{FastPath, ObservationCheck};
 pub(crate) use proof::{VersionAccess, proof_closure};
@@ -103,22 +103,36 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
     with_anomalies(judgement, search_anomalies).with_counts(&coverage.counts(history))
 }
 
+/// Why we cannot name an order that explains a history.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoWitness {
+    /// There is no such order.
+    #[error("no order exists")]
+    NotLinearizable,
+    /// The search exceeded this limit.
+    #[error("the search gave up with {0}")]
+    GaveUp(String),
+    /// The history cannot be checked.
+    #[error(transparent)]
+    Undecidable(#[from] Undecidable),
+}
+
 /// Returns a linearization of each key, for [`super::recheck::replay`] to verify. Fails if the
 /// history does not pass.
 pub fn witness_registers(
     history: &History,
     budget: Budget<'_>,
-) -> Result<Vec<(Key, Vec<OperationId>)>, String> {
+) -> Result<Vec<(Key, Vec<OperationId>)>, NoWitness> {
     if !history.complete {
-        return Err("the history is truncated".to_string());
+        return Err(Undecidable::Truncated.into());
     }
     if let Some(why) = beyond_registers(history) {
-        return Err(why);
+        return Err(why.into());
     }
     let is_list =
         |operation: &Operation| matches!(operation.op, Op::List { .. }) && !operation.op.is_local();
     if history.operations.iter().any(is_list) {
-        return Err("lists over registers are undecided".to_string());
+        return Err(Undecidable::ListsOverRegisters.into());
     }
 
     let mut orders = Vec::new();
@@ -136,22 +150,17 @@ fn witness_key(
     key: &Key,
     operations: &[OperationId],
     budget: Budget<'_>,
-) -> Result<Vec<OperationId>, String> {
+) -> Result<Vec<OperationId>, NoWitness> {
     let versions = match Versions::build(history, key.clone(), operations) {
         Ok(versions) if versions.silent_mismatches == 0 => versions,
-        _ => {
-            let order = fallback::witness(history, operations, budget);
-            return order.map_err(|why| format!("of {key}, {why}"));
-        }
+        _ => return fallback::witness(history, operations, budget),
     };
 
     let mut findings = Findings::new();
     let mut sink = KeySink::new(&mut findings, 0);
     let blocks = check_key(&versions, &mut sink);
     if sink.found {
-        return Err(format!(
-            "there is no order of the operations on {key} that explains every response"
-        ));
+        return Err(NoWitness::NotLinearizable);
     }
     Ok(witness::order(&versions, &blocks))
 }

@@ -21,13 +21,13 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Operation, OperationId};
 
-use super::NAME;
+use super::{NAME, NoWitness};
 use crate::support::diverged::has_diverged;
 use crate::support::elements::Prefixes;
 use crate::support::explanation::{self, Times};
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER, begin, end};
-use crate::support::unjudged;
+use crate::support::{Undecidable, unjudged};
 
 /// Judges each set in a history. Apart from sorting, time and memory are linear in the number of
 /// operations and the list sizes.
@@ -117,13 +117,13 @@ fn first_adds(history: &History) -> FxHashMap<(&Key, Value), &Operation> {
 
 /// Returns a linearization of all sets, one set after another, for [`crate::recheck::replay`] to
 /// verify. Fails if the history has none.
-pub fn witness_set(history: &History) -> Result<Vec<OperationId>, String> {
+pub fn witness_set(history: &History) -> Result<Vec<OperationId>, NoWitness> {
     if !history.complete {
-        return Err("the history is truncated".to_string());
+        return Err(Undecidable::Truncated.into());
     }
     let judgement = check_set(history);
     if judgement.verdict == Verdict::Fail {
-        return Err(format!("no order exists: {}", judgement.summary));
+        return Err(NoWitness::NotLinearizable);
     }
     Ok(SetHistory::all(history)?.iter().flat_map(SetHistory::witness).collect())
 }
@@ -218,7 +218,7 @@ impl<'h> SetHistory<'h> {
     }
 
     /// Returns one entry for each set that was read, and one for the adds to all other sets.
-    fn all(history: &'h History) -> Result<Vec<Self>, String> {
+    fn all(history: &'h History) -> Result<Vec<Self>, Undecidable> {
         let prefixes = Prefixes::from_history(history);
         let mut sets: Vec<Self> = prefixes.all().iter().map(|_| SetHistory::new(history)).collect();
         let mut unread = SetHistory::new(history);
@@ -236,7 +236,7 @@ impl<'h> SetHistory<'h> {
                     None if matches!(operation.outcome, Outcome::Fail(_)) => {}
                     None => unread.elements.push(Element::new(operation)),
                 },
-                other => return Err(format!("a set with \"{other}\" is undecided")),
+                other => return Err(Undecidable::unsupported("set", other)),
             }
         }
 
@@ -291,13 +291,13 @@ impl<'h> SetHistory<'h> {
         });
     }
 
-    fn record_add(&mut self, operation: &Operation, value: Value) -> Result<(), String> {
+    fn record_add(&mut self, operation: &Operation, value: Value) -> Result<(), Undecidable> {
         if matches!(operation.outcome, Outcome::Fail(_)) {
             self.failed.insert(value, operation.id);
             return Ok(());
         }
         if self.by_value.insert(value, self.elements.len()).is_some() {
-            return Err(format!("{value} was added more than once: undecided"));
+            return Err(Undecidable::AddedTwice(value));
         }
         self.elements.push(Element::new(operation));
         Ok(())

@@ -44,6 +44,21 @@ pub fn level_judged(history: &History, judgement: &Judgement) -> Option<Level> {
     level
 }
 
+/// Why a few operations cannot prove an anomaly to the second checker.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant's message describes it")]
+pub enum NoExcerpt {
+    /// This kind of anomaly never has such a proof.
+    #[error("{0}")]
+    Unsupported(&'static str),
+    #[error("the consistency level needs no single order of all operations")]
+    NoSingleOrder,
+    #[error("the second checker does not support weaker levels for sets")]
+    WeakSet,
+    #[error("the proof needs more of the history than the operations that are shown")]
+    NeedsContext,
+}
+
 /// Returns a minimal history that still shows `anomaly`, which `judgement` must have found in
 /// `history`. This is the input to the second checker, which uses brute force and can only handle a
 /// few operations.
@@ -55,9 +70,9 @@ pub fn minimal(
     history: &History,
     judgement: &Judgement,
     anomaly: &Anomaly,
-) -> Result<History, &'static str> {
+) -> Result<History, NoExcerpt> {
     if let Some(reason) = why_not_minimal(history, judgement, anomaly) {
-        return Err(reason);
+        return Err(NoExcerpt::Unsupported(reason));
     }
     // Siblings and counters without sums have their own kind of proof.
     if let Some(excerpt) = recheck::unordered::excerpt(history, anomaly) {
@@ -68,8 +83,7 @@ pub fn minimal(
     // serializability for transactions. We can't make an excerpt for any other judgement without a
     // level.
     let Some(level) = level_judged(history, judgement) else {
-        let checker = registered_checker(history, judgement)
-            .ok_or("the consistency level needs no single order of all operations")?;
+        let checker = registered_checker(history, judgement).ok_or(NoExcerpt::NoSingleOrder)?;
         return Ok(recheck::minimal::minimal(history, anomaly, checker));
     };
     // The convergent levels are `eventual` and `regular`.
@@ -77,7 +91,7 @@ pub fn minimal(
         return Ok(eventual::excerpt::extract(history, anomaly));
     }
     if history.header.kind == Kind::Set {
-        return Err("the second checker does not support weaker levels for sets");
+        return Err(NoExcerpt::WeakSet);
     }
 
     // At the other levels, a proof can depend on operations that it doesn't name, in which case the
@@ -86,7 +100,7 @@ pub fn minimal(
     part.header.consistency = Some(level);
     match level::judge(&part, level, Budget::default()).verdict {
         Verdict::Fail => Ok(part),
-        _ => Err("the proof needs more of the history than the operations that are shown"),
+        _ => Err(NoExcerpt::NeedsContext),
     }
 }
 

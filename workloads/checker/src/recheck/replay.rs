@@ -21,10 +21,22 @@ use splitbrain_history::{History, Operation, OperationId};
 
 use crate::search::model::{CallOf, Model};
 
+/// Why an order does not explain a history. Each variant has an index into the history.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant's message describes it")]
+pub enum InvalidOrder {
+    #[error("the history has no operation {0}")]
+    NoSuchOperation(usize),
+    #[error("operation {index}, \"{op}\", {what}")]
+    Misplaced { index: usize, op: String, what: &'static str },
+    #[error("operation {0} got a response but is missing from the order")]
+    Missing(usize),
+}
+
 /// Verifies that `orders` linearize the history, by replaying each order from an empty map. All
 /// operations on a key must be in the same order, and a prefix read must be in the order that has
 /// its keys. The error names the first incorrect operation.
-pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), String> {
+pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), InvalidOrder> {
     let mut is_done = vec![false; history.operations.len()];
     let mut order_of_key: HashMap<&Key, usize> = HashMap::new();
 
@@ -35,10 +47,10 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
         for id in order {
             let index = id.0 as usize;
             let Some(operation) = history.operations.get(index) else {
-                return Err(format!("the history has no operation {index}"));
+                return Err(InvalidOrder::NoSuchOperation(index));
             };
             let wrong =
-                |what: &str| Err(format!("operation {index}, \"{}\", {what}", operation.op));
+                |what| Err(InvalidOrder::Misplaced { index, op: operation.op.to_string(), what });
 
             if is_done[index] {
                 return wrong("is in the order twice");
@@ -63,10 +75,7 @@ pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), Stri
 
     for (index, operation) in history.operations.iter().enumerate() {
         if must_be_ordered(operation) && !is_done[index] {
-            let op = &operation.op;
-            return Err(format!(
-                "operation {index}, \"{op}\", got a response but is missing from the order"
-            ));
+            return Err(InvalidOrder::Missing(index));
         }
     }
     Ok(())
@@ -136,16 +145,22 @@ pub fn replay_calls<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     order: &[usize],
-) -> Result<(), String> {
+) -> Result<(), InvalidOrder> {
     let mut state = model.initial();
     let mut is_done = vec![false; calls.len()];
     let mut latest_begin = None;
 
     for index in order {
-        let Some(call) = calls.get(*index) else { return Err(format!("there is no call {index}")) };
+        let Some(call) = calls.get(*index) else {
+            return Err(InvalidOrder::NoSuchOperation(*index));
+        };
         let output = if call.ended.is_some() { call.output.as_ref() } else { None };
-        let wrong = |what: &str| {
-            Err(format!("call {index}, \"{}\", {what}", model.show_call(&call.input, output)))
+        let wrong = |what| {
+            Err(InvalidOrder::Misplaced {
+                index: *index,
+                op: model.show_call(&call.input, output),
+                what,
+            })
         };
 
         if is_done[*index] {
@@ -166,6 +181,6 @@ pub fn replay_calls<M: Model + ?Sized>(
 
     match (0..calls.len()).find(|index| calls[*index].ended.is_some() && !is_done[*index]) {
         None => Ok(()),
-        Some(index) => Err(format!("call {index} completed but is missing from the order")),
+        Some(index) => Err(InvalidOrder::Missing(index)),
     }
 }

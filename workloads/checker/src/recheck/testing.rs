@@ -2,6 +2,7 @@
 
 pub(crate) use splitbrain_history::testing::*;
 
+use anyhow::{anyhow, bail};
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{History, Operation, Operations};
@@ -16,7 +17,7 @@ const FILE_EVERY: usize = 16;
 
 /// Returns whether the brute-force checker finds a legal order. `is_part` means that the history is
 /// an excerpt. Fails if the result is undecided, or if the history's file gets a different result.
-pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Result<bool, String> {
+pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> anyhow::Result<bool> {
     let judged = brute_force::judge_parsed(recorded(history), is_part)?;
     if case.is_multiple_of(FILE_EVERY) {
         let contents = file(history);
@@ -26,7 +27,7 @@ pub(crate) fn is_possible(history: &History, is_part: bool, case: usize) -> Resu
             brute_force::judge_whole_file(&contents)?
         };
         if read != judged {
-            return Err(format!("{judged:?}, but of its file {read:?}:\n{contents}"));
+            bail!("{judged:?}, but of its file {read:?}:\n{contents}");
         }
     }
     Ok(judged.possible)
@@ -49,13 +50,13 @@ fn recorded(history: &History) -> Vec<ParsedOperation> {
 }
 
 /// Checks that a history fails if one of its prefixes does. `case` chooses the prefix.
-pub(crate) fn stays_proven(history: &History, case: usize) -> Result<(), String> {
+pub(crate) fn stays_proven(history: &History, case: usize) -> anyhow::Result<()> {
     let fails = |history: &History| {
         check_run(history).judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail)
     };
     let prefix = prefix(history, case % (2 * history.operations.len()));
     if fails(&prefix) && !fails(history) {
-        Err(format!("only the beginning fails:\n{}{}", file(&prefix), file(history)))
+        Err(anyhow!("only the beginning fails:\n{}{}", file(&prefix), file(history)))
     } else {
         Ok(())
     }

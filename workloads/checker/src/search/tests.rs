@@ -4,6 +4,7 @@
 use std::fmt::Debug;
 use std::sync::{Arc, LazyLock};
 
+use anyhow::{anyhow, bail};
 use rand::RngExt;
 use splitbrain_history::operation::{ClientId, Key, Value};
 use splitbrain_history::seed::Stream;
@@ -31,37 +32,37 @@ fn register_calls(history: &History) -> (Vec<OperationId>, Vec<CallOf<Register>>
 }
 
 /// Judges one random register history with repeated values. Returns whether it is illegal.
-pub(crate) fn repeats_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn repeats_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     searched(random(stream, testing::Model::Repeats { keys: 1 + case % 2 }), case)
 }
 
 /// Like [`repeats_case`], but with unique values, deletes, and failed compare-and-sets that don't
 /// say what they saw.
-pub(crate) fn residue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn residue_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     searched(random(stream, testing::Model::Residue { keys: 1 + case % 2 }), case)
 }
 
-fn searched(history: History, case: usize) -> Result<bool, String> {
+fn searched(history: History, case: usize) -> anyhow::Result<bool> {
     stays_proven(&history, case)?;
     let is_possible = testing::is_possible(&history, true, case)?;
     let (ids, calls) = register_calls(&history);
     let text = || file(&history);
     agrees_under_small_budget(&Register, &calls, is_possible, case)
-        .map_err(|why| format!("{why}\n{}", text()))?;
+        .map_err(|why| anyhow!("{why}\n{}", text()))?;
     let dead_end = match decide(&Register, &calls, Budget::default()) {
         Decision::Possible if is_possible => {
             let orders = witness(&Register, &calls, Budget::default());
             let orders =
-                orders.map_err(|decision| format!("no witness: {decision:?}\n{}", text()))?;
+                orders.map_err(|decision| anyhow!("no witness: {decision:?}\n{}", text()))?;
             let named = |order: Vec<usize>| order.into_iter().map(|index| ids[index]).collect();
             let orders: Vec<Vec<OperationId>> = orders.into_iter().map(named).collect();
             return match replay(&history, &orders) {
                 Ok(()) => Ok(false),
-                Err(why) => Err(format!("{why} in {orders:?}\n{}", text())),
+                Err(why) => Err(anyhow!("{why} in {orders:?}\n{}", text())),
             };
         }
         Decision::Impossible(dead_end) if !is_possible => dead_end,
-        other => return Err(format!("{other:?}, and {is_possible}\n{}", text())),
+        other => bail!("{other:?}, and {is_possible}\n{}", text()),
     };
     let counterexample = minimize(&Register, &calls, &dead_end, Budget::default());
     let kept: Vec<OperationId> = counterexample.calls.iter().map(|index| ids[*index]).collect();
@@ -69,7 +70,7 @@ fn searched(history: History, case: usize) -> Result<bool, String> {
     let operations = Operations::new(few.cloned().collect()).expect("a part is in order");
     let small = History { operations, ..history.clone() };
     if !counterexample.is_minimal || testing::is_possible(&small, true, case)? {
-        return Err(format!("{}\nproves nothing of\n{}", file(&small), text()));
+        bail!("{}\nproves nothing of\n{}", file(&small), text());
     }
     Ok(true)
 }
@@ -80,18 +81,18 @@ fn agrees_under_small_budget<M: Model>(
     calls: &[CallOf<M>],
     is_possible: bool,
     case: usize,
-) -> Result<(), String> {
+) -> anyhow::Result<()> {
     let budget = Budget::default().limited(1 + case % 5, 100_000);
     match decide(model, calls, budget) {
         Decision::Possible if is_possible => {
             let orders = witness(model, calls, budget);
             orders
                 .map(|_| ())
-                .map_err(|decision| format!("{decision:?} with {} at once", budget.at_once))
+                .map_err(|decision| anyhow!("{decision:?} with {} at once", budget.at_once))
         }
         Decision::Impossible(_) if !is_possible => Ok(()),
         Decision::Undecided(_) => Ok(()),
-        other => Err(format!("{other:?} with {} at once, and {is_possible}", budget.at_once)),
+        other => Err(anyhow!("{other:?} with {} at once, and {is_possible}", budget.at_once)),
     }
 }
 
@@ -198,7 +199,7 @@ fn case<M: Model, H>(
     (empty, reference): (H, impl Fn(&H, &M::Input, Option<&M::Output>) -> Option<H>),
     input: impl Fn(&mut Stream) -> M::Input,
     outputs: impl Fn(&mut Stream, &M::Input) -> Vec<M::Output>,
-) -> Result<bool, String>
+) -> anyhow::Result<bool>
 where
     M::Input: Debug,
 {
@@ -215,11 +216,11 @@ where
     }
     let is_possible = any_order(&calls);
     agrees_under_small_budget(model, &calls, is_possible, calls.len())
-        .map_err(|why| format!("{why}: {calls:#?}"))?;
+        .map_err(|why| anyhow!("{why}: {calls:#?}"))?;
     let dead_end = match (decide(model, &calls, Budget::default()), is_possible) {
         (Decision::Possible, true) => {
             let orders = witness(model, &calls, Budget::default());
-            let orders = orders.map_err(|decision| format!("{decision:?} {calls:#?}"))?;
+            let orders = orders.map_err(|decision| anyhow!("{decision:?} {calls:#?}"))?;
             // Each partition has its own order.
             for (part, order) in super::parts(model, &calls).into_iter().zip(orders) {
                 let alone: Vec<CallOf<M>> =
@@ -228,12 +229,12 @@ where
                     |call| part.iter().position(|index| *index == call).unwrap_or(usize::MAX);
                 let order: Vec<usize> = order.into_iter().map(place).collect();
                 replay_calls(model, &alone, &order)
-                    .map_err(|why| format!("{why} in {order:?} of {alone:#?}"))?;
+                    .map_err(|why| anyhow!("{why} in {order:?} of {alone:#?}"))?;
             }
             return Ok(false);
         }
         (Decision::Impossible(dead_end), false) => dead_end,
-        (decision, truth) => return Err(format!("{decision:?}, and {truth}: {calls:#?}")),
+        (decision, truth) => bail!("{decision:?}, and {truth}: {calls:#?}"),
     };
     let counterexample = minimize(model, &calls, &dead_end, Budget::default());
     let few: Vec<CallOf<M>> =
@@ -241,7 +242,7 @@ where
     if counterexample.is_minimal && !any_order(&few) {
         Ok(true)
     } else {
-        Err(format!("{few:#?} proves nothing of {calls:#?}"))
+        Err(anyhow!("{few:#?} proves nothing of {calls:#?}"))
     }
 }
 
@@ -250,7 +251,7 @@ fn mutexes_agree_with_a_search_of_all_orders() {
     agree("mutex", *CASES / 4, mutex_case);
 }
 
-pub(crate) fn mutex_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
+pub(crate) fn mutex_case(stream: &mut Stream, _: usize) -> anyhow::Result<bool> {
     let input = |stream: &mut Stream| match stream.random_range(0..2) {
         0 => mutex::Input { key: testing::key("l"), action: mutex::Action::Acquire },
         _ => mutex::Input { key: testing::key("l"), action: mutex::Action::Release },
@@ -267,7 +268,7 @@ fn appended_strings_agree_with_a_search_of_all_orders() {
     agree("key-value", *CASES / 4, key_value_case);
 }
 
-pub(crate) fn key_value_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
+pub(crate) fn key_value_case(stream: &mut Stream, _: usize) -> anyhow::Result<bool> {
     static LETTERS: LazyLock<[Arc<str>; 3]> = LazyLock::new(|| ["a", "b", "ab"].map(Arc::from));
     let letter = |stream: &mut Stream| LETTERS[stream.random_range(0..3)].clone();
     let input = move |stream: &mut Stream| key_value::Input {
@@ -315,7 +316,7 @@ fn transactions_agree_with_a_search_of_all_orders() {
     agree("multi-register", *CASES / 4, multi_register_case);
 }
 
-pub(crate) fn multi_register_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
+pub(crate) fn multi_register_case(stream: &mut Stream, _: usize) -> anyhow::Result<bool> {
     let model = MultiRegister { initial: Default::default(), otherwise: Some(Arc::from("0")) };
     let input = |stream: &mut Stream| {
         let steps = stream.random_range(1..=2);
@@ -369,7 +370,7 @@ fn counters_agree_with_a_search_of_all_orders() {
     agree("sums", *CASES / 4, sums_case);
 }
 
-pub(crate) fn sums_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
+pub(crate) fn sums_case(stream: &mut Stream, _: usize) -> anyhow::Result<bool> {
     let input = |stream: &mut Stream| counter::Input {
         key: testing::key("n"),
         action: match stream.random_range(0..2) {
@@ -403,16 +404,16 @@ fn queues_with_repeated_elements_agree_with_a_search_of_all_orders() {
     agree("unordered-queue", *CASES / 4, unordered_case);
 }
 
-pub(crate) fn fifo_case(stream: &mut Stream, _: usize) -> Result<bool, String> {
+pub(crate) fn fifo_case(stream: &mut Stream, _: usize) -> anyhow::Result<bool> {
     queue_case(stream, Order::FirstIn)
 }
 
-pub(crate) fn unordered_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn unordered_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     queue_case(stream, if case.is_multiple_of(3) { Order::AnyNeverEmpty } else { Order::Any })
 }
 
 #[expect(clippy::too_many_lines, reason = "one case after the other")]
-fn queue_case(stream: &mut Stream, order: Order) -> Result<bool, String> {
+fn queue_case(stream: &mut Stream, order: Order) -> anyhow::Result<bool> {
     let element = |stream: &mut Stream| testing::key(["a", "b", "c"][stream.random_range(0..3)]);
     let input = |stream: &mut Stream| match stream.random_range(0..2) {
         0 => queue::Input::Enqueue(element(stream)),

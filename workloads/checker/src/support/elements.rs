@@ -10,6 +10,8 @@ use rustc_hash::FxHashMap;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Step, StepReply, Value};
 use splitbrain_history::{History, Kind, Operation};
 
+use crate::support::Undecidable;
+
 /// The most single-element reads that we generate. They take a few hundred megabytes.
 const READS_MAX: usize = 1 << 22;
 
@@ -65,7 +67,7 @@ impl<'h> Prefixes<'h> {
 pub(crate) fn as_registers(
     history: &History,
     is_selected: impl Fn(&Key) -> bool,
-) -> Result<History, String> {
+) -> Result<History, Undecidable> {
     let prefixes = Prefixes::from_history(history);
     let mut sets = collect_elements(history, &prefixes)?;
     for set in &mut sets {
@@ -75,10 +77,7 @@ pub(crate) fn as_registers(
 
     let reads = sets.iter().map(|set| set.reads.saturating_mul(set.steps.len())).sum::<usize>();
     if reads > READS_MAX {
-        return Err(format!(
-            "the whole-set reads expand to {reads} element reads, which is too many for this \
-             level; help: linearizable has no such limit"
-        ));
+        return Err(Undecidable::TooManyElementReads(reads));
     }
 
     let mut operations = history.operations.to_vec();
@@ -92,7 +91,10 @@ pub(crate) fn as_registers(
 
 /// Returns the elements that were added to or read from each set, in the same order as `prefixes`.
 /// Fails if a value was added under several keys, because a set read does not say which key it saw.
-fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Result<Vec<Elements>, String> {
+fn collect_elements(
+    history: &History,
+    prefixes: &Prefixes<'_>,
+) -> Result<Vec<Elements>, Undecidable> {
     let mut sets: Vec<Elements> = prefixes.all().iter().map(|_| Elements::default()).collect();
     for operation in &history.operations {
         if let Op::Write { key, value } = &operation.op
@@ -100,7 +102,7 @@ fn collect_elements(history: &History, prefixes: &Prefixes<'_>) -> Result<Vec<El
         {
             let earlier_key = sets[set].keys.insert(*value, key.clone());
             if earlier_key.is_some_and(|earlier| earlier != *key) {
-                return Err(format!("{value} was added under several keys: undecided"));
+                return Err(Undecidable::AddedUnderSeveralKeys(*value));
             }
         }
     }

@@ -8,7 +8,9 @@ pub(crate) mod findings;
 pub mod observation;
 pub(crate) mod rows;
 pub(crate) mod time;
+mod undecidable;
 mod unjudged;
 pub(crate) mod versions;
 
+pub use undecidable::Undecidable;
 pub(crate) use unjudged::unjudged;

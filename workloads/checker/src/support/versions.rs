@@ -12,6 +12,7 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::{History, Operation, OperationId};
 
 use super::time::{LogicalTime, NEVER, begin, end};
+use crate::support::Undecidable;
 
 /// A version's index in [`Versions::versions`].
 pub(crate) type VersionId = usize;
@@ -92,9 +93,9 @@ pub(crate) enum UnsupportedKey {
 }
 
 /// Returns a reason for `unknown` if the history has an operation that registers don't support.
-pub(crate) fn beyond_registers(history: &History) -> Option<String> {
+pub(crate) fn beyond_registers(history: &History) -> Option<Undecidable> {
     let beyond = history.operations.iter().find(|operation| is_beyond_registers(&operation.op))?;
-    Some(format!("registers with \"{}\" are undecided", beyond.op))
+    Some(Undecidable::unsupported("register", &beyond.op))
 }
 
 /// Returns whether an operation makes a history unsuitable for the register checkers. They accept

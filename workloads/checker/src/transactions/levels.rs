@@ -5,12 +5,12 @@
 //! check already finds a cycle, we know that the history isn't serializable either.
 
 use splitbrain_history::level::{self, Cycles, LEVELS, LevelSpec, Rule};
-use splitbrain_history::names::counted;
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
 
 use super::objects::TxnEvidence;
 use super::orders::Forbidden;
 use super::{Analysis, Cycle, Holds, STRICT, commit_order, lost_updates};
+use crate::support::Undecidable;
 use crate::support::findings::Candidate;
 
 /// Returns the weakest level that forbids a single-read anomaly.
@@ -80,7 +80,7 @@ impl Analysis<'_> {
     pub(super) fn counterexamples(
         &mut self,
         row: &'static LevelSpec,
-    ) -> Result<Vec<Cycle>, String> {
+    ) -> Result<Vec<Cycle>, Undecidable> {
         let (holds, cycles) = match row.rule {
             Rule::Cycles(cycles) => self.search_all(row, cycles),
             Rule::Linearizable => self.search_all(row, STRICT),
@@ -129,33 +129,20 @@ impl Analysis<'_> {
     }
 
     /// Explains to the user why the level `row` could be neither proven nor refuted.
-    fn why_unknown(&self, row: &LevelSpec) -> String {
+    fn why_unknown(&self, row: &LevelSpec) -> Undecidable {
+        let transactions = self.transactions.answered;
         if self.lacks_real_time(row) {
-            return format!(
-                "the file does not say which transaction ended before another one began, so it \
-                 cannot show that it satisfies {}; help: ask for a level without real time, such \
-                 as --consistency strong-session-serializable",
-                row.name
-            );
-        }
-
-        let transactions = counted(self.transactions.answered, "transaction");
-        if self.transactions.budget.is_time_over() {
-            return format!("time ran out before {transactions} were checked");
-        }
-        if let Some(no_pass_reason) = self.no_pass_reason() {
-            return no_pass_reason;
-        }
-
-        if matches!(row.rule, Rule::WriteOrder) {
-            "transactions overwrote uncommitted values that they had read from each other, which \
-             is a dirty write only if the store writes in place; read-committed is violated \
-             either way"
-                .to_string()
+            Undecidable::NoRealTime { level: row.name }
+        } else if self.transactions.budget.is_time_over() {
+            Undecidable::OutOfTime { transactions }
+        } else if let Some(reason) = self.no_pass_reason() {
+            Undecidable::Ambiguous(reason)
+        } else if matches!(row.rule, Rule::WriteOrder) {
+            Undecidable::MaybeDirtyWrite
         } else if is_searched(row) {
-            format!("the versions of {transactions} have too many possible orders")
+            Undecidable::TooManyOrders { transactions }
         } else {
-            format!("this history does not show whether it satisfies {}", row.name)
+            Undecidable::Inconclusive { level: row.name }
         }
     }
 

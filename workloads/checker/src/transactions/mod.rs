@@ -49,6 +49,7 @@ use super::support::time::NEVER;
 use super::support::unjudged;
 use crate::linearizable::list;
 use crate::search::Budget;
+use crate::support::Undecidable;
 
 pub(crate) use explain::Cycle;
 use graph::{CycleSearch, Dependency, Graph, Step};
@@ -97,7 +98,7 @@ pub(crate) fn check_lists<'h>(
 pub(crate) fn check_unique<'h>(
     history: &'h History,
     budget: Budget<'h>,
-) -> Result<(Judgement, Option<Analysis<'h>>), String> {
+) -> Result<(Judgement, Option<Analysis<'h>>), Undecidable> {
     if let Some(unknown) = unjudged(NAME, history) {
         return Ok((unknown, None));
     }
@@ -133,7 +134,10 @@ pub(crate) enum Holds {
 impl<'h> Analysis<'h> {
     /// Parses a history with registers and lists, or explains why we can't. Reads that do not
     /// identify their writer are left out; see [`Analysis::ambiguity`].
-    pub(crate) fn parse(history: &'h History, budget: Budget<'h>) -> Result<Analysis<'h>, String> {
+    pub(crate) fn parse(
+        history: &'h History,
+        budget: Budget<'h>,
+    ) -> Result<Analysis<'h>, Undecidable> {
         let (transactions, findings) = objects::parse(history, budget)?;
         let known = BTreeMap::new();
         Ok(Analysis { transactions, findings, spans: Vec::new(), is_serial: None, known })
@@ -144,12 +148,12 @@ impl<'h> Analysis<'h> {
     fn with_unique_values(
         history: &'h History,
         budget: Budget<'h>,
-    ) -> Result<Analysis<'h>, String> {
+    ) -> Result<Analysis<'h>, Undecidable> {
         let analysis = Analysis::parse(history, budget)?;
         if let Some(why) = analysis.ambiguity()
             && !history.header.lacks_real_time
         {
-            return Err(why.to_string());
+            return Err(Undecidable::Ambiguous(why.to_string()));
         }
         Ok(analysis)
     }
@@ -290,14 +294,14 @@ impl<'h> Analysis<'h> {
     fn judge(
         &self,
         name: &str,
-        cycles: Result<Vec<Cycle>, String>,
+        cycles: Result<Vec<Cycle>, Undecidable>,
         is_allowed: impl Fn(&Candidate<TxnEvidence>) -> bool,
         proven: &str,
     ) -> Judgement {
         let answered = counted(self.transactions.answered, "transaction");
         let (clean_verdict, summary, cycles) = match cycles {
             Ok(cycles) => (Verdict::Pass, proven.replace("{}", &answered), cycles),
-            Err(why) => (Verdict::Unknown, why, Vec::new()),
+            Err(why) => (Verdict::Unknown, why.to_string(), Vec::new()),
         };
 
         let mut findings = self.findings.clone();

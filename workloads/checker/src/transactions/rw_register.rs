@@ -14,8 +14,8 @@ use crate::search::adapter::{self, SearchResult};
 use crate::search::model::multi_register::{MultiRegister, ReadValues, Step as ModelStep, Text};
 use crate::search::model::{Call, CallOf};
 use crate::search::{Budget, Counterexample};
-use crate::support::explanation;
 use crate::support::findings::with_anomalies;
+use crate::support::{Undecidable, explanation};
 
 /// The model's value for an absent register. No real value is displayed like this.
 const ABSENT: &str = "nil";
@@ -38,7 +38,7 @@ fn search(history: &History, budget: Budget<'_>) -> Judgement {
     let unknown = |summary: &str| Judgement::unknown(transactions::NAME, summary);
     let calls = match calls(history) {
         Ok(calls) => calls,
-        Err(why) => return unknown(&why),
+        Err(why) => return unknown(&why.to_string()),
     };
 
     // Writes that set initial values do not count, because they test nothing.
@@ -88,7 +88,7 @@ pub fn model() -> MultiRegister {
 
 /// Translates the transactions to model calls, omitting failed and empty transactions. Fails unless
 /// every operation is an unconditional transaction with only reads, writes and deletes.
-pub fn calls(history: &History) -> Result<Vec<(OperationId, CallOf<MultiRegister>)>, String> {
+pub fn calls(history: &History) -> Result<Vec<(OperationId, CallOf<MultiRegister>)>, Undecidable> {
     let mut calls = Vec::new();
     for operation in &history.operations {
         if let Some(call) = to_call(operation)? {
@@ -99,10 +99,10 @@ pub fn calls(history: &History) -> Result<Vec<(OperationId, CallOf<MultiRegister
 }
 
 /// Translates one transaction; `None` if it failed or is empty.
-fn to_call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, String> {
+fn to_call(operation: &Operation) -> Result<Option<CallOf<MultiRegister>>, Undecidable> {
     let op = &operation.op;
     let Some(input) = to_model_steps(op) else {
-        return Err(format!("expected transactions that read and write registers, got \"{op}\""));
+        return Err(Undecidable::unexpected("transactions that read and write registers", op));
     };
     if input.is_empty() || matches!(operation.outcome, Outcome::Fail(_)) {
         return Ok(None);

@@ -25,7 +25,7 @@ use splitbrain_history::{History, Operation, OperationId, SEQ_MAX};
 use super::{Analysis, MissedWrite};
 use crate::search::Budget;
 use crate::support::findings::{Candidate, Findings, Rank};
-use crate::support::{explanation, unjudged};
+use crate::support::{Undecidable, explanation, unjudged};
 
 pub(crate) const NAME: &str = "sessions";
 
@@ -72,7 +72,7 @@ fn judge(
     history: &History,
     only: Option<Guarantee>,
     budget: Budget<'_>,
-) -> Result<Judgement, String> {
+) -> Result<Judgement, Undecidable> {
     expect_sequential(history)?;
     let writes = writes_by_value(history)?;
 
@@ -210,22 +210,20 @@ fn report(
 }
 
 /// Fails if a session has concurrent operations, because its order is then undefined.
-fn expect_sequential(history: &History) -> Result<(), String> {
+fn expect_sequential(history: &History) -> Result<(), Undecidable> {
     let mut ends: FxHashMap<ClientId, Option<u64>> = FxHashMap::default();
     for operation in history.operations.iter().filter(|operation| is_in_session(operation)) {
         let before = ends.insert(operation.client, operation.ended());
         if before.is_some_and(|end| end.is_none_or(|end| end > operation.invoked.seq)) {
             let client = operation.client;
-            return Err(format!(
-                "{client} has two operations open at the same time, so their order is unknown"
-            ));
+            return Err(Undecidable::ConcurrentClient(client));
         }
     }
     Ok(())
 }
 
 /// Returns the writes that did not fail, or the reason why we don't know some key's value order.
-fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operation>, String> {
+fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operation>, Undecidable> {
     let mut writers: FxHashMap<&Key, ClientId> = FxHashMap::default();
     let mut writes = FxHashMap::default();
 
@@ -233,14 +231,14 @@ fn writes_by_value(history: &History) -> Result<FxHashMap<(&Key, Value), &Operat
         let (key, value) = match (&operation.op, &operation.outcome) {
             (Op::Read { .. }, _) | (Op::Write { .. }, Outcome::Fail(_)) => continue,
             (Op::Write { key, value }, _) => (key, *value),
-            (other, _) => return Err(format!("sessions with \"{other}\" are undecided")),
+            (other, _) => return Err(Undecidable::unsupported("session", other)),
         };
 
         if *writers.entry(key).or_insert(operation.client) != operation.client {
-            return Err(format!("two clients wrote {key}, so the order of its values is unknown"));
+            return Err(Undecidable::TwoWriters(key.clone()));
         }
         if writes.insert((key, value), operation).is_some() {
-            return Err(format!("{value} was written twice: undecided"));
+            return Err(Undecidable::WrittenTwice { key: key.clone(), value });
         }
     }
     Ok(writes)

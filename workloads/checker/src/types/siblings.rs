@@ -27,7 +27,7 @@ use crate::final_state::lost_write;
 use crate::final_state::tally::Tally;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{begin, end};
-use crate::support::{explanation, unjudged};
+use crate::support::{Undecidable, explanation, unjudged};
 
 pub(crate) const NAME: &str = "siblings";
 pub(crate) const SUPERSEDED: &str = "superseded";
@@ -41,19 +41,19 @@ struct Write<'h> {
 }
 
 /// Returns each key's writes in invocation order, or the reason why the history cannot be judged.
-fn writes_by_key(history: &History) -> Result<BTreeMap<&Key, Vec<Write<'_>>>, String> {
+fn writes_by_key(history: &History) -> Result<BTreeMap<&Key, Vec<Write<'_>>>, Undecidable> {
     let mut writes: BTreeMap<&Key, Vec<Write<'_>>> = BTreeMap::new();
     let mut written = FxHashSet::default();
     for operation in &history.operations {
         match &operation.op {
             Op::WriteSiblings { key, value, .. } if !written.insert((key, value)) => {
-                return Err(format!("{key}={value} is written twice; expected unique values"));
+                return Err(Undecidable::WrittenTwice { key: key.clone(), value: *value });
             }
             Op::WriteSiblings { key, value, seen } => {
                 writes.entry(key).or_default().push(Write { operation, value: *value, seen });
             }
             Op::ReadSiblings { .. } => {}
-            other => return Err(format!("\"{other}\" is not an operation on siblings")),
+            other => return Err(Undecidable::unexpected("operations on siblings", other)),
         }
     }
     Ok(writes)
@@ -227,7 +227,7 @@ pub fn check_superseded(history: &History) -> Judgement {
     for (key, writes) in writes {
         match finals.reads_of(key.as_str()) {
             Ok(replicas) => checker.check_key(&writes, replicas),
-            Err(why) => undecided = undecided.or(Some(why)),
+            Err(why) => undecided = undecided.or(Some(why.to_string())),
         }
     }
 

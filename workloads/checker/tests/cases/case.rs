@@ -122,7 +122,7 @@ impl Case {
         &self,
         file: &(impl AsRef<[u8]> + ?Sized),
         level: Option<&str>,
-    ) -> Result<JudgedFile, String> {
+    ) -> anyhow::Result<JudgedFile> {
         let (mut options, mut level) = (ReadOptions::default(), level);
         let flags: Vec<&str> = self.values("flags").flat_map(str::split_whitespace).collect();
         for flag in flags.chunks(2) {
@@ -145,11 +145,10 @@ impl Case {
             }
         }
         options.level = level.map(|level| level.parse().unwrap());
-        let file = import::read(&mut file.as_ref(), &options).map_err(|error| error.to_string())?;
+        let file = import::read(&mut file.as_ref(), &options)?;
 
         let effort = Options { summarize_levels: options.level.is_none(), ..Options::default() };
-        let mut assessment =
-            check(&file.history, options.level, effort).map_err(|error| error.to_string())?;
+        let mut assessment = check(&file.history, options.level, effort)?;
         // A run without final reads never passes, but most cases about levels have none.
         if let ParsedHistory::Operations(history) = &file.history
             && self.value("workload").is_some()

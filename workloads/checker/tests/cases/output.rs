@@ -12,7 +12,7 @@ use crate::case::{Case, JudgedFile};
 use crate::notation;
 
 /// Returns the verdict as `expect` spells it, and the output.
-pub(crate) fn render(case: &Case, result: &Result<JudgedFile, String>) -> (&'static str, String) {
+pub(crate) fn render(case: &Case, result: &anyhow::Result<JudgedFile>) -> (&'static str, String) {
     let JudgedFile { file, assessment } = match result {
         Ok(judged) => judged,
         Err(error) => return ("refused", format!("{error}\n")),
@@ -82,7 +82,7 @@ fn is_possible(
     history: &History,
     judgement: &Judgement,
     anomaly: &Anomaly,
-) -> Result<bool, String> {
+) -> anyhow::Result<bool> {
     let file = notation::file(&counterexample::minimal(history, judgement, anomaly)?);
     let result = match counterexample::level_judged(history, judgement) {
         Some(level) => brute_force::levels::judge_file(&file, &level.to_string()),

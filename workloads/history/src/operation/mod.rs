@@ -18,6 +18,8 @@ use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
+use crate::InvalidValue;
+
 pub use lock::Token;
 pub use siblings::Siblings;
 pub use transaction::{Condition, Step, StepReply, Transaction};
@@ -83,20 +85,20 @@ impl fmt::Display for NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         match text.strip_prefix('n').and_then(|digits| digits.parse().ok()) {
             Some(number) if number > 0 => Ok(NodeId(number)),
-            _ => Err(format!("expected a node such as \"n1\", got \"{text}\"")),
+            _ => Err(InvalidValue::new("a node such as \"n1\"", text)),
         }
     }
 }
 
 impl TryFrom<String> for NodeId {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, InvalidValue> {
         text.parse()
     }
 }

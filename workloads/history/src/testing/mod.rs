@@ -8,6 +8,8 @@ mod random;
 
 use std::cell::RefCell;
 
+use anyhow::anyhow;
+
 pub use notation::{complete, file, history};
 pub use random::{Model, move_end, random, three_clients};
 
@@ -63,11 +65,11 @@ pub fn compare_verdict(
     verdict: Verdict,
     is_broken: bool,
     why: &dyn std::fmt::Debug,
-) -> Result<bool, String> {
+) -> anyhow::Result<bool> {
     match (verdict, is_broken) {
         (Verdict::Fail, true) => Ok(true),
         (Verdict::Pass | Verdict::Unknown, false) => Ok(false),
-        _ => Err(format!("broken: {is_broken}, and {why:#?}\n{}", file(history))),
+        _ => Err(anyhow!("broken: {is_broken}, and {why:#?}\n{}", file(history))),
     }
 }
 

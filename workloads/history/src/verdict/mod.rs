@@ -277,11 +277,11 @@ impl Judgement {
     }
 
     /// Creates an undecided judgement.
-    pub fn unknown(checker: &str, summary: impl Into<String>) -> Self {
+    pub fn unknown(checker: &str, summary: impl ToString) -> Self {
         Judgement {
             checker: checker.to_string(),
             verdict: Verdict::Unknown,
-            summary: summary.into(),
+            summary: summary.to_string(),
             anomalies: Vec::new(),
             found: BTreeMap::new(),
             culprits: BTreeMap::new(),

@@ -104,7 +104,9 @@ pub(super) fn with_opening(
     if total.is_none() {
         match remark_on_total(&majority, &history.header.kind) {
             Ok(remark) => remarks.push(remark),
-            Err(why) => history.header.no_pass_reason = Some(why),
+            Err(why) => {
+                history.header.no_pass_reason = Some(format!("{why}; give it with --initial TOTAL"))
+            }
         }
     }
 
@@ -186,18 +188,24 @@ fn most_common_total(operations: &[Operation]) -> Option<ReadsOfTotal<'_>> {
 }
 
 /// Returns a remark on which total we assumed, or an explanation if the reads don't establish one.
-fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Result<Remark, String> {
-    let help = "give it with --initial TOTAL";
+fn remark_on_total(majority: &ReadsOfTotal<'_>, kind: &Kind) -> Result<Remark, UnknownTotal> {
     let sum = sum(majority.first);
     if majority.count == 1 {
-        Err(format!(
-            "only one read shows the total of the bank, so there is nothing to compare it with; {help}"
-        ))
+        Err(UnknownTotal::OneRead)
     } else if sum == 0 && *kind == Kind::SolventBank {
-        Err(format!("the reads find no money, and the bank's initial total is unknown; {help}"))
+        Err(UnknownTotal::NoMoney)
     } else {
         Ok(Remark::Initial(format!("a total of {sum}, according to most reads")))
     }
+}
+
+/// Why the reads don't establish the bank's total.
+#[derive(Debug, thiserror::Error)]
+enum UnknownTotal {
+    #[error("only one read shows the bank's total, so there is nothing to compare it with")]
+    OneRead,
+    #[error("the reads find no money, and the bank's initial total is unknown")]
+    NoMoney,
 }
 
 fn has_balance(read: &Operation) -> bool {

@@ -5,6 +5,7 @@ use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use anyhow::{anyhow, bail};
 use rand::RngExt;
 use splitbrain_history::HistoryError;
 use splitbrain_history::seed::{Seed, Stream};
@@ -16,7 +17,7 @@ use crate::{Format, ParsedHistory, ReadOptions, open};
 
 /// Damages and reads one file. Returns whether it was rejected, or an error if the reader
 /// misbehaved.
-fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+fn parser_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let mut bytes = whole(stream, case);
     for _ in 0..stream.random_range(0..5) {
         damage(stream, &mut bytes);
@@ -38,7 +39,7 @@ fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
         Ok(())
     };
     let error = match catch_unwind(AssertUnwindSafe(read)) {
-        Err(_) => return Err(format!("a panic, format {format:?}, of:\n{}", text())),
+        Err(_) => bail!("a panic, format {format:?}, of:\n{}", text()),
         Ok(Ok(())) => return Ok(false),
         Ok(Err(error)) => error,
     };
@@ -54,7 +55,7 @@ fn parser_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     if is_clear && error.lines().count() <= 2 && error.chars().count() < 1000 {
         Ok(true)
     } else {
-        Err(format!("\"{error}\" is not clear, format {format:?}, of:\n{}", text()))
+        Err(anyhow!("\"{error}\" is not clear, format {format:?}, of:\n{}", text()))
     }
 }
 

@@ -2,6 +2,7 @@
 //! come from a simulated broker with at most one bug. For example, bug 1 gives two messages the
 //! same offset, and both checks must agree on whether the history shows that.
 
+use anyhow::bail;
 use consistency_checker::check::ModelHistory;
 use consistency_checker::types::log::*;
 use rand::RngExt;
@@ -312,7 +313,7 @@ fn is_consumed_wrongly(
 }
 
 /// Checks one random history. Returns whether it is illegal, or how the two checks disagree.
-fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+fn log_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let bug = if case.is_multiple_of(3) { 0 } else { stream.random_range(1..BUGS) };
     let mut broker = Broker { logs: Default::default(), bug, sent: 0, events: String::new() };
     let mut clients: Vec<Client> = (0..3)
@@ -338,12 +339,10 @@ fn log_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
     let is_failed = judgement.verdict == Verdict::Fail;
     let events = &broker.events;
     if is_failed && bug == 0 {
-        return Err(format!("a right broker fails: {judgement:#?}\n{events}"));
+        bail!("a right broker fails: {judgement:#?}\n{events}");
     }
     if is_failed != is_broken(history) {
-        return Err(format!(
-            "{is_failed} with bug {bug}, but not pair by pair: {judgement:#?}\n{events}"
-        ));
+        bail!("{is_failed} with bug {bug}, but not pair by pair: {judgement:#?}\n{events}");
     }
     Ok(is_failed)
 }

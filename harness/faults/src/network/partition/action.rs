@@ -12,7 +12,7 @@ use splitbrain_testbed::network::{CutAction, LinkEvidence};
 
 use super::Flap;
 use crate::support::traffic::{LinkCounters, check_every_part, has_carried};
-use crate::{Action, ActivePeriod, Evidence, FaultContext};
+use crate::{Action, ActivePeriod, Evidence, FaultContext, NoEffect};
 
 /// Randomly chooses the links for the next cut.
 pub(super) type Redraw = Box<dyn FnMut() -> Vec<Link> + Send + Sync>;
@@ -36,7 +36,7 @@ struct CutStats {
     /// Bytes that passed a cut link, by link. Any entry disproves the fault.
     passed: BTreeMap<Link, u64>,
     /// Why we couldn't read the counters, if we couldn't.
-    unknown: Option<String>,
+    unknown: Option<NoEffect>,
     /// The links that were cut, and the subset on which a sender tried to send.
     cut: BTreeSet<Link>,
     used: BTreeSet<Link>,
@@ -103,10 +103,10 @@ impl CutStats {
             return Err(why.clone());
         }
         if let Some((link, passed)) = self.passed.first_key_value() {
-            return Err(format!("{passed} bytes passed on {link}"));
+            return Err(NoEffect(format!("{passed} bytes passed on {link}")));
         }
         if self.used.is_empty() {
-            return Err("no bytes were sent on a cut link".to_string());
+            return Err(NoEffect::new("no bytes were sent on a cut link"));
         }
 
         // A client that is waiting for a response may send nothing during the whole cut.
@@ -117,7 +117,7 @@ impl CutStats {
         check_every_part(ctx, &cut, was_hit, "no bytes were sent on a cut link")?;
 
         if flap.is_some() && self.cuts < 2 {
-            return Err("the links were cut only once".to_string());
+            return Err(NoEffect::new("the links were cut only once"));
         }
         Ok(self.describe(flap))
     }

@@ -39,11 +39,19 @@ pub(super) struct PartitionKeys {
     flap: Option<Flap>,
 }
 
+/// The keys select no form of partition, or several.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "`partition` needs exactly one of `isolate`, `halves`, `groups`, `links`, `leader-side`, \
+     `majorities-ring`, `bridge` and `one-way`"
+)]
+pub struct NotOneForm;
+
 impl TryFrom<PartitionKeys> for Partition {
-    type Error = String;
+    type Error = NotOneForm;
 
     /// Fails unless exactly one key selects the partition's form.
-    fn try_from(keys: PartitionKeys) -> Result<Self, String> {
+    fn try_from(keys: PartitionKeys) -> Result<Self, NotOneForm> {
         let PartitionKeys { direction, scope, action, flap, .. } = keys;
         let forms = [
             keys.isolate.map(PartitionForm::Isolate),
@@ -59,16 +67,7 @@ impl TryFrom<PartitionKeys> for Partition {
         let mut given = forms.into_iter().flatten();
         match (given.next(), given.next()) {
             (Some(form), None) => Ok(Partition { form, direction, scope, action, flap }),
-            (first, _) => {
-                let (count, help) = match first {
-                    Some(_) => ("several forms", "keep one; the others need a fault of their own"),
-                    None => ("no form", "say what is cut off, such as `isolate: leader`"),
-                };
-                Err(format!(
-                    "`partition` has {count}, expected exactly one of `isolate`, `halves`, `groups`, \
-                     `links`, `leader-side`, `majorities-ring`, `bridge`, `one-way`; help: {help}"
-                ))
-            }
+            _ => Err(NotOneForm),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use schemars::JsonSchema;
-use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
+use serde::de::{DeserializeOwned, Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
@@ -121,7 +121,7 @@ impl<'de, T: ListElement> Visitor<'de> for ListVisitor<T> {
         match text {
             "random" => Ok(ListOrRandom::Random),
             "redrawn" => Ok(ListOrRandom::Redrawn),
-            _ => Err(E::custom(format!("expected {}, got `{text}`", T::EXPECTED))),
+            _ => Err(E::invalid_value(Unexpected::Str(text), &self)),
         }
     }
 

@@ -87,8 +87,7 @@ fn the_reference_names_every_key_default_and_limit() {
         [("register", "keys", 1), ("set", "lists", 0), ("set", "elements", 1)]
     {
         let spec: WorkloadSpec = from_json(&json!({ workload: { key: u32::MAX } })).unwrap();
-        let error = spec.validate().unwrap_err();
-        let most = error.split(" (").next().unwrap().rsplit(' ').next().unwrap();
+        let most = *spec.validate().unwrap_err().range.end();
         words.push(format!("| `{key}` | {least} to {most} |"));
     }
     let register = splitbrain_workloads::RegisterSpec::default();

@@ -111,7 +111,9 @@ fn check_parameters(
                 limits::TIMEOUT_MIN..=limits::DURATION_MAX,
             );
         }
-        Err(error) => _ = problems.add(path.key("timeout"), error).help("for example, write `2m`"),
+        Err(error) => {
+            _ = problems.add(path.key("timeout"), error.to_string()).help("for example, write `2m`")
+        }
     }
 }
 

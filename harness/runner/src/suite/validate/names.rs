@@ -29,7 +29,7 @@ impl Configured {
         Configured { spec, description }
     }
 
-    fn services(&self, kinds: &KnownTargets) -> Result<BTreeMap<String, TargetSpec>, String> {
+    fn services(&self, kinds: &KnownTargets) -> anyhow::Result<BTreeMap<String, TargetSpec>> {
         self.description.service_targets(&self.spec.with_defaults(kinds).all_settings(), kinds)
     }
 }
@@ -136,7 +136,9 @@ pub(super) fn check_services(
     let services = match Configured::new(spec.clone(), kinds).services(kinds) {
         Ok(services) => services,
         Err(why) => {
-            problems.add(path, why).help("for example, write `db: { store: { nodes: 3 } }`");
+            problems
+                .add(path, why.to_string())
+                .help("for example, write `db: { store: { nodes: 3 } }`");
             return;
         }
     };

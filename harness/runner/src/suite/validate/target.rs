@@ -174,10 +174,9 @@ fn check_nodes(
 /// Runs the target's own `check` command, which knows the valid values and their combinations.
 fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     let Err(why) = resolved::check(spec, kind) else { return };
-    let (why, help) = match why.split_once("; help: ") {
-        Some((why, help)) => (why, help),
-        None => (why.as_str(), "`splitbrain list switches` explains each"),
-    };
+    let output = why.to_string();
+    let (why, help) =
+        output.split_once('\n').unwrap_or((&output, "`splitbrain list switches` explains each"));
 
     let at = if spec.set.is_empty() { path.clone() } else { path.key("set") };
     let problem = problems.add(at, format!("the target `{}` refuses these settings", kind.name()));

@@ -9,18 +9,16 @@ use splitbrain_record::Expect;
 use splitbrain_targets::client::{Omission, omissions};
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
-use splitbrain_workloads::WorkloadSpec;
+use splitbrain_workloads::{OutOfRange, WorkloadSpec};
 
 use crate::suite::Run;
 
 /// Checks that the parameters are in range.
 pub(super) fn check_parameters(problems: &mut Problems, path: &Path, workload: &WorkloadSpec) {
-    let Err(error) = workload.validate() else { return };
-    // The error starts with the parameter name.
-    let (key, expected) = error.split_once(": ").unwrap_or(("a parameter", &error));
+    let Err(OutOfRange { parameter: key, range, why, .. }) = workload.validate() else { return };
     problems
         .add(path.key(workload.name()).key(key), format!("the value of {key} is out of range"))
-        .label(expected)
+        .label(format!("expected {} to {} ({why})", range.start(), range.end()))
         .help(format!("`splitbrain explain {}` explains its keys", workload.name()));
 }
 

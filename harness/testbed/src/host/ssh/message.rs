@@ -134,7 +134,7 @@ impl PortableTarget {
     /// Finds the programs on this machine. Blocks while `version` and `check` run.
     pub(super) fn open(self) -> anyhow::Result<Arc<Target>> {
         let PortableTarget { kind, nodes, settings, set, own } = self;
-        let own = own.as_ref().map(from_json).transpose().map_err(anyhow::Error::msg)?;
+        let own = own.as_ref().map(from_json).transpose()?;
         Ok(splitbrain_targets::open(&TargetSpec {
             role: ProcessRole::Node,
             kind,

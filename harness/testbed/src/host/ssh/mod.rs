@@ -25,6 +25,7 @@ use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splitbrain_history::InvalidValue;
 
 pub(crate) use host::SshHost;
 pub(crate) use hosts::{Callbacks, Hosts, HostsSpec};
@@ -37,21 +38,21 @@ pub use message::Inspection;
 pub struct HostName(String);
 
 impl FromStr for HostName {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<HostName, String> {
+    fn from_str(text: &str) -> Result<HostName, InvalidValue> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-@:/".contains(c);
         if text.is_empty() || text.starts_with('-') || !text.chars().all(is_allowed) {
-            return Err(format!("expected a host such as `db1` or `user@db1`, got `{text}`"));
+            return Err(InvalidValue::new("a host such as `db1` or `user@db1`", text));
         }
         Ok(HostName(text.to_string()))
     }
 }
 
 impl TryFrom<String> for HostName {
-    type Error = String;
+    type Error = InvalidValue;
 
-    fn try_from(text: String) -> Result<HostName, String> {
+    fn try_from(text: String) -> Result<HostName, InvalidValue> {
         text.parse()
     }
 }

@@ -10,6 +10,7 @@
 
 use std::net::SocketAddr;
 
+use anyhow::{anyhow, bail};
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, EntryType};
 use raft::{GetEntriesContext, RawNode};
 
@@ -276,7 +277,7 @@ impl Pair {
 
     /// Adds or removes a node. Both implementations must refuse a second change in the meantime; it
     /// is an error if only one does.
-    fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> Result<(), String> {
+    fn change(&mut self, node: NodeId, other: NodeId, tally: &mut Tally) -> anyhow::Result<()> {
         self.confirm_all();
         let before = self.ours.core.membership.voters();
         let adds = self.ours.core.membership.configuration().member(node).is_none();
@@ -287,14 +288,14 @@ impl Pair {
         }
         let kind = if adds { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode };
         if self.theirs.propose(node, kind) {
-            return Err(format!("raft-rs puts the change of {node} off"));
+            bail!("raft-rs puts the change of {node} off");
         }
         // A sole remaining voter commits the removal immediately.
         if adds && before > 1 || before > 2 {
             self.ours.change(other);
             let put_off = self.theirs.propose(other, ConfChangeType::AddLearnerNode);
             if put_off != self.ours.is_put_off() {
-                return Err(format!("a second change is put off in one: {put_off} in raft-rs"));
+                bail!("a second change is put off in one: {put_off} in raft-rs");
             }
             tally.put_off += 1;
             self.ours.write();
@@ -303,7 +304,7 @@ impl Pair {
         if adds {
             // Our core promoted the learner by itself; in raft-rs, the application does that.
             if self.theirs.propose(node, ConfChangeType::AddNode) {
-                return Err(format!("raft-rs puts the seat of {node} off"));
+                bail!("raft-rs puts the seat of {node} off");
             }
             self.confirm_all();
         }
@@ -320,7 +321,7 @@ impl Pair {
         step: Step,
         random: &mut Xoshiro256PlusPlus,
         tally: &mut Tally,
-    ) -> Result<(), String> {
+    ) -> anyhow::Result<()> {
         let before = self.ours.look();
         let is_stranger = |node: NodeId| !before.voters.contains(&node.0.into());
         match step {
@@ -345,12 +346,12 @@ impl Pair {
         if ours == theirs {
             return Ok(());
         }
-        Err(format!("before {before:?}\n  this core {ours:?}\n  raft-rs   {theirs:?}"))
+        Err(anyhow!("before {before:?}\n  this core {ours:?}\n  raft-rs   {theirs:?}"))
     }
 }
 
 /// Runs one random scenario in our core and in raft-rs.
-fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
+fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> anyhow::Result<()> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let founders = random.random_range(1..=5);
     let mut pair =
@@ -373,7 +374,7 @@ fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), Stri
         };
         explanation.push(step);
         pair.step(step, &mut random, tally)
-            .map_err(|why| format!("seed {seed}: {founders} founders, {explanation:?}\n  {why}"))?;
+            .map_err(|why| anyhow!("seed {seed}: {founders} founders, {explanation:?}\n  {why}"))?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ mod members;
 
 use std::time::Duration;
 
+use anyhow::bail;
 use raft::StateRole;
 use raft::eraftpb::{Entry as TheirEntry, HardState as TheirHardState};
 use raft::eraftpb::{Message as TheirMessage, MessageType};
@@ -296,7 +297,7 @@ struct Tally {
 }
 
 /// Runs one random scenario in our core and in raft-rs.
-fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), String> {
+fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> anyhow::Result<()> {
     let mut random = Xoshiro256PlusPlus::seed_from_u64(seed);
     let situation = InitialState::drawn(&mut random);
     let (mut ours, mut theirs) =
@@ -315,10 +316,10 @@ fn compare(seed: u64, settings: &Settings, tally: &mut Tally) -> Result<(), Stri
                 tally.stricter += 1;
                 return Ok(());
             }
-            return Err(format!(
+            bail!(
                 "seed {seed}: {situation:?}, told {explanation:?}\n  before {now:?}\n  this core {our:?}\n  \
                  raft-rs   {their:?}"
-            ));
+            );
         }
         match (&told, our.matched) {
             (TestRequest::Vote { .. }, _) if our.granted => tally.granted += 1,

@@ -9,7 +9,7 @@
 
 use splitbrain_history::operation::{ClientId, Op, Outcome, Reply, Value};
 
-use super::{BruteForceResult, ParsedOperation, is_local};
+use super::{BruteForceResult, NoOpinion, ParsedOperation, is_local};
 
 /// How many consecutive compare-and-sets with no response we follow back from a read.
 const SWAPS_MAX: usize = 4;
@@ -21,17 +21,20 @@ pub(crate) fn judge(
     all: &[ParsedOperation],
     level: &str,
     rule: Option<&str>,
-) -> Result<BruteForceResult, String> {
+) -> Result<BruteForceResult, NoOpinion> {
     if let Some(other) =
         all.iter().find(|operation| wrote(operation).is_none() && !is_read(operation))
     {
-        return Err(format!("the second checker does not support \"{}\" under {level}", other.op));
+        return Err(NoOpinion::UnsupportedUnderLevel {
+            op: other.op.to_string(),
+            level: level.to_string(),
+        });
     }
 
     let is_regular = level == "regular";
     let rule = rule.unwrap_or(if is_regular { "last-writer-wins" } else { "any-concurrent" });
-    let header: serde_json::Value =
-        serde_json::from_str(header).map_err(|error| format!("undecided: line 1: {error}"))?;
+    let header: serde_json::Value = serde_json::from_str(header)
+        .map_err(|error| NoOpinion::Malformed { line: 1, why: error.to_string() })?;
     let is_imported = header["nodes"].as_u64() == Some(0);
     let definitions = Definitions { all, rule, is_regular, is_imported };
 

@@ -18,7 +18,7 @@ use splitbrain_history::operation::{
     ClientId, Condition, Consistency, Key, Op, Reply, Step, StepReply, Value,
 };
 
-use super::{BruteForceResult, ParsedOperation, eventual, is_local, parse};
+use super::{BruteForceResult, NoOpinion, ParsedOperation, eventual, is_local, parse};
 
 /// The most transactions we accept, so that a transaction set fits in one machine word.
 const TRANSACTIONS_MAX: usize = 32;
@@ -28,7 +28,7 @@ const TRIED_MAX: u64 = 500_000;
 
 /// Judges a history file's contents at a level, such as `causal` or `eventual=siblings`. Fails like
 /// [`super::judge_file`], and also if the level or an operation is not supported.
-pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, String> {
+pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, NoOpinion> {
     let recorded = parse(contents)?;
     let (level, parameter) =
         level.split_once('=').map_or((level, None), |(name, rest)| (name, Some(rest)));
@@ -44,9 +44,7 @@ pub fn judge_file(contents: &str, level: &str) -> Result<BruteForceResult, Strin
     }
     if all.len() > TRANSACTIONS_MAX {
         let count = all.len();
-        return Err(format!(
-            "undecided: expected at most {TRANSACTIONS_MAX} operations, got {count}"
-        ));
+        return Err(NoOpinion::TooManyOperations { limit: TRANSACTIONS_MAX, count });
     }
 
     let mut tried = 0;
@@ -92,7 +90,7 @@ struct Definition {
 
 /// Returns which commits a read must see at the named level, and which order the commits must
 /// respect. Fails if we don't know the level.
-fn definition(level: &str) -> Result<Definition, String> {
+fn definition(level: &str) -> Result<Definition, NoOpinion> {
     let (visible, required) = match level {
         "strict-serializable" | "linearizable" => (Visibility::All, RequiredOrder::Real),
         "strong-session-serializable" | "sequential" => (Visibility::All, RequiredOrder::Sessions),
@@ -114,7 +112,7 @@ fn definition(level: &str) -> Result<Definition, String> {
         "strong-session-read-committed" => (Visibility::None, RequiredOrder::Sessions),
         "read-committed" => (Visibility::None, RequiredOrder::Free),
         "read-uncommitted" => (Visibility::Uncommitted, RequiredOrder::Free),
-        _ => return Err(format!("{level} is not defined by an order of operations")),
+        _ => return Err(NoOpinion::UnsupportedLevel(level.to_string())),
     };
     Ok(Definition { visible, required })
 }
@@ -186,15 +184,18 @@ impl Transaction<'_> {
     }
 }
 
-fn unsupported(op: &Op) -> String {
-    format!("\"{op}\" is not a read or write of a register or a list")
+fn unsupported(op: &Op) -> NoOpinion {
+    NoOpinion::UnsupportedOperation {
+        op: op.to_string(),
+        expected: "a read or write of a register or a list",
+    }
 }
 
 /// Breaks an operation into steps. Fails unless it operates on registers and lists.
-fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String> {
+fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, NoOpinion> {
     let steps = match (&recorded.op, recorded.reply()) {
         (Op::Read { consistency: Consistency::Bounded(_), .. }, _) => {
-            return Err("reads that may be stale are not checked at other levels".to_string());
+            return Err(NoOpinion::StaleReads);
         }
         (Op::Write { key, value }, _) => vec![(key, Access::Write(Some(*value)))],
         (Op::Delete { key }, _) => vec![(key, Access::Write(None))],
@@ -232,7 +233,7 @@ fn to_transaction(recorded: &ParsedOperation) -> Result<Transaction<'_>, String>
 
 /// Returns what a transaction with no reply would have done if a condition was false. Returns
 /// `None` if that branch writes nothing, or if this is any other kind of operation.
-fn to_other_branch(recorded: &ParsedOperation) -> Result<Option<Transaction<'_>>, String> {
+fn to_other_branch(recorded: &ParsedOperation) -> Result<Option<Transaction<'_>>, NoOpinion> {
     let (Op::Transaction(transaction), None) = (&recorded.op, recorded.reply()) else {
         return Ok(None);
     };
@@ -303,14 +304,18 @@ struct ReadSource<'r> {
 }
 
 /// Counts one search step, and fails at the limit.
-fn count_step(tried: &mut u64) -> Result<(), String> {
+fn count_step(tried: &mut u64) -> Result<(), NoOpinion> {
     *tried += 1;
-    if *tried > TRIED_MAX { Err(format!("undecided: more than {TRIED_MAX} steps")) } else { Ok(()) }
+    if *tried > TRIED_MAX {
+        Err(NoOpinion::OverLimit { limit: TRIED_MAX, what: "steps" })
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns whether the level holds for some choice of which transactions with unknown outcomes
 /// committed.
-fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<bool, String> {
+fn keeps(all: &[Transaction<'_>], level: Definition, tried: &mut u64) -> Result<bool, NoOpinion> {
     let (failed, rest): (Vec<_>, Vec<_>) =
         all.iter().partition(|transaction| transaction.recorded.has_failed());
     let (certain, unknown): (Vec<_>, Vec<_>) =
@@ -497,7 +502,7 @@ impl<'r> Execution<'_, 'r> {
         sources: &[Vec<ReadSource<'r>>],
         chosen: &mut Vec<ReadSource<'r>>,
         tried: &mut u64,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, NoOpinion> {
         let Some((first, rest)) = sources.split_first() else {
             return self.has_order(chosen, tried);
         };
@@ -513,7 +518,7 @@ impl<'r> Execution<'_, 'r> {
     }
 
     /// Returns whether these reads have a legal order.
-    fn has_order(&self, reads: &[ReadSource<'r>], tried: &mut u64) -> Result<bool, String> {
+    fn has_order(&self, reads: &[ReadSource<'r>], tried: &mut u64) -> Result<bool, NoOpinion> {
         let mut search = OrderSearch {
             committed: self.committed,
             reads,
@@ -563,7 +568,7 @@ impl<'r> OrderSearch<'_, 'r> {
 
     /// Returns whether the commit order so far can be completed legally, by trying each remaining
     /// transaction next. `tried` counts the attempts; reaching the limit is an error.
-    fn extend(&mut self, tried: &mut u64) -> Result<bool, String> {
+    fn extend(&mut self, tried: &mut u64) -> Result<bool, NoOpinion> {
         let is_complete = self.order.len() == self.committed.len();
         if !self.list_reads_match_order(is_complete) {
             return Ok(false);

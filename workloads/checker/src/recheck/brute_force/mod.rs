@@ -13,9 +13,12 @@
 //! - A read with a staleness bound may take effect that much before its invocation.
 //! - Local reads are not ordered, but final local reads from different nodes must agree.
 
+mod error;
 pub(crate) mod eventual;
 pub mod levels;
 mod unordered;
+
+pub use error::NoOpinion;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::rc::Rc;
@@ -54,16 +57,16 @@ pub struct BruteForceResult {
 ///
 /// Fails if the result is unknown: the file is not a complete history, has more than
 /// [`OPERATIONS_MAX`] operations, or needs too many states.
-pub fn judge_file(contents: &str) -> Result<BruteForceResult, String> {
+pub fn judge_file(contents: &str) -> Result<BruteForceResult, NoOpinion> {
     judge(contents, true)
 }
 
 /// Like [`judge_file`], but for a history with nothing omitted.
-pub fn judge_whole_file(contents: &str) -> Result<BruteForceResult, String> {
+pub fn judge_whole_file(contents: &str) -> Result<BruteForceResult, NoOpinion> {
     judge(contents, false)
 }
 
-fn judge(contents: &str, is_part: bool) -> Result<BruteForceResult, String> {
+fn judge(contents: &str, is_part: bool) -> Result<BruteForceResult, NoOpinion> {
     let operations = parse(contents)?;
     let header = contents.lines().next().unwrap_or_default();
     match unordered::judge(header, &operations, is_part) {
@@ -77,12 +80,10 @@ fn judge(contents: &str, is_part: bool) -> Result<BruteForceResult, String> {
 pub fn judge_parsed(
     operations: Vec<ParsedOperation>,
     is_part: bool,
-) -> Result<BruteForceResult, String> {
+) -> Result<BruteForceResult, NoOpinion> {
     let count = operations.len();
     if count > OPERATIONS_MAX {
-        return Err(format!(
-            "undecided: expected at most {OPERATIONS_MAX} operations to try in every order, got {count}"
-        ));
+        return Err(NoOpinion::TooManyOperations { limit: OPERATIONS_MAX, count });
     }
     if nodes_differ(&operations) {
         return Ok(BruteForceResult { possible: false, orders_tried: 0, operations: count });
@@ -244,7 +245,7 @@ impl<'o> Search<'o> {
     /// to an order that explains every response. The order must include the *certain* operations,
     /// which are known to have taken effect, and may include the others. Fails if the search needs
     /// too many states.
-    fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
+    fn extend(&mut self, done: u64, state: &StoreState) -> Result<bool, NoOpinion> {
         // The next operation must have begun before the first remaining certain operation ended. If
         // no certain operation remains, the order is complete.
         let deadline = self.remaining_certain(done).filter_map(|operation| operation.ended).min();
@@ -256,7 +257,7 @@ impl<'o> Search<'o> {
             return Ok(false);
         }
         if self.visited.len() as u64 > STATES_MAX {
-            return Err(format!("undecided: more than {STATES_MAX} states"));
+            return Err(NoOpinion::OverLimit { limit: STATES_MAX as u64, what: "states" });
         }
 
         // The next event is either a lock expiring, or an operation.
@@ -287,7 +288,7 @@ impl<'o> Search<'o> {
     }
 
     /// Returns whether a full order exists if a held lock expires now.
-    fn extend_by_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, String> {
+    fn extend_by_expiry(&mut self, done: u64, state: &StoreState) -> Result<bool, NoOpinion> {
         if state.locks.is_empty() {
             return Ok(false);
         }
@@ -657,10 +658,10 @@ struct Trailer {
 }
 
 /// Parses a history file's contents. Lines are numbered from 0, which is the header.
-fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
+fn parse(contents: &str) -> Result<Vec<ParsedOperation>, NoOpinion> {
     let mut lines = contents.lines();
     if !lines.next().unwrap_or_default().starts_with("{\"history\":1,") {
-        return Err("undecided: the file does not start with a version 1 header".to_string());
+        return Err(NoOpinion::NoHeader);
     }
 
     let mut parser = Parser::default();
@@ -668,13 +669,13 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
     let mut times = vec![0];
     for (line, text) in (1_usize..).zip(lines) {
         let event: Event = serde_json::from_str(text)
-            .map_err(|error| format!("undecided: line {}: {error}", line + 1))?;
+            .map_err(|error| NoOpinion::Malformed { line: line + 1, why: error.to_string() })?;
         times.push(event.us.unwrap_or(0));
 
         if let Some(trailer) = &event.end {
             // The trailer counts the lines between the header and itself.
             if trailer.events + 1 != line {
-                return Err(format!("undecided: {} events of {}", line - 1, trailer.events));
+                return Err(NoOpinion::MissingEvents { found: line - 1, expected: trailer.events });
             }
             // A read with a staleness bound counts as invoked that much earlier.
             for operation in &mut parser.operations {
@@ -684,10 +685,10 @@ fn parse(contents: &str) -> Result<Vec<ParsedOperation>, String> {
         }
 
         if parser.add_event(event, line).is_none() {
-            return Err(format!("undecided: line {} does not follow from the others", line + 1));
+            return Err(NoOpinion::Inconsistent(line + 1));
         }
     }
-    Err("undecided: the file has no trailer".to_string())
+    Err(NoOpinion::NoTrailer)
 }
 
 /// Pairs invocations with their completions.

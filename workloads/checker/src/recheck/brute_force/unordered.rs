@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::{Op, Outcome, Reply, Value};
 
-use super::{BruteForceResult, OPERATIONS_MAX, ParsedOperation, is_local};
+use super::{BruteForceResult, NoOpinion, OPERATIONS_MAX, ParsedOperation, is_local};
 
 /// The most writes with unknown outcomes that we accept, since we try every subset.
 const UNKNOWN_MAX: usize = 16;
@@ -25,7 +25,7 @@ pub(super) fn judge(
     header: &str,
     operations: &[ParsedOperation],
     is_part: bool,
-) -> Option<Result<BruteForceResult, String>> {
+) -> Option<Result<BruteForceResult, NoOpinion>> {
     let header: serde_json::Value = serde_json::from_str(header).ok()?;
     if operations.len() > 1 && operations.iter().all(|operation| operation.is_final) {
         return None;
@@ -44,7 +44,7 @@ pub(super) fn judge(
         _ => return None,
     };
     if operations.iter().any(|operation| operation.op.key() != operations[0].op.key()) {
-        return Some(Err("undecided: expected operations on one key".to_string()));
+        return Some(Err(NoOpinion::SeveralKeys));
     }
 
     Some(judged.map(|possible| BruteForceResult {
@@ -90,7 +90,7 @@ fn judge_siblings(
     updates: &[&ParsedOperation],
     reads: &[&ParsedOperation],
     is_part: bool,
-) -> Result<bool, String> {
+) -> Result<bool, NoOpinion> {
     let writes = sibling_writes(updates)?;
 
     for read in reads {
@@ -103,7 +103,10 @@ fn judge_siblings(
 
     let unknown_count = writes.iter().filter(|write| write.unknown_index.is_some()).count();
     if unknown_count > UNKNOWN_MAX {
-        return Err(format!("undecided: more than {UNKNOWN_MAX} writes of unknown outcome"));
+        return Err(NoOpinion::OverLimit {
+            limit: UNKNOWN_MAX as u64,
+            what: "writes of unknown outcome",
+        });
     }
 
     let finals: Vec<BTreeSet<Value>> = final_state(reads).into_iter().map(values_read).collect();
@@ -111,13 +114,16 @@ fn judge_siblings(
     Ok(finals.is_empty() || (0..1 << unknown_count).any(explains))
 }
 
-fn sibling_writes<'o>(updates: &[&'o ParsedOperation]) -> Result<Vec<SiblingWrite<'o>>, String> {
+fn sibling_writes<'o>(updates: &[&'o ParsedOperation]) -> Result<Vec<SiblingWrite<'o>>, NoOpinion> {
     let mut writes = Vec::new();
     let mut unknown_count = 0;
     for operation in updates.iter().copied() {
         let op = &operation.op;
         let Op::WriteSiblings { value, seen, .. } = op else {
-            return Err(format!("undecided: \"{op}\" is not an operation on siblings"));
+            return Err(NoOpinion::UnsupportedOperation {
+                op: op.to_string(),
+                expected: "an operation on siblings",
+            });
         };
 
         let mut write =
@@ -173,11 +179,11 @@ fn judge_counter(
     adds: &[&ParsedOperation],
     reads: &[&ParsedOperation],
     level: Option<&str>,
-) -> Result<bool, String> {
+) -> Result<bool, NoOpinion> {
     if reads.len() > OPERATIONS_MAX
         || adds.iter().any(|add| !matches!(add.op, Op::Add { by: 1, .. }))
     {
-        return Err(format!("undecided: expected adds of 1 and at most {OPERATIONS_MAX} reads"));
+        return Err(NoOpinion::UnsupportedCounter(OPERATIONS_MAX));
     }
 
     // Eventual: no read counts more adds than were sent before it ended, and the final state

@@ -16,7 +16,7 @@ fn banks_agree_with_the_sum_of_every_read() {
     agree("bank", cases(5000), bank_case);
 }
 
-pub(crate) fn bank_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn bank_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let names = ["a", "b", "c"];
     let mut held: Vec<Option<Value>> = vec![None; 3];
     let is_careless = stream.random_range(0..6) > 0;

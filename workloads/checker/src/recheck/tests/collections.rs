@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use anyhow::bail;
 use rand::RngExt;
 use splitbrain_history::operation::{
     Consistency, Key, Op, Outcome, Reason, Reply, RequestKey, Step, StepReply, Transaction, Value,
@@ -219,7 +220,7 @@ fn alter(random: &mut Stream, operation: &mut Operation) {
 }
 
 /// Judges one random history. Returns whether it is illegal, and whether the checkers found that.
-fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool), String> {
+fn judged(stream: &mut Stream, model: Model, case: usize) -> anyhow::Result<(bool, bool)> {
     let history = random(stream, model);
     stays_proven(&history, case)?;
     let is_impossible = !is_possible(&history, false, case)?;
@@ -233,48 +234,48 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> Result<(bool, bool)
     let text = || file(&history);
     for judgement in &judgements {
         if judgement.verdict == Verdict::Fail && !is_impossible {
-            return Err(format!("{judgement:#?}\n{}", text()));
+            bail!("{judgement:#?}\n{}", text());
         }
         // Only confirm one anomaly out of the first three, because minimizing is slow.
         let listed = judgement.anomalies.len().min(3);
         let Some(anomaly) = judgement.anomalies.get(case % listed.max(1)) else { continue };
         if !anomaly.operations.contains(&anomaly.culprit) {
-            return Err(format!("no culprit: {anomaly:#?}\n{}", text()));
+            bail!("no culprit: {anomaly:#?}\n{}", text());
         }
         let Ok(small) = crate::recheck::counterexample::minimal(&history, judgement, anomaly)
         else {
             continue;
         };
         if is_possible(&small, true, case)? {
-            return Err(format!("{anomaly:#?}\n{}\nof\n{}", file(&small), text()));
+            bail!("{anomaly:#?}\n{}\nof\n{}", file(&small), text());
         }
     }
     let is_found = judgements.iter().any(|judgement| judgement.verdict == Verdict::Fail);
     let is_complete = model != Model::Transactions;
     let is_known = judgements[0].verdict != Verdict::Unknown;
     if is_complete && is_known && is_found != is_impossible {
-        return Err(format!("{:#?}\n{}", judgements[0], text()));
+        bail!("{:#?}\n{}", judgements[0], text());
     }
     Ok((is_impossible, is_found))
 }
 
-pub(crate) fn list_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn list_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(stream, Model::List, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(crate) fn retry_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn retry_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(stream, Model::Retries, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(crate) fn counter_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn counter_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(stream, Model::Counter, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(crate) fn queue_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn queue_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(stream, Model::Queue, case).map(|(is_impossible, _)| is_impossible)
 }
 
-pub(crate) fn transactions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn transactions_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(stream, Model::Transactions, case).map(|(is_impossible, _)| is_impossible)
 }
 

@@ -6,6 +6,7 @@
 use std::fs::OpenOptions;
 use std::io::Write;
 
+use anyhow::{anyhow, bail};
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_history::verdict::Verdict;
 
@@ -25,7 +26,7 @@ use crate::search::tests::{
 use crate::types::lock::tests::lock_case;
 
 /// Generates and judges one history. Returns whether it is illegal, or how the checkers disagree.
-type Case = fn(&mut Stream, usize) -> Result<bool, String>;
+type Case = fn(&mut Stream, usize) -> anyhow::Result<bool>;
 
 /// Each model's case generator.
 const MODELS: [(&str, Case); 20] = [
@@ -51,15 +52,15 @@ const MODELS: [(&str, Case); 20] = [
     ("lock", lock_case),
 ];
 
-fn register_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+fn register_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     history_case(stream, case, Model::Registers { keys: 1 + case % 2 })
 }
 
-fn set_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+fn set_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     history_case(stream, case, Model::Set)
 }
 
-fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, String> {
+fn history_case(stream: &mut Stream, case: usize, model: Model) -> anyhow::Result<bool> {
     let history = random(stream, model);
     stays_proven(&history, case)?;
     let is_possible = is_possible(&history, true, case)?;
@@ -71,10 +72,10 @@ fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, 
         Verdict::Pass => false,
         // No operation observed anything, so every order is legal.
         Verdict::Unknown if judgement.summary.contains("nothing can be checked") => false,
-        Verdict::Unknown => return Err(format!("{judgement:#?}\n{}", file(&history))),
+        Verdict::Unknown => bail!("{judgement:#?}\n{}", file(&history)),
     };
     if is_impossible == is_possible {
-        return Err(format!("{judgement:#?}, and {is_possible}\n{}", file(&history)));
+        bail!("{judgement:#?}, and {is_possible}\n{}", file(&history));
     }
     if !is_impossible {
         let orders = if is_set {
@@ -84,18 +85,18 @@ fn history_case(stream: &mut Stream, case: usize, model: Model) -> Result<bool, 
             orders.into_iter().map(|(_, order)| order).collect()
         };
         let replayed = replay::replay(&history, &orders);
-        replayed.map_err(|why| format!("{why} in {orders:?}\n{}", file(&history)))?;
+        replayed.map_err(|why| anyhow!("{why} in {orders:?}\n{}", file(&history)))?;
     }
     Ok(is_impossible)
 }
 
 /// Runs cases until the checkers disagree. Returns the number of illegal histories.
-fn run(name: &str, seed: u64, cases: usize, case: Case) -> Result<usize, String> {
+fn run(name: &str, seed: u64, cases: usize, case: Case) -> anyhow::Result<usize> {
     let mut stream = Seed(seed).stream(name);
     let mut impossible = 0;
     for index in 0..cases {
         let judged = case(&mut stream, index);
-        impossible += usize::from(judged.map_err(|why| format!("{name} {index}: {why}"))?);
+        impossible += usize::from(judged.map_err(|why| anyhow!("{name} {index}: {why}"))?);
     }
     Ok(impossible)
 }

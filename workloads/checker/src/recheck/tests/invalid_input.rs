@@ -69,7 +69,7 @@ fn registers_with_other_operations_are_undecided() {
     }
     let mut cut = history("set", "c1 n1 10-20 write s/1=1\nc1 n1 30-40 list s/ 1");
     cut.complete = false;
-    assert!(witness_set(&cut).unwrap_err().contains("truncated"));
+    assert!(witness_set(&cut).unwrap_err().to_string().contains("truncated"));
 }
 
 #[test]

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::bail;
 use rand::RngExt;
 use splitbrain_history::level::Level;
 use splitbrain_history::operation::{
@@ -495,7 +496,7 @@ pub(crate) fn level_case(
     stream: &mut Stream,
     case: usize,
     open: &mut usize,
-) -> Result<bool, String> {
+) -> anyhow::Result<bool> {
     let is_list = case.is_multiple_of(2);
     let all = random(stream, is_list, 4);
     let history = history(&all, is_list);
@@ -528,7 +529,7 @@ pub(crate) fn level_case(
             *is_kept && refuted.clone().any(|level| level == *name)
         };
         if let Some((name, _)) = levels.iter().find(is_wrong) {
-            return Err(format!("{name} is kept, but {judgement:#?}\n{}", file(&history)));
+            bail!("{name} is kept, but {judgement:#?}\n{}", file(&history));
         }
         let agrees = match judgement.verdict {
             Verdict::Pass => is_kept,
@@ -543,7 +544,7 @@ pub(crate) fn level_case(
             }
         };
         if !agrees {
-            return Err(format!("{level}: {is_kept}, but {judgement:#?}\n{}", file(&history)));
+            bail!("{level}: {is_kept}, but {judgement:#?}\n{}", file(&history));
         }
     }
     Ok(!is_strict)

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use anyhow::anyhow;
 use rand::RngExt;
 use splitbrain_history::History;
 use splitbrain_history::level::{LEVELS, Level, LevelSpec, Rule};
@@ -115,7 +116,7 @@ struct Counts {
     unconfirmed: usize,
 }
 
-fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), String> {
+fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> anyhow::Result<()> {
     let history = match case % 8 {
         0 => random_history(stream, true, 5),
         1 => random_history(stream, false, 5),
@@ -135,7 +136,7 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
         .filter(|row| !matches!(row.rule, Rule::Stale | Rule::Convergence(_)))
     {
         let judgement = judge(&history, Level::named(row.name), Budget::default());
-        let wrong = |what: &str| Err(format!("{}: {what}: {judgement:#?}\n{text}", row.name));
+        let wrong = |what: &str| Err(anyhow!("{}: {what}: {judgement:#?}\n{text}", row.name));
         if judgement.summary.contains("crashed") {
             return wrong("the checker crashed");
         }
@@ -179,10 +180,10 @@ fn compare(stream: &mut Stream, case: usize, counts: &mut Counts) -> Result<(), 
     Ok(())
 }
 
-fn compare_all(count: usize) -> Result<Counts, String> {
+fn compare_all(count: usize) -> anyhow::Result<Counts> {
     let (mut stream, mut counts) = (Seed(20_261_226).stream("second checker"), Counts::default());
     for case in 0..count {
-        compare(&mut stream, case, &mut counts).map_err(|why| format!("{case}: {why}"))?;
+        compare(&mut stream, case, &mut counts).map_err(|why| anyhow!("{case}: {why}"))?;
     }
     Ok(counts)
 }

@@ -21,7 +21,7 @@ fn sessions_agree_with_a_check_of_all_pairs() {
 }
 
 /// Judges one random history in which each client writes two keys of its own and reads any key.
-pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn sessions_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let mut written: Vec<(u32, Key, Value)> = Vec::new();
     let staleness = stream.random_range(2..4);
     let operations = three_clients(stream, |stream, client| {

@@ -14,7 +14,7 @@ fn ids_agree_with_a_check_of_all_pairs() {
     agree("unique-ids", cases(5000), ids_case);
 }
 
-pub(crate) fn ids_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn ids_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let width = stream.random_range(6..90);
     let operations = three_clients(stream, |stream, _| {
         let op = Op::Increment { key: key(["a", "b"][stream.random_range(0..2)]), by: 1 };

@@ -27,6 +27,7 @@ use splitbrain_history::{History, OperationId};
 
 use super::graph::Dependencies;
 use crate::search::Budget;
+use crate::support::Undecidable;
 use crate::support::findings::Findings;
 use crate::support::rows::Rows;
 use crate::support::time::{LogicalTime, begin, end};
@@ -291,7 +292,7 @@ struct Parser<'h> {
 pub(super) fn parse<'h>(
     history: &'h History,
     budget: Budget<'h>,
-) -> Result<(Transactions<'h>, Findings<TxnEvidence>), String> {
+) -> Result<(Transactions<'h>, Findings<TxnEvidence>), Undecidable> {
     let mut parser = Parser::default();
     for operation in &history.operations {
         parser.record_operation(operation)?;

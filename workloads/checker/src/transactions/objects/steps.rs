@@ -8,12 +8,13 @@ use splitbrain_history::operation::{
 };
 
 use super::{MicroOp, NO_TRANSACTION, Node, Object, OwnSteps, Parser, VersionInfo, Writer};
+use crate::support::Undecidable;
 
 impl<'h> Parser<'h> {
     /// Records an operation's steps, and that it wrote its values. We include it as a transaction
     /// if it was acknowledged and has steps. If its outcome is unknown, we include it later if a
     /// read saw its writes.
-    pub(super) fn record_operation(&mut self, operation: &'h Operation) -> Result<(), String> {
+    pub(super) fn record_operation(&mut self, operation: &'h Operation) -> Result<(), Undecidable> {
         let node = operation.id.0;
         let first = self.steps.len();
         self.starts.push(first);
@@ -83,7 +84,7 @@ impl<'h> Parser<'h> {
     }
 
     /// Records an operation's steps. If its outcome is unknown, we treat it as successful.
-    fn record_steps(&mut self, op: &'h Op, outcome: &'h Outcome) -> Result<(), String> {
+    fn record_steps(&mut self, op: &'h Op, outcome: &'h Outcome) -> Result<(), Undecidable> {
         let reply = match outcome {
             Outcome::Ok(reply) => Some(reply),
             Outcome::Fail(_) | Outcome::Info(_) => None,
@@ -113,7 +114,7 @@ impl<'h> Parser<'h> {
             }
             // An unsupported operation doesn't matter if it certainly had no effect.
             _ if matches!(outcome, Outcome::Fail(_)) => Ok(()),
-            _ => Err(format!("\"{op}\" is neither a read nor a write of a register or a list")),
+            _ => Err(Undecidable::UnsupportedStep(op.to_string())),
         }
     }
 
@@ -124,7 +125,7 @@ impl<'h> Parser<'h> {
         expect: Option<Value>,
         value: Value,
         outcome: &Outcome,
-    ) -> Result<(), String> {
+    ) -> Result<(), Undecidable> {
         if matches!(outcome, Outcome::Fail(reason) if &*reason.0 == Reason::MISMATCH) {
             self.rule_out_pass("a compare-and-set failed without saying what it saw".to_string());
         }
@@ -146,7 +147,7 @@ impl<'h> Parser<'h> {
         transaction: &'h Transaction,
         reply: Option<&'h Reply>,
         outcome: &Outcome,
-    ) -> Result<(), String> {
+    ) -> Result<(), Undecidable> {
         // We only include a transaction with an unknown outcome if a read saw one of its writes.
         // That shows that its conditions held, unless its other branch writes too.
         let is_write = |step: &Step| !matches!(step, Step::Read(_) | Step::ReadList(_));
@@ -184,8 +185,7 @@ impl<'h> Parser<'h> {
                 (Step::Delete(key), _) => self.record_delete(key, outcome),
                 (Step::Increment(..), _) if matches!(outcome, Outcome::Fail(_)) => {}
                 (Step::Increment(..), _) => {
-                    let why = "is neither a read nor a write of a register or a list";
-                    return Err(format!("\"{step}\" {why}"));
+                    return Err(Undecidable::UnsupportedStep(step.to_string()));
                 }
             }
         }
@@ -220,14 +220,14 @@ impl<'h> Parser<'h> {
     }
 
     /// Appends a step. The first step on a key decides whether it is a register or a list.
-    fn push(&mut self, key: &'h Key, step: MicroOp<'h>) -> Result<(), String> {
+    fn push(&mut self, key: &'h Key, step: MicroOp<'h>) -> Result<(), Undecidable> {
         let is_list = matches!(step, MicroOp::Append(_) | MicroOp::List(_));
         let object = match self.index.get(key.as_str()).copied() {
             Some(object) => object,
             None => self.add_object(key, is_list),
         };
         if self.objects[object as usize].is_list != is_list {
-            return Err(format!("{key} is used as a register and as a list"));
+            return Err(Undecidable::RegisterAndList(key.clone()));
         }
 
         self.steps.push((object, step));
@@ -273,12 +273,12 @@ impl<'h> Parser<'h> {
     }
 
     /// Marks the registers that were deleted. Fails if a list was deleted.
-    pub(super) fn mark_deleted(&mut self) -> Result<(), String> {
+    pub(super) fn mark_deleted(&mut self) -> Result<(), Undecidable> {
         for key in &self.deleted {
             let Some(index) = self.index.get(key.as_str()) else { continue };
             let object = &mut self.objects[*index as usize];
             if object.is_list {
-                return Err(format!("{key} is a list that was deleted: undecided"));
+                return Err(Undecidable::DeletedList(Key::clone(key)));
             }
 
             object.is_deleted = true;

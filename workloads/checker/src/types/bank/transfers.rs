@@ -86,7 +86,7 @@ fn check_receipt<'h>(
     let has_receipt = |read: &&Operation| read.reply() == Some(&Reply::Read(Some(*value)));
     match finals.reads_of(receipt.as_str()) {
         // The receipt has no usable final read, so the transfer counts as unjudged.
-        Err(why) => tally.skip(1, why),
+        Err(why) => tally.skip(1, why.to_string()),
         Ok(reads @ [.., read]) if !reads.iter().any(has_receipt) => {
             tally.lost += 1;
             findings.add(

@@ -36,7 +36,7 @@ use splitbrain_history::{History, Operation, OperationId};
 use crate::support::diverged::diverged_replicas;
 use crate::support::findings::{Candidate, Findings, Rank};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
-use crate::support::{explanation, unjudged};
+use crate::support::{Undecidable, explanation, unjudged};
 
 pub mod additions;
 pub(crate) mod convergence;
@@ -129,14 +129,12 @@ impl CounterHistory {
     /// Files an operation under the sum that it returned, or as an increment with an unknown sum.
     /// Ignores failed operations, and reads with no response. Fails for anything other than reads
     /// and increments by one. `is_final` says whether the operation shows the final total.
-    fn record(&mut self, operation: &Operation, is_final: bool) -> Result<(), String> {
+    fn record(&mut self, operation: &Operation, is_final: bool) -> Result<(), Undecidable> {
         let time = Interval::for_operation(operation);
         let (value, is_read) = match (&operation.op, &operation.outcome) {
             (_, Outcome::Fail(_)) => return Ok(()),
             (Op::Increment { by, .. }, _) if *by != 1 => {
-                return Err(format!(
-                    "an increment by {by}: only increments by one can be told apart"
-                ));
+                return Err(Undecidable::LargeIncrement(*by));
             }
             (Op::Increment { .. }, Outcome::Info(_)) => {
                 self.unnumbered.push(time);
@@ -147,7 +145,7 @@ impl CounterHistory {
             (Op::Read { .. }, Outcome::Ok(Reply::Read(value))) => {
                 (value.map_or(0, |value| value.0), true)
             }
-            (other, _) => return Err(format!("a counter with \"{other}\" is undecided")),
+            (other, _) => return Err(Undecidable::unsupported("counter", other)),
         };
 
         if is_read {

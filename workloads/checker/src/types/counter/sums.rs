@@ -13,8 +13,8 @@ use splitbrain_history::{History, Operation, OperationId};
 
 use crate::final_state::final_reads::FinalReads;
 use crate::final_state::tally::Tally;
-use crate::support::explanation;
 use crate::support::findings::{Candidate, Findings, Rank};
+use crate::support::{Undecidable, explanation};
 use crate::types::counter::totals::total;
 
 /// This checker's name in judgements.
@@ -96,11 +96,11 @@ fn explain(history: &History, candidate: &Candidate<LeastTotal>) -> Anomaly {
 }
 
 /// Returns the updates by counter, or the reason why the history cannot be judged.
-fn counters(history: &History) -> Result<BTreeMap<&Key, Counter<'_>>, String> {
+fn counters(history: &History) -> Result<BTreeMap<&Key, Counter<'_>>, Undecidable> {
     let mut counters: BTreeMap<&Key, Counter<'_>> = BTreeMap::new();
     for update in history.operations.iter().filter(|update| !update.op.is_read()) {
         let (Op::Add { key, by: 1 } | Op::Increment { key, by: 1 }) = &update.op else {
-            return Err(format!("expected only reads and adds of 1, got \"{}\"", update.op));
+            return Err(Undecidable::unexpected("only reads and adds of 1", &update.op));
         };
 
         let counter = counters.entry(key).or_default();

@@ -26,7 +26,7 @@ use crate::search::model::{Call, CallOf};
 use crate::search::{Budget, Decision};
 use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
 use crate::support::time::{LogicalTime, begin, end};
-use crate::support::{explanation, unjudged};
+use crate::support::{Undecidable, explanation, unjudged};
 
 /// How many adds a counterexample shows. Its explanation counts all of them.
 const ADDS_SHOWN: usize = 4;
@@ -41,7 +41,7 @@ struct CounterOperations<'h> {
 }
 
 /// Returns the operations by counter, or the reason why the history cannot be judged.
-fn counters(history: &History) -> Result<BTreeMap<&Key, CounterOperations<'_>>, String> {
+fn counters(history: &History) -> Result<BTreeMap<&Key, CounterOperations<'_>>, Undecidable> {
     let mut counters: BTreeMap<&Key, CounterOperations<'_>> = BTreeMap::new();
     for operation in &history.operations {
         let counter = counters.entry(operation.op.key()).or_default();
@@ -50,7 +50,7 @@ fn counters(history: &History) -> Result<BTreeMap<&Key, CounterOperations<'_>>, 
             (Op::Read { .. }, _) => counter.reads.push(operation),
             (Op::Add { by: 1, .. }, _) => counter.adds.push(operation),
             (other, _) => {
-                return Err(format!("expected only reads and adds of 1, got \"{other}\""));
+                return Err(Undecidable::unexpected("only reads and adds of 1", other));
             }
         }
     }

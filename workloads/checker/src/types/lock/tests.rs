@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use anyhow::bail;
 use rand::RngExt;
 use splitbrain_history::operation::{
     ClientId, Consistency, Key, Op, Outcome, Reason, Reply, Token, Value,
@@ -218,11 +219,11 @@ fn locks_agree_with_the_brute_force() {
 
 /// Compares the verdict on one random history with the brute-force checker, which must also confirm
 /// a counterexample. Returns whether the history is illegal.
-pub(crate) fn lock_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn lock_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     judged(&random(stream), case)
 }
 
-fn judged(history: &History, case: usize) -> Result<bool, String> {
+fn judged(history: &History, case: usize) -> anyhow::Result<bool> {
     let is_impossible = !is_possible(history, false, case)?;
     let judgements = check_run(history).judgements;
     // These histories have no final reads, so skip the checkers that need them.
@@ -233,19 +234,19 @@ fn judged(history: &History, case: usize) -> Result<bool, String> {
             && !judgement.summary.contains("nothing can be checked")
     };
     if fails != is_impossible || judgements.iter().any(is_open) {
-        return Err(format!("{judgements:#?}, and {is_impossible}\n{}", file(history)));
+        bail!("{judgements:#?}, and {is_impossible}\n{}", file(history));
     }
     for judgement in judgements {
         let listed = judgement.anomalies.len().min(3);
         let Some(anomaly) = judgement.anomalies.get(case % listed.max(1)) else { continue };
         if !anomaly.operations.contains(&anomaly.culprit) {
-            return Err(format!("{anomaly:#?}\nof\n{}", file(history)));
+            bail!("{anomaly:#?}\nof\n{}", file(history));
         }
         let Ok(small) = crate::recheck::counterexample::minimal(history, judgement, anomaly) else {
             continue;
         };
         if is_possible(&small, true, case)? {
-            return Err(format!("{anomaly:#?}\n{}\nof\n{}", file(&small), file(history)));
+            bail!("{anomaly:#?}\n{}\nof\n{}", file(&small), file(history));
         }
     }
     Ok(is_impossible)

@@ -38,7 +38,7 @@ use crate::search::adapter::{self, SearchResult};
 use crate::search::model::queue::{self as model, Input, Order, Output};
 use crate::support::findings::{Findings, Rank, with_anomalies};
 use crate::support::time::{ForcedOrder, Interval, LogicalTime, NEVER};
-use crate::support::unjudged;
+use crate::support::{Undecidable, unjudged};
 
 pub(crate) const NAME: &str = "queue";
 
@@ -72,7 +72,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
         *counts.entry("searched".to_string()).or_insert(0) += 1;
         match search_queue(history, key, queue, budget) {
             Ok(anomaly) => search_anomalies.extend(anomaly),
-            Err(why) => undecided = Some(why),
+            Err(why) => undecided = Some(why.to_string()),
         }
     }
 
@@ -86,7 +86,7 @@ pub fn check(history: &History, budget: Budget<'_>) -> Judgement {
 }
 
 /// Returns the operations by queue, or the reason why the history cannot be judged.
-fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, String> {
+fn group_by_queue(history: &History) -> Result<BTreeMap<&Key, QueueHistory>, Undecidable> {
     let mut queues: BTreeMap<&Key, QueueHistory> = BTreeMap::new();
 
     // The audit rewrites a queue and reads it again. Only that later read shows its final state.
@@ -113,18 +113,16 @@ fn search_queue(
     key: &Key,
     queue: &QueueHistory,
     budget: Budget<'_>,
-) -> Result<Option<Anomaly>, String> {
+) -> Result<Option<Anomaly>, Undecidable> {
     let fifo = model::Queue { order: Order::FirstIn };
     match adapter::search_key(&fifo, history, budget, key, translate) {
         SearchResult::Linearizable if queue.drains.is_empty() => Ok(None),
-        SearchResult::Linearizable => Err(format!(
-            "{key} is undecided: the order within one client's batch of dequeues is unknown"
-        )),
+        SearchResult::Linearizable => Err(Undecidable::UnorderedBatch(key.clone())),
         SearchResult::Violation(anomaly) => Ok(Some(anomaly)),
         SearchResult::Undecided(overrun) => {
             let why = adapter::gave_up(&overrun);
-            let calls = counted(queue.calls as u64, "call");
-            Err(format!("{key} with {calls} is undecided: {why}"))
+
+            Err(Undecidable::SearchGaveUp { key: key.clone(), calls: queue.calls as u64, why })
         }
     }
 }
@@ -271,7 +269,7 @@ enum QueueViolation {
 }
 
 impl QueueHistory {
-    fn record(&mut self, operation: &Operation) -> Result<(), String> {
+    fn record(&mut self, operation: &Operation) -> Result<(), Undecidable> {
         let time = Interval::for_operation(operation);
         if time.end != NEVER && !operation.is_final() {
             self.last_end = self.last_end.max(time.end);
@@ -291,7 +289,7 @@ impl QueueHistory {
                 self.record_read(time, values);
             }
             (Op::ReadQueue { .. }, _) => {}
-            (other, _) => return Err(format!("a queue with \"{other}\" is undecided")),
+            (other, _) => return Err(Undecidable::unsupported("queue", other)),
         }
         Ok(())
     }

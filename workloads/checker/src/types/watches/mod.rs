@@ -26,7 +26,7 @@ use splitbrain_history::{self as history, History, OperationId};
 
 use crate::support::findings::{Findings, Rank, restore_ids};
 use crate::support::observation::{Observation, numbered, observe};
-use crate::support::unjudged;
+use crate::support::{Undecidable, unjudged};
 
 pub(crate) const NAME: &str = "watch";
 
@@ -183,7 +183,7 @@ const NOTHING_SEEN: &str = "no watch showed a change, so nothing can be checked"
 
 /// Returns the write for each change, preferring a write that did not fail. Fails if several writes
 /// may have made the same change.
-fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
+fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, Undecidable> {
     let mut writes: Writes<'_> = FxHashMap::default();
     for (id, operation) in numbered(operations) {
         let Action::Write(change) = &operation.what else { continue };
@@ -192,9 +192,7 @@ fn index_writes(operations: &[Operation]) -> Result<Writes<'_>, String> {
         if earlier.is_none_or(|earlier| operations[earlier.0 as usize].is_failed) {
             writes.insert(change, id);
         } else if !operation.is_failed {
-            return Err(format!(
-                "{change} was made more than once, so its events are indistinguishable"
-            ));
+            return Err(Undecidable::RepeatedChange(change.to_string()));
         }
     }
     Ok(writes)

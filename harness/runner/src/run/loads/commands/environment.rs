@@ -43,7 +43,7 @@ impl Environment {
 
         let mut given = BTreeMap::new();
         for (name, text) in &spec.env {
-            require_environment(text).map_err(anyhow::Error::msg)?;
+            require_environment(text)?;
             given.insert(name.clone(), expand(text));
         }
 

@@ -83,7 +83,7 @@ impl Scheduler {
             clients: plan.clients,
             interval: plan.rate.per_second().map_or(Duration::ZERO, interval),
             duration: plan.duration.duration(),
-            timeout: timeout.map_err(anyhow::Error::msg)?.map_or(TIMEOUT, Time::duration),
+            timeout: timeout?.map_or(TIMEOUT, Time::duration),
         })
     }
 

@@ -3,8 +3,10 @@
 use std::str::FromStr;
 
 use serde_json::{Value as Json, json};
+use splitbrain_config::ValueError;
 use splitbrain_config::units::Time;
 use splitbrain_faults::AnyFault;
+use splitbrain_history::InvalidValue;
 use splitbrain_history::operation::{Consistency, Key, NodeId};
 
 use crate::suite::fault::FaultSpec;
@@ -54,11 +56,25 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     COMMANDS.into_iter().filter_map(|(form, _)| form.split(' ').next())
 }
 
+/// Why a line is not a command.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "each variant's message describes it")]
+pub enum InvalidCommand {
+    #[error("unknown command \"{0}\"; `help` lists the commands")]
+    Unknown(String),
+    #[error("unknown command \"{got}\"; did you mean `{meant}`?")]
+    Misspelled { got: String, meant: &'static str },
+    #[error(transparent)]
+    Argument(#[from] InvalidValue),
+    #[error(transparent)]
+    Fault(#[from] ValueError),
+}
+
 impl FromStr for PromptCommand {
-    type Err = String;
+    type Err = InvalidCommand;
 
     /// Parses a line typed at the `cluster up` prompt. The error says what was expected.
-    fn from_str(line: &str) -> Result<PromptCommand, String> {
+    fn from_str(line: &str) -> Result<PromptCommand, InvalidCommand> {
         let words: Vec<&str> = line.split_whitespace().collect();
         let get = |node, key, consistency| {
             Ok(PromptCommand::Get { node: parse_node(node)?, key: parse_key(key)?, consistency })
@@ -82,7 +98,7 @@ impl FromStr for PromptCommand {
                 fault(kind, json!({ "node": selector(node)? }))
             }
             ["heal"] => Ok(PromptCommand::Heal),
-            ["wait", time] => time.parse().map(PromptCommand::Wait),
+            ["wait", time] => Ok(PromptCommand::Wait(time.parse()?)),
             ["check"] => Ok(PromptCommand::Check),
             ["help"] => Ok(PromptCommand::Help),
             ["quit" | "exit"] => Ok(PromptCommand::Quit),
@@ -91,42 +107,42 @@ impl FromStr for PromptCommand {
     }
 }
 
-fn fault(kind: &str, parameters: Json) -> Result<PromptCommand, String> {
-    FaultSpec::with(kind, &parameters).map(PromptCommand::Inject)
+fn fault(kind: &str, parameters: Json) -> Result<PromptCommand, InvalidCommand> {
+    Ok(PromptCommand::Inject(FaultSpec::with(kind, &parameters)?))
 }
 
-fn selector(word: &str) -> Result<&str, String> {
+fn selector(word: &str) -> Result<&str, InvalidValue> {
     if ROLES.contains(&word) || parse_node(word).is_ok() {
         return Ok(word);
     }
-    Err(format!("expected a node such as n1, or one of {}, got \"{word}\"", ROLES.join(", ")))
+    Err(InvalidValue::new(format!("a node such as n1, or one of {}", ROLES.join(", ")), word))
 }
 
-fn parse_node(word: &str) -> Result<NodeId, String> {
+fn parse_node(word: &str) -> Result<NodeId, InvalidValue> {
     let number = word.strip_prefix('n').and_then(|digits| digits.parse().ok());
-    number.map(NodeId).ok_or_else(|| format!("expected a node such as n1, got \"{word}\""))
+    number.map(NodeId).ok_or_else(|| InvalidValue::new("a node such as n1", word))
 }
 
 /// Parses a key. Targets insert keys into URLs, paths and queries, so only plain keys are safe with
 /// every store.
-fn parse_key(word: &str) -> Result<Key, String> {
+fn parse_key(word: &str) -> Result<Key, InvalidValue> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_');
     if word.len() <= 32 && word.chars().all(is_plain) {
         return Ok(Key::new(word));
     }
-    Err(format!("expected a key of at most 32 letters, digits, - and _, got \"{word}\""))
+    Err(InvalidValue::new("a key of at most 32 letters, digits, - and _", word))
 }
 
-/// Returns the error message for a line that isn't a valid command.
-fn explain(first: &str, line: &str) -> String {
+/// Returns the error for a line that isn't a valid command.
+fn explain(first: &str, line: &str) -> InvalidCommand {
     if let Some((_, (form, _))) = names().zip(COMMANDS).find(|(name, _)| *name == first) {
-        return format!("expected `{form}`, got \"{line}\"");
+        return InvalidValue::new(format!("`{form}`"), line).into();
     }
 
     let distance = |name: &&str| strsim::damerau_levenshtein(name, &first.to_lowercase());
     match names().min_by_key(distance).filter(|name| distance(name) <= 2) {
-        Some(name) => format!("unknown command \"{first}\"; did you mean `{name}`?"),
-        None => format!("unknown command \"{first}\"; `help` lists the commands"),
+        Some(meant) => InvalidCommand::Misspelled { got: first.to_string(), meant },
+        None => InvalidCommand::Unknown(first.to_string()),
     }
 }
 
@@ -152,7 +168,7 @@ mod tests {
             ("get n1 a/../b", "expected a key"),
             ("kill laeder", "or one of leader, follower, all, got \"laeder\""),
         ] {
-            let error = line.parse::<PromptCommand>().expect_err(line);
+            let error = line.parse::<PromptCommand>().expect_err(line).to_string();
             assert!(error.contains(expected), "{line}: {error}");
         }
     }

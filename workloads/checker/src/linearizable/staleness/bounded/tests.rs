@@ -91,7 +91,7 @@ fn stale_reads_agree_with_a_search_of_all_orders() {
 }
 
 /// Judges one random history with a random bound, or none.
-pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn old_reads_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let history = testing::random(stream, Model::Registers { keys: 1 });
     let mut operations = history.operations.into_vec();
     for _ in 0..stream.random_range(0..4) {

@@ -3,6 +3,7 @@
 
 use std::sync::LazyLock;
 
+use anyhow::{anyhow, bail};
 use rand::RngExt;
 use splitbrain_history::seed::Stream;
 use splitbrain_history::testing::long_tests::cases;
@@ -30,7 +31,7 @@ fn is_possible(initial: i64, calls: &[CallOf<Counter>]) -> bool {
     any_order::<Counter, i64>(&reference, calls, 0, &initial)
 }
 
-pub(crate) fn additions_case(stream: &mut Stream, case: usize) -> Result<bool, String> {
+pub(crate) fn additions_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
     let (by, initial) = ([1, 1, 2, -3][case % 4], [0, 5][case % 2]);
     let model = Counter { initial };
     let input = |stream: &mut Stream| Input {
@@ -57,17 +58,17 @@ pub(crate) fn additions_case(stream: &mut Stream, case: usize) -> Result<bool, S
     let dead_end = match (decide(&model, &calls, Budget::default()), is_possible(initial, &calls)) {
         (Decision::Possible, true) => return Ok(false),
         (Decision::Impossible(dead_end), false) => dead_end,
-        (decision, truth) => return Err(format!("{decision:?}, and {truth}: {calls:#?}")),
+        (decision, truth) => bail!("{decision:?}, and {truth}: {calls:#?}"),
     };
-    let contradiction =
-        explain(&model, &calls, &dead_end).ok_or(format!("no explanation of {calls:#?}"))?;
+    let contradiction = explain(&model, &calls, &dead_end)
+        .ok_or_else(|| anyhow!("no explanation of {calls:#?}"))?;
     let counterexample: Vec<CallOf<Counter>> =
         contradiction.calls.iter().map(|index| calls[*index].clone()).collect();
     // A counterexample with two reads must not depend on the initial sum.
     let reads = counterexample.iter().filter(|call| call.input.action == Action::Read).count();
     let mut initials = if reads == 2 { initial - 30..=initial + 30 } else { initial..=initial };
     if initials.any(|initial| is_possible(initial, &counterexample)) {
-        Err(format!(
+        Err(anyhow!(
             "{counterexample:#?} proves nothing of {calls:#?}: {:?}",
             contradiction.sentences
         ))
