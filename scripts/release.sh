@@ -43,7 +43,7 @@ build_archive() {
   if [ "$triple" = "$host" ]; then
     "$target/$products/examples/pages" "$tree/share"
   else
-    env -u CARGO_BUILD_TARGET cargo run --quiet --locked -p splitbrain-harness --example pages -- "$tree/share"
+    env -u CARGO_BUILD_TARGET cargo run --quiet --locked --example pages -- "$tree/share"
   fi
   # Error messages refer to the pages in docs/.
   cp -r LICENSE README.md CHANGELOG.md docs "$tree/"

@@ -18,7 +18,7 @@ const PURE: [&str; 7] = [
     "reports",
 ];
 
-const HARNESS: [&str; 8] = [
+const HARNESS: [&str; 10] = [
     "harness/config/src",
     "harness/results/src",
     "harness/targets/src",
@@ -26,7 +26,9 @@ const HARNESS: [&str; 8] = [
     "harness/testbed/src",
     "harness/faults/src",
     "harness/runner/src",
-    "harness/src",
+    "harness/search/src",
+    "harness/install/src",
+    "harness/src/cli",
 ];
 
 pub(crate) struct Source {

@@ -41,7 +41,7 @@ for commit in "$@"; do
       edit)
         edit harness/src/cli/run.rs
         timed 'rebuild after editing the CLI' cargo build --locked
-        edit reports/src/text/run.rs
+        edit reports/src/text/screens/run.rs
         timed 'rebuild after editing a report' cargo build --locked
         ;;
       *) echo "unknown step $step" && exit 2 ;;

@@ -5,7 +5,7 @@
 # Runs first on one core, where a round trip does not include waking another core, and then on all cores.
 set -eu
 cd "$(dirname "$0")/../.."
-cargo build --quiet --release -p splitbrain-harness --example bench_proxy --example bench_switch
+cargo build --quiet --release --example bench_proxy --example bench_switch
 bench=target/release/examples/bench_proxy
 [ -x "$bench" ] || bench=${CARGO_TARGET_DIR:?}/release/examples/bench_proxy
 missed=0

@@ -18,18 +18,18 @@ use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_search::campaign::Campaign;
+use splitbrain_search::campaign::log::Log;
+use splitbrain_search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
+use splitbrain_search::replay::RecordedRun;
+use splitbrain_search::stall_points::{self, StallSweep};
+use splitbrain_search::subject::Subject;
 use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
 use super::program::ProgramArgs;
 use super::subject::SubjectArgs;
 use super::{CommandResult, Failure, eprint, number, print, shrink, style, with_pool};
-use crate::search::campaign::Campaign;
-use crate::search::campaign::log::Log;
-use crate::search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
-use crate::search::replay::RecordedRun;
-use crate::search::stall_points::{self, StallSweep};
-use crate::search::subject::Subject;
 
 /// We shrink only if at least `SHRINK_MIN` is left in the budget, and for at most `SHRINK_MAX`.
 const SHRINK_MIN: Time = Time::from_secs(60);

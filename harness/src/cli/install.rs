@@ -6,6 +6,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use splitbrain_config::similar;
 use splitbrain_config::usage::UsageError;
+use splitbrain_install::{Installer, Interrupted, Plan, Scope, Step};
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::pool::{Aborted, Pool};
@@ -13,7 +14,6 @@ use splitbrain_runner::suite::{self, Suite};
 use splitbrain_targets::installed::Package;
 
 use super::{CommandResult, Failure, eprint, print, progress, sources, with_notifying_pool};
-use crate::install::{Installer, Interrupted, Plan, Scope, Step};
 
 #[derive(clap::Args)]
 #[command(after_help = "\

@@ -6,13 +6,13 @@ use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::batch::merge;
+use splitbrain_search::campaign;
+use splitbrain_search::campaign::log::Kind;
+use splitbrain_search::explore::outcome;
 
 use super::output::Output;
 use super::style::{self, StyleArgs};
 use super::{CommandResult, print};
-use crate::search::campaign;
-use crate::search::campaign::log::Kind;
-use crate::search::explore::outcome;
 
 #[derive(clap::Args)]
 #[command(after_help = "\

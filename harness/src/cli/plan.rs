@@ -8,10 +8,10 @@ use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::{self, Suite};
+use splitbrain_search::standard::FAILOVER_ASSUMED;
 use splitbrain_targets::KnownTargets;
 
 use super::{CommandResult, Failure, print, sources, subject};
-use crate::search::standard::FAILOVER_ASSUMED;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -15,12 +15,12 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::Targets;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
+use splitbrain_search::campaign::Campaign;
+use splitbrain_search::campaign::log::Log;
+use splitbrain_search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
-use crate::search::campaign::Campaign;
-use crate::search::campaign::log::Log;
-use crate::search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

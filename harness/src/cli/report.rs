@@ -12,10 +12,10 @@ use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary::{self, not_a_suite};
 use splitbrain_runner::evaluate::read_events;
+use splitbrain_search::findings::read_detail;
 
 use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, print};
-use crate::search::findings::read_detail;
 
 /// The results that a command reads by default.
 pub(super) const LATEST: &str = "runs/latest";

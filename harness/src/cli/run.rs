@@ -25,13 +25,13 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Suite, scenarios};
+use splitbrain_search::standard::StandardSuite;
 use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::host::ssh::HostName;
 
 use super::output::Output;
 use super::sources::{self, HashedSuite};
 use super::{CommandResult, Failure, database, eprint, number, print, style, subject, with_pool};
-use crate::search::standard::StandardSuite;
 
 /// We suggest `prune` once `--out` grows beyond this many bytes. We never remove results ourselves,
 /// because they may be the only evidence for a rare failure.

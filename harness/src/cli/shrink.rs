@@ -8,13 +8,13 @@ use splitbrain_reports::text;
 use splitbrain_runner::batch::Targets;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::pool::parallelism::Parallelism;
+use splitbrain_search::campaign::Campaign;
+use splitbrain_search::campaign::log::Log;
+use splitbrain_search::replay::RecordedRun;
+use splitbrain_search::shrink::{Outcome, Progress, RecordedFailure};
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, print, style, with_pool};
-use crate::search::campaign::Campaign;
-use crate::search::campaign::log::Log;
-use crate::search::replay::RecordedRun;
-use crate::search::shrink::{Outcome, Progress, RecordedFailure};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

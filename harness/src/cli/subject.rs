@@ -10,12 +10,12 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::{self, Run, Suite};
+use splitbrain_search::standard::StandardSuite;
+use splitbrain_search::subject::{Given, Subject};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::DEFAULT_NODES;
 
 use super::{Failure, sources};
-use crate::search::standard::StandardSuite;
-use crate::search::subject::{Given, Subject};
 
 /// The arguments that name the store.
 #[derive(clap::Args)]

@@ -12,7 +12,7 @@ use splitbrain_history::History;
 use splitbrain_history::verdict::Edge;
 
 use super::svg::{Area, Drawn, FONT};
-use crate::text::table::shortened;
+use crate::text::layout::table::shortened;
 
 // Lengths are in pixels.
 const TITLE: i32 = 40;

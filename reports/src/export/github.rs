@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use splitbrain_record::{RunRecord, RunResult, SuiteRecord};
 
-use crate::text::words;
+use crate::text::layout::words;
 
 /// Writes one annotation for each run that did not pass, and one for the suite.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {

@@ -10,7 +10,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
 use splitbrain_record::{Check, Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
-use crate::text::words;
+use crate::text::layout::words;
 
 /// Writes a suite as JUnit XML.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {

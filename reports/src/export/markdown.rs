@@ -5,7 +5,8 @@ use std::io::{self, Write};
 
 use splitbrain_record::{Expect, Purpose, RunRecord, RunResult, SuiteRecord, TargetRecord, units};
 
-use crate::text::{database, words};
+use crate::text::layout::words;
+use crate::text::screens::database;
 
 /// Writes a suite's verdict on one line, followed by the table.
 pub fn write_suite(suite: &SuiteRecord, mut to: impl Write) -> io::Result<()> {

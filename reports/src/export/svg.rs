@@ -22,7 +22,10 @@ use splitbrain_judge::violation::Violation;
 use splitbrain_record::{ExecutionEnd, RunRecord, units};
 
 use super::cycle;
-use crate::text::{RunDetail, commands, load_and_heal, milestones, theme, words};
+use crate::text::failure::milestones;
+use crate::text::layout::{theme, words};
+use crate::text::sections::commands;
+use crate::text::{RunDetail, load_and_heal};
 
 // Lengths are in pixels.
 const WIDTH: u32 = 1000;

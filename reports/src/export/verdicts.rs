@@ -10,7 +10,7 @@ use splitbrain_history::verdict::{AnomalyKind, Verdict};
 use splitbrain_record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
 use crate::export::markdown::{code, faults};
-use crate::text::words::{self, CountRange};
+use crate::text::layout::words::{self, CountRange};
 
 /// The built-in store's name.
 const BUILT_IN: &str = "store";

@@ -8,81 +8,55 @@
 //!
 //! [`progress`] has the lines that go to stderr during a run.
 //!
-//! Each report section has its own file. Sections produce plain Unicode, and `theme` then applies
-//! the character set and colors without moving any columns.
+//! Each folder imports only the folders below it:
+//!
+//! ```text
+//! screens/    what each subcommand prints
+//! failure/    a failure's story, which all screens share
+//! sections/   one file for each section of a report
+//! layout/     tables, wording and colors
+//! ```
+//!
+//! Sections produce plain Unicode, and `layout::theme` then applies the character set and colors
+//! without moving any columns.
 //!
 //! The text is for people and may change. Programs should read `summary.json`.
 
-pub(crate) mod answer;
-mod assertions;
-mod axis;
-mod brief;
-mod bug_report;
-mod checked;
-pub(crate) mod commands;
-mod counterexample;
-mod coverage;
-pub(crate) mod database;
-mod digest;
-mod example;
-mod explore;
-mod failure_rate;
-mod faults;
-mod finding;
-mod findings;
-mod gates;
-mod history_report;
-mod key;
-mod lag;
-pub(crate) mod milestones;
-mod model_report;
-mod next;
-mod operations;
-pub mod progress;
-mod regions;
-mod regression;
-mod replay;
-mod run;
-mod scenarios;
-mod shrink;
-mod stall_points;
-mod standard;
-mod story;
-mod summary;
-mod symptoms;
-pub(crate) mod table;
-pub(crate) mod theme;
-mod timeline;
-mod verdict;
-mod warnings;
-mod watch;
-pub(crate) mod words;
+pub(crate) mod failure;
+pub(crate) mod layout;
+pub(crate) mod screens;
+pub(crate) mod sections;
 
 use splitbrain_history::History;
 use splitbrain_judge::measure::fault_coverage;
 use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
 
-pub use brief::{deferred_line, name_width, test_line};
-pub use bug_report::{StoreSetup, finding_page};
-pub use explore::{
+use self::layout::{theme, words};
+use self::screens::{brief, digest, run};
+use self::sections::{answer, checked, coverage, findings, next, summary, verdict};
+
+pub use failure::milestones::{Milestone, Subject, milestones, plan_sentence};
+pub use layout::theme::{Charset, Style};
+pub use screens::brief::{deferred_line, name_width, test_line};
+pub use screens::bug_report::{StoreSetup, finding_page};
+pub use screens::explore::{
     ExploreReport, ExploreStep, KeptRun, Offer, OfferedPart, PartCoverage, explore, explore_brief,
     explore_step,
 };
-pub use failure_rate::{FailureRate, Repetition, failure_rate, repetition};
-pub use finding::{Finding, FoundImage};
-pub use history_report::{HistoryReport, history_report};
-pub use key::key_report;
-pub use milestones::{Milestone, Subject, milestones, plan_sentence};
-pub use model_report::{ModelReport, model_report};
-pub use regression::{RegressionReport, regression_report};
-pub use replay::{Replay, ReplayedFault, replay};
-pub use shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
-pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
-pub use stall_points::{
+pub use screens::failure_rate::{FailureRate, Repetition, failure_rate, repetition};
+pub use screens::finding::{Finding, FoundImage};
+pub use screens::history_report::{HistoryReport, history_report};
+pub use screens::key::key_report;
+pub use screens::model_report::{ModelReport, model_report};
+pub use screens::progress;
+pub use screens::regression::{RegressionReport, regression_report};
+pub use screens::replay::{Replay, ReplayedFault, replay};
+pub use screens::shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
+pub use screens::stall_points::{
     STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
 };
-pub use theme::{Charset, Style};
-pub(crate) use timeline::window as load_and_heal;
+pub(crate) use sections::timeline::window as load_and_heal;
+pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
 
 /// A run's history and events, which the timeline and the counterexample need.
 #[derive(Clone, Debug)]

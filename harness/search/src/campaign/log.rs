@@ -1,0 +1,309 @@
+//! The campaign log, `campaign.jsonl`, which has a header line followed by one line per run.
+//! `--resume` and `merge` read it to find out what a campaign has already done.
+//!
+//! For example, if a search is killed during its 41st run, the log holds 40 runs. On `--resume`, we
+//! check that the header describes the same search and the same programs, and continue from there.
+
+use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::path::Path;
+
+use anyhow::Context as _;
+use anyhow::{anyhow, bail};
+use serde::{Deserialize, Serialize};
+use splitbrain_config::usage::usage;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
+use splitbrain_reports::text::Offer;
+use splitbrain_results::nofollow::{self, Access};
+use splitbrain_runner::batch::selection::Part;
+
+use super::trial::{TestedImage, Trial};
+
+/// The log's file name.
+pub(super) const FILE: &str = "campaign.jsonl";
+
+/// The log's format version.
+const VERSION: u32 = 7;
+
+/// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
+/// run has started yet, and the second applies later on.
+const FIRST_ERRORS_MAX: usize = 4;
+const LATER_ERRORS_MAX: usize = 12;
+
+/// The command that started a campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// `explore`
+    Explore,
+
+    /// `explore --stall-points`
+    StallSweep,
+    /// `shrink`
+    Shrink,
+    /// `replay -n`
+    Replay,
+}
+
+/// The log's first line, which identifies the campaign.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    version: u32,
+    /// The command that started the campaign.
+    pub kind: Kind,
+    /// A human-readable description of what we test.
+    pub subject: String,
+    /// A hash of everything that must match for `--resume` and `merge`.
+    pub fingerprint: String,
+    /// The programs under test, which must match too. Empty until the targets are opened.
+    #[serde(default)]
+    pub programs: BTreeSet<String>,
+    /// The seed for the plans.
+    pub seed: u64,
+    /// This part's number, and the total number of parts.
+    pub part: (u64, u64),
+    /// The command line; `None` for merged parts.
+    pub command: Option<String>,
+    /// What `explore` can and cannot try on this target.
+    pub offer: Offer,
+    /// How many crash images were skipped, because an identical one had been tested.
+    pub duplicate_images: u64,
+}
+
+impl Header {
+    /// Creates a header for a new campaign.
+    pub(crate) fn new(kind: Kind, subject: String, fingerprint: String, seed: Seed) -> Header {
+        Header {
+            version: VERSION,
+            kind,
+            subject,
+            fingerprint,
+            programs: BTreeSet::new(),
+            seed: seed.0,
+            part: (1, 1),
+            command: None,
+            offer: Offer::default(),
+            duplicate_images: 0,
+        }
+    }
+
+    /// Limits the campaign to one part.
+    pub(crate) fn with_part(self, part: Option<Part>) -> Header {
+        let part = part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64));
+        Header { part, ..self }
+    }
+
+    /// Records the programs under test. Fails if an earlier session tested different programs,
+    /// because its passes would say nothing about the new ones.
+    pub(super) fn set_programs(&mut self, programs: BTreeSet<String>) -> anyhow::Result<()> {
+        if let Some(why) = self.why_other_programs(&programs) {
+            let message = format!("this search {why}");
+            return Err(usage(Diagnostic::new(message, "start a new one, without --resume")));
+        }
+        self.programs = programs;
+        Ok(())
+    }
+
+    /// Describes how `programs` differ from the programs that the campaign tested, or returns
+    /// `None` if they don't conflict.
+    pub(super) fn why_other_programs(&self, programs: &BTreeSet<String>) -> Option<String> {
+        let tested = self.programs.difference(programs).next()?;
+        let now = programs.difference(&self.programs).next()?;
+        Some(format!("tested {tested}, not {now}"))
+    }
+
+    /// Returns whether the header has the current version and a valid part number.
+    fn is_valid(&self) -> bool {
+        let (number, of) = self.part;
+        self.version == VERSION && (1..=of).contains(&number)
+    }
+
+    /// Returns whether both headers belong to the same campaign.
+    pub(super) fn belongs_with(&self, other: &Header) -> bool {
+        self.kind == other.kind
+            && self.fingerprint == other.fingerprint
+            && self.part.1 == other.part.1
+    }
+}
+
+/// The parsed campaign log.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Log {
+    /// What identifies the campaign.
+    pub header: Header,
+    /// The runs, in the order in which they ended.
+    pub trials: Vec<Trial>,
+}
+
+impl Log {
+    /// Returns an empty log, or reads the log in the `resume` directory. Fails if that log belongs
+    /// to a different campaign than `header`.
+    pub fn open(header: Header, resume: Option<&Path>) -> anyhow::Result<Log> {
+        let Some(directory) = resume else { return Ok(Log { header, trials: Vec::new() }) };
+
+        let log = Log::read(directory)?;
+        if log.header.belongs_with(&header) && log.header.part == header.part {
+            return Ok(log);
+        }
+
+        let Header { subject, part: (number, of), command, .. } = &log.header;
+        let message = format!(
+            "{} holds a different search: part {number}/{of} of {subject}",
+            directory.display()
+        );
+        let command = command.as_deref().unwrap_or("the same arguments as before");
+        let help = format!("add --resume to {command}, and do not change the files that it names");
+        Err(usage(Diagnostic::new(message, help)))
+    }
+
+    /// Reads the log in `directory`.
+    pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
+        let path = directory.join(FILE);
+        let text = std::fs::read_to_string(&path).map_err(anyhow::Error::from);
+
+        text.and_then(|text| Log::parse(&text)).map_err(|problem| {
+            let message = format!("{}: {problem}", path.display());
+            usage(Diagnostic::new(message, "give a directory written by this release"))
+        })
+    }
+
+    /// Parses a log. Ignores an incomplete last line, which a killed campaign can leave behind.
+    fn parse(text: &str) -> anyhow::Result<Log> {
+        let mut lines = text[..text.rfind('\n').unwrap_or(0)].lines();
+        let header = serde_json::from_str::<Header>(lines.next().unwrap_or_default()).ok();
+        let Some(header) = header.filter(Header::is_valid) else {
+            bail!("expected version {VERSION}");
+        };
+
+        let mut trials = Vec::new();
+        for (number, line) in (2..).zip(lines) {
+            trials.push(parse_trial(line).map_err(|problem| anyhow!("line {number}: {problem}"))?);
+        }
+        Ok(Log { header, trials })
+    }
+
+    /// Replaces the file in `directory`.
+    pub(crate) fn write(&self, directory: &Path) -> anyhow::Result<()> {
+        let mut text = serde_json::to_string(&self.header)? + "\n";
+        for trial in &self.trials {
+            text += &(serde_json::to_string(trial)? + "\n");
+        }
+        splitbrain_results::directory::write(&directory.join(FILE), text)
+    }
+
+    /// Appends a run, both in memory and on disk.
+    pub(super) fn append(&mut self, directory: &Path, trial: Trial) -> anyhow::Result<()> {
+        let path = directory.join(FILE);
+        let line = serde_json::to_string(&trial)? + "\n";
+        self.trials.push(trial);
+
+        nofollow::open(&path, Access::Append)
+            .and_then(|mut file| file.write_all(line.as_bytes()))
+            .with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Returns each plan's first run, excluding runs on crash images.
+    pub fn plans(&self) -> impl Iterator<Item = &Trial> + Clone {
+        self.trials.iter().filter(|trial| !trial.is_repetition() && trial.cut.is_none())
+    }
+
+    /// Returns the runs on crash images.
+    pub(crate) fn images(&self) -> impl DoubleEndedIterator<Item = (&Trial, &TestedImage)> + Clone {
+        self.trials.iter().filter_map(|trial| Some((trial, trial.cut.as_ref()?)))
+    }
+
+    /// Returns all runs that used the given plan.
+    pub fn runs_of<'a>(&'a self, plan: &'a str) -> impl Iterator<Item = &'a Trial> + Clone {
+        self.trials.iter().filter(move |trial| trial.plan == plan)
+    }
+
+    /// Returns the run that keeps the campaign from continuing, if there is one.
+    pub(crate) fn stopped_by(&self) -> Option<&Trial> {
+        let is_error = |trial: &&Trial| trial.result == RunResult::Environment;
+        let errors = self.trials.iter().rev().take_while(is_error).count();
+        if errors == self.trials.len() && errors >= FIRST_ERRORS_MAX {
+            return self.trials.first();
+        }
+
+        let last = self.trials.last()?;
+        (errors >= LATER_ERRORS_MAX || last.result == RunResult::HarnessBug).then_some(last)
+    }
+
+    /// Returns a suite plan without goals. If the campaign had to give up, the plan has a gap that
+    /// says why.
+    pub(crate) fn empty_plan(&self) -> SuitePlan {
+        let (_, machines) = self.header.part;
+        let mut plan = SuitePlan { is_part: machines > 1, ..SuitePlan::default() };
+        if let Some(trial) = self.stopped_by() {
+            let is_bug = trial.result == RunResult::HarnessBug;
+            let cause = if is_bug { Cause::HarnessBug } else { Cause::Setup };
+            plan.add_gap(cause, format!("{}: {}", trial.name, trial.why));
+        }
+        plan
+    }
+
+    /// Returns the outcomes for the runs that are not in `kept`.
+    pub(crate) fn discarded(&self, kept: &[RunRecord]) -> Vec<RunOutcome> {
+        let is_kept = |trial: &Trial| kept.iter().any(|record| record.name == trial.name);
+        self.trials.iter().filter(|trial| !is_kept(trial)).map(Trial::to_outcome).collect()
+    }
+
+    /// Returns how long the campaign has taken so far.
+    pub fn seconds(&self) -> f64 {
+        self.trials.iter().map(|trial| trial.seconds).fold(0.0, f64::max)
+    }
+}
+
+fn parse_trial(line: &str) -> anyhow::Result<Trial> {
+    let trial: Trial = serde_json::from_str(line)?;
+
+    // We use the name as a path, so it must be safe.
+    if !trial.name.starts_with(char::is_alphanumeric) || trial.name.contains('/') {
+        bail!("expected the name of a run");
+    }
+    Ok(trial)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_record::RunResult;
+
+    use super::*;
+
+    #[test]
+    fn a_campaign_is_not_resumed_with_another_program() {
+        let mut header = Header::new(Kind::Explore, "kv".into(), "one".into(), Seed(7));
+        let mut resume = |program: &str| header.set_programs([program.to_string()].into());
+
+        assert!(resume("kv 1.0").is_ok());
+        assert!(resume("kv 1.0").is_ok());
+        assert!(resume("kv 2.0").unwrap_err().to_string().contains("tested kv 1.0, not kv 2.0"));
+    }
+
+    #[test]
+    fn only_the_complete_lines_of_the_same_campaign_are_resumed() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let header = |fingerprint: &str, seed| {
+            Header::new(Kind::Shrink, "a run".into(), fingerprint.into(), Seed(seed))
+        };
+        let mut log = Log::open(header("one", 7), None).unwrap();
+        log.write(path).unwrap();
+        for name in ["a", "b"] {
+            log.append(path, Trial::new(name.into(), RunResult::Pass, String::new())).unwrap();
+        }
+
+        assert_eq!(Log::open(header("one", 8), Some(path)).unwrap(), log);
+        assert!(Log::open(header("two", 7), Some(path)).is_err());
+
+        let text = std::fs::read_to_string(path.join(FILE)).unwrap();
+        assert_eq!(Log::parse(&text[..text.len() - 3]).unwrap().trials, log.trials[..1]);
+        assert!(
+            Log::parse(&text.replace(r#""b""#, r#""../b""#))
+                .unwrap_err()
+                .to_string()
+                .contains("line 3")
+        );
+    }
+}

@@ -1,0 +1,280 @@
+//! What a campaign remembers about a run, even after the run's files are removed.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
+use splitbrain_history::Micros;
+use splitbrain_record::{
+    AssertionCoverage, CrashImage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord,
+    RunResult, Symptom,
+};
+use splitbrain_reports::text::{ExploreStep, StoreSetup, plan_sentence};
+use splitbrain_runner::images::FileOperation;
+
+use crate::standard::survey::Outcome;
+
+/// One run in a campaign.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Trial {
+    /// The run's directory name.
+    pub name: String,
+    /// The plan's name, which is also the name of its first run.
+    pub plan: String,
+    /// The choices that led to the plan, by name.
+    pub parts: Vec<String>,
+    /// What the run's faults did, in one sentence.
+    #[serde(default)]
+    pub sentence: String,
+    /// The kinds of fault that took effect.
+    #[serde(default)]
+    pub faults: BTreeSet<splitbrain_record::FaultKind>,
+    /// The run's workloads, as `--workload` names them.
+    #[serde(default)]
+    pub workloads: BTreeSet<String>,
+    /// In a stall point sweep, the points that no thread reached. They are not listed in `parts`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<String>,
+    /// When the run ended, in seconds since the campaign started.
+    pub seconds: f64,
+    /// How long the run took, including startup and judging.
+    pub took: Micros,
+    /// The audit's duration, including the cluster's shutdown; zero if the run ended before its audit.
+    pub audit: Micros,
+    /// The run's result.
+    pub result: RunResult,
+    /// The reason for the result.
+    pub why: String,
+    /// Whether the run did what its plan says: the workload and all faults started, and at least
+    /// one fault took effect. In `explore`, the run must also have reached the cluster state that
+    /// the plan aims for.
+    pub is_complete: bool,
+    /// What the run failed to do, if a search found it incomplete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why_incomplete: Option<String>,
+    /// Whether the budget or a signal ended the run early.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
+    /// Whether the run missed the main fault, snapshot, stale-read window or failover that its plan
+    /// aims for.
+    pub missed_state: bool,
+    /// Whether the run only showed known bugs, or bugs that the search had already found.
+    pub is_familiar: bool,
+    /// The run's median operation latency.
+    pub latency: Option<Micros>,
+    /// In a stall point sweep, the time until another node took over, if the plan measures that.
+    pub failover: Option<Time>,
+    /// What the run measured, if it was a standard test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standard: Option<Outcome>,
+    /// What the run offers for crash images, if it was recorded.
+    pub recording: Option<Recording>,
+    /// The crash image that the run started from, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<TestedImage>,
+    /// What went wrong, apart from known bugs.
+    pub failure: Option<Failure>,
+    /// The run's plan as a suite, if we may need to repeat it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suite: Option<String>,
+    /// The judge's remarks on the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
+    /// Which assertions held, and which are required to.
+    #[serde(default, skip_serializing_if = "AssertionCoverage::is_empty")]
+    pub assertions: AssertionCoverage,
+    /// The known bugs that the run showed, identified by their `issue`.
+    pub known: Vec<String>,
+    /// If the run passed, the log line patterns that no earlier passing run had.
+    pub new_patterns: Vec<LinePattern>,
+}
+
+/// What a search learned from a recorded run's file operations.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Recording {
+    /// The recording's crash image classes.
+    pub classes: BTreeSet<u64>,
+    /// The operations that the nodes repeated under load.
+    pub operations: BTreeSet<FileOperation>,
+    /// How many crash images the recording offers, including duplicates.
+    pub images: u64,
+    /// What the recording lacks, such as a snapshot transfer.
+    pub gaps: Vec<String>,
+}
+
+/// The crash image that a run started from.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TestedImage {
+    /// The image's description.
+    pub image: CrashImage,
+    /// A hash of the image's files and acknowledgements, and of the store's settings.
+    pub digest: u64,
+    /// A hash that similar images share.
+    pub class: u64,
+    /// Whether this run is the image's turn among all images. A lone start is not, for example.
+    pub is_counted: bool,
+}
+
+/// A log line's hash, ignoring numbers and paths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct LinePattern(pub u64);
+
+/// The facts that we use to group and explain failed runs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Failure {
+    /// The anomalies and broken gates, most severe first. There is at least one.
+    pub symptoms: Vec<Observation>,
+    /// Whether some acknowledged write was unreadable, because no node responded to its final read.
+    pub is_unreadable: bool,
+    /// The log lines that no passing run had shown so far.
+    pub lines: Vec<LogLine>,
+    /// How the store was started.
+    pub setup: StoreSetup,
+}
+
+/// One symptom that a run showed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Observation {
+    /// The anomaly or the broken gate.
+    pub symptom: Symptom,
+    /// A sentence that describes the symptom.
+    pub what: String,
+    /// The classes of the faults that may have led to the symptom, including the final restart.
+    pub fault_classes: BTreeSet<FaultClass>,
+    /// The last words of a node that crashed, or of a command that failed.
+    pub message: Option<String>,
+    /// For a crash, the innermost frames in the store's own code.
+    pub frames: Vec<String>,
+    /// When a crashed node logged `message`.
+    pub crashed_at: Option<Micros>,
+    /// The log lines around the symptom, if a finding can show them.
+    pub log_excerpt: Vec<String>,
+}
+
+impl Observation {
+    pub(crate) fn new(symptom: Symptom, what: String) -> Observation {
+        Observation {
+            symptom,
+            what,
+            fault_classes: BTreeSet::new(),
+            message: None,
+            frames: Vec::new(),
+            crashed_at: None,
+            log_excerpt: Vec::new(),
+        }
+    }
+}
+
+/// A group of lines in a run's logs that share a pattern.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LogLine {
+    /// The pattern that the lines share.
+    pub pattern: LinePattern,
+    /// The first matching line, prefixed with its node's name.
+    pub example: String,
+    /// How many lines match.
+    pub count: u64,
+}
+
+impl Trial {
+    /// Creates a plan's first trial, with no measurements yet.
+    pub(crate) fn new(plan: String, result: RunResult, why: String) -> Trial {
+        Trial {
+            name: plan.clone(),
+            plan,
+            parts: Vec::new(),
+            sentence: String::new(),
+            faults: BTreeSet::new(),
+            workloads: BTreeSet::new(),
+            missed: Vec::new(),
+            seconds: 0.0,
+            took: Micros(0),
+            audit: Micros(0),
+            result,
+            why,
+            is_complete: true,
+            why_incomplete: None,
+            is_cut_short: false,
+            missed_state: false,
+            is_familiar: false,
+            latency: None,
+            failover: None,
+            standard: None,
+            recording: None,
+            cut: None,
+            failure: None,
+            suite: None,
+            remarks: Vec::new(),
+            assertions: AssertionCoverage::default(),
+            known: Vec::new(),
+            new_patterns: Vec::new(),
+        }
+    }
+
+    pub(super) fn from_record(record: &RunRecord, plan: String) -> Trial {
+        let faults = &record.faults;
+        let has_effect = faults.is_empty() || faults.iter().any(FaultRecord::took_effect);
+        let has_skipped = faults.iter().any(|fault| matches!(fault.effect, Effect::Skipped(_)));
+
+        Trial {
+            name: record.name.clone(),
+            sentence: plan_sentence(record),
+            faults: faults
+                .iter()
+                .filter(|fault| fault.took_effect())
+                .map(|fault| fault.kind)
+                .collect(),
+            is_complete: record.load > Micros(0) && has_effect && !has_skipped,
+            latency: record.latency.p50,
+            remarks: record.remarks.clone(),
+            known: record.known_bugs_seen().into_iter().map(String::from).collect(),
+            assertions: splitbrain_judge::assertion_coverage(std::slice::from_ref(record)),
+            ..Trial::new(plan, record.result, record.why.clone())
+        }
+    }
+
+    /// Returns the trial's progress line.
+    pub(crate) fn to_step(&self) -> ExploreStep<'_> {
+        ExploreStep {
+            name: &self.name,
+            plan: &self.sentence,
+            result: self.result,
+            is_known: self.result == RunResult::Pass && !self.known.is_empty(),
+            is_complete: self.is_complete,
+            why: self.reason(),
+            seconds: self.seconds,
+        }
+    }
+
+    /// Returns the reason for the run's result. If the run passed but was incomplete, returns what
+    /// it failed to do.
+    pub(crate) fn reason(&self) -> &str {
+        let incomplete = self.why_incomplete.as_ref().filter(|_| self.result == RunResult::Pass);
+        incomplete.unwrap_or(&self.why)
+    }
+
+    /// Returns whether the run tells us something: it either failed, or was complete and passed.
+    pub(crate) fn is_conclusive(&self) -> bool {
+        self.result == RunResult::Fail || (self.result == RunResult::Pass && self.is_complete)
+    }
+
+    pub(super) fn to_outcome(&self) -> RunOutcome {
+        let Trial { name, result, why, assertions, .. } = self.clone();
+        RunOutcome { name, result, why, assertions }
+    }
+
+    /// Returns whether the run failed or showed a known bug.
+    pub fn shows_bug(&self) -> bool {
+        self.result == RunResult::Fail || !self.known.is_empty()
+    }
+
+    /// Returns whether this run repeats an earlier run's plan.
+    pub fn is_repetition(&self) -> bool {
+        self.name != self.plan
+    }
+
+    /// Returns whether the run's plan has the part with this name.
+    pub fn has_part(&self, name: &str) -> bool {
+        self.parts.iter().any(|part| part == name)
+    }
+}

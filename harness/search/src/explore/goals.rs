@@ -1,0 +1,212 @@
+//! What a search must show in order to pass. The judge decides whether it did.
+//!
+//! A search chooses its plans as it goes, so its goals are whatever it started to test. For
+//! example, once it has tried a pause, some complete plan with a pause must reach a verdict. Twenty
+//! passing plans with other faults tell us nothing about pauses.
+
+use splitbrain_record::{Cause, Goal, Obstacle, RunResult, SuitePlan};
+use splitbrain_reports::text::{Offer, OfferedPart};
+
+use super::opening::test_of;
+use super::{images, is_recording};
+use crate::campaign::log::Log;
+use crate::campaign::trial::Trial;
+use crate::plans::catalog::{Dimension, size_name};
+
+/// Returns the goals for the search in `log`, as a suite plan for the judge.
+pub(super) fn plan(log: &Log) -> SuitePlan {
+    let offer = offer_with_observed_obstacles(log);
+    let mut plan = log.empty_plan();
+
+    // A search must not pass with less evidence than `splitbrain run`.
+    for test in &offer.standard_tests {
+        let why = "the standard suite did not finish; raise --budget, or continue the search";
+        plan.add_goal(Goal {
+            name: standard_goal(test),
+            runs: Vec::new(),
+            why_untested: Some(why.to_string()),
+        });
+    }
+
+    for trial in &log.trials {
+        for name in begun_by(trial, &offer) {
+            plan.add_goal(goal(name, [trial]));
+        }
+    }
+
+    // A single undecided image could be the one that the store can't recover from. The same goes
+    // for an image that the budget cut short after it had already run longer than any decided
+    // image.
+    let decided = images::decided_images(log);
+    let slowest =
+        log.images().filter(|(trial, _)| trial.is_conclusive()).map(|(trial, _)| trial.took).max();
+    for (trial, cut) in log.images().filter(|(trial, _)| !images::is_lone_start(trial)) {
+        let had_enough_time = !trial.is_cut_short || Some(trial.took) > slowest;
+        if had_enough_time && !decided.contains(trial.plan.as_str()) {
+            plan.add_goal(goal(format!("the recovery from a {}", cut.image), [trial]));
+        }
+    }
+
+    let tests = log
+        .trials
+        .iter()
+        .filter(|trial| trial.result == RunResult::Environment || !is_preparation(trial, &offer));
+    let mut any_test = goal("the store".to_string(), tests);
+    any_test.why_untested.get_or_insert_with(|| why_nothing_was_tested(log));
+    plan.add_goal(any_test);
+
+    for guarantee in offer.parts.iter().filter(|part| part.dimension == Dimension::Guarantee) {
+        if !matches!(guarantee.obstacle, Some(Obstacle::Machine(_) | Obstacle::NotApplicable(_))) {
+            let name = describe(guarantee);
+            let why = format!("{name} was not tested; `--focus NAME` selects guarantees");
+            if plan.goals.iter().all(|goal| goal.name != name) {
+                plan.add_goal(Goal { name, runs: Vec::new(), why_untested: Some(why) });
+            }
+        }
+    }
+
+    // If this machine or the store's failover kept us from trying a part, the user must explicitly
+    // accept that.
+    for waiver in offer.parts.iter().filter_map(|part| part.obstacle.as_ref()?.waiver()) {
+        if !offer.waived.contains(&waiver) {
+            plan.add_gap(Cause::FaultMissed, waiver.request());
+        }
+    }
+    plan
+}
+
+/// Returns whether `trial` started to test something that no conclusive run has covered yet.
+pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
+    if trial.cut.is_some() {
+        return !images::is_lone_start(trial)
+            && !log.runs_of(&trial.plan).any(Trial::is_conclusive);
+    }
+
+    let offer = &log.header.offer;
+    let conclusive = log.trials.iter().filter(|other| other.is_conclusive());
+    let met = Vec::from_iter(conclusive.flat_map(|other| begun_by(other, offer)));
+    begun_by(trial, offer).iter().any(|goal| !met.contains(goal))
+}
+
+/// Returns a goal that these runs test. A run that passed without doing what its plan says doesn't
+/// count.
+fn goal<'a>(name: String, trials: impl IntoIterator<Item = &'a Trial>) -> Goal {
+    let mut goal = Goal { name, runs: Vec::new(), why_untested: None };
+    for trial in trials {
+        if trial.result == RunResult::Pass && !trial.is_complete {
+            let (name, run, why) = (&goal.name, &trial.name, trial.reason());
+            goal.why_untested = Some(format!("{name} was not tested, because in {run}, {why}"));
+        } else if trial.result == RunResult::Undecided && trial.is_cut_short {
+            goal.why_untested = Some(format!(
+                "{} was not tested, because the search ended during {}; raise --budget, or \
+                 continue the search",
+                goal.name, trial.name
+            ));
+        } else {
+            goal.runs.push(trial.name.clone());
+        }
+    }
+    goal
+}
+
+/// Names the goals that a run started to test: its faults, workload and guarantee. A recorded run's
+/// only goal is recovery from its recording.
+fn begun_by(trial: &Trial, offer: &Offer) -> Vec<String> {
+    if is_recording(trial) {
+        // Not every store can run as a single node.
+        let is_optional = |part: &OfferedPart| part.name == size_name(1) && !part.is_guaranteed;
+        let was_an_experiment = trial.result == RunResult::Environment
+            && trial.has_part(&size_name(1))
+            && offer.parts.iter().any(is_optional);
+        return if was_an_experiment {
+            Vec::new()
+        } else {
+            vec![format!("the recovery from {}", trial.plan)]
+        };
+    }
+
+    let mut goals = Vec::new();
+    if trial.standard.is_some() && !is_preparation(trial, offer) {
+        goals.push(standard_goal(test_of(&trial.plan)));
+    }
+    if trial.result == RunResult::Environment && trial.faults.is_empty() {
+        return goals;
+    }
+
+    let live_faults = trial.faults.iter().filter(|_| trial.cut.is_none());
+    goals.extend(live_faults.map(|kind| format!("the fault `{kind}`")));
+    if is_preparation(trial, offer) {
+        return goals;
+    }
+
+    for part in
+        offer.parts.iter().filter(|part| trial.has_part(&part.name) && part.obstacle.is_none())
+    {
+        if part.is_guaranteed
+            || part.dimension == Dimension::Fault
+            || part.dimension == Dimension::Workload
+        {
+            goals.push(describe(part));
+        }
+    }
+    goals
+}
+
+fn describe(part: &OfferedPart) -> String {
+    let noun = match part.dimension {
+        Dimension::Fault => "fault",
+        Dimension::Workload => "workload",
+        Dimension::Size => "cluster size",
+        _ => "guarantee",
+    };
+    format!("the {noun} `{}`", part.name)
+}
+
+/// Returns whether a run only prepares for other runs: it makes a recording, starts a lone node,
+/// or measures the failover for a search with `--focus`.
+fn is_preparation(trial: &Trial, offer: &Offer) -> bool {
+    is_recording(trial)
+        || images::is_lone_start(trial)
+        || (trial.standard.is_some() && offer.standard_tests.is_empty())
+}
+
+fn standard_goal(test: &str) -> String {
+    format!("the standard test `{test}`")
+}
+
+fn why_nothing_was_tested(log: &Log) -> String {
+    match images::coverage(log) {
+        _ if log.trials.is_empty() => "no plan was possible".to_string(),
+        Some(coverage) if coverage.classes == 0 => {
+            let why =
+                coverage.gaps.first().map_or("the nodes changed no file in `{data}`", String::as_str);
+            format!("no crash image was tested, because {why}")
+        }
+        _ => "no fault was tested yet, apart from the initial measurements and recordings; raise --budget"
+            .to_string(),
+    }
+}
+
+/// Returns what the search can try. We mark a part as out of reach if several runs with it failed
+/// to start and none succeeded.
+pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
+    let mut offer = log.header.offer.clone();
+    let mut plans: Vec<&Trial> = log.plans().collect();
+
+    // Go in reverse, so that sizes and guarantees come first. If one of them can't start, that
+    // explains the errors for the parts that were combined with it.
+    for part in offer.parts.iter_mut().rev() {
+        let own: Vec<&Trial> =
+            plans.iter().copied().filter(|trial| trial.has_part(&part.name)).collect();
+        if own.len() < 2 || own.iter().any(|trial| trial.result != RunResult::Environment) {
+            continue;
+        }
+
+        let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
+        let is_optional = part.dimension == Dimension::Size && !part.is_guaranteed;
+        part.obstacle =
+            Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
+        plans.retain(|trial| !trial.has_part(&part.name));
+    }
+    offer
+}

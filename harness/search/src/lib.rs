@@ -1,0 +1,54 @@
+//! Commands that use earlier results to decide which plans to run next.
+//!
+//! The [`standard`] suite scales a fixed list of tests to a store. [`explore`] goes on to search
+//! for a plan that fails, [`shrink`] minimizes a failing plan, and [`replay`] repeats a recorded run.
+//! These three are strategies for the shared [`campaign`] loop.
+//!
+//! For example, `explore` may find that a plan with five faults loses a write. `shrink` then
+//! reduces it to the two faults that matter, and `replay -n 10` measures how often those two
+//! reproduce the loss.
+
+mod application;
+pub mod campaign;
+mod exception;
+pub mod explore;
+pub mod findings;
+mod plans;
+mod refusal;
+pub mod replay;
+pub mod shrink;
+pub mod stall_points;
+pub mod standard;
+pub mod subject;
+#[cfg(test)]
+mod testing;
+mod upgrade;
+
+use splitbrain_config::usage::usage;
+use splitbrain_history::seed::Seed;
+use splitbrain_results::hash::{hexadecimal, sha256};
+use splitbrain_runner::suite;
+use splitbrain_runner::suite::plan::{self, PlannedRun};
+use splitbrain_targets::KnownTargets;
+
+use self::refusal::Refusal;
+
+/// Returns a short hash of plain data.
+fn fingerprint(data: &impl serde::Serialize) -> String {
+    let json = serde_json::to_vec(data).expect("this is plain data");
+    hexadecimal(&sha256(json)[..6])
+}
+
+/// Serializes a plan as a suite with a single test.
+fn to_yaml(plan: &PlannedRun) -> String {
+    suite::write(&plan.to_suite(&plan.name), &[])
+}
+
+/// Parses what [`to_yaml`] wrote. `file` names the source in error messages.
+fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
+    let suite = suite::parse(file, yaml, kinds)?;
+    // A serialized plan has its own seed and no random choices left.
+    let runs = plan::expand(&suite, kinds, Seed(0), None)
+        .map_err(|error| usage(format!("{file}: {error}")))?;
+    runs.into_iter().next().ok_or_else(|| usage(format!("{file}: a plan without a run")))
+}

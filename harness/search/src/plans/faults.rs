@@ -1,0 +1,402 @@
+//! Draws a plan's faults from its templates, and checks that the target supports and guarantees
+//! them, and that this machine can inject them.
+
+use serde_json::{Value as Json, json};
+use splitbrain_config::units::Time;
+use splitbrain_faults::schedule::Schedule;
+use splitbrain_faults::{AnyFault, Feature, Selector};
+use splitbrain_history::seed::Stream;
+use splitbrain_record::CommandKind;
+use splitbrain_record::FaultKind;
+use splitbrain_record::{Crash, Resources, Restart, Use};
+use splitbrain_runner::suite::fault::FaultSpec;
+use splitbrain_runner::suite::mix::Mix;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::template;
+use splitbrain_targets::disk;
+use splitbrain_testbed::host::local::intercept;
+use splitbrain_testbed::linux::sandbox;
+use splitbrain_tracer::Skew;
+use splitbrain_workloads::WorkloadSpec;
+
+use super::calibration::{Calibration, Cause};
+use super::catalog::{CRASH_POINT, MAIN_FAULT, Need, Part, check_need};
+use super::random;
+use super::steps::{self, Step};
+use super::template::{Draw, draw_list, read, value};
+use super::variables::max_drift;
+use crate::subject::Variant;
+use crate::{Refusal, exception};
+
+/// A fault's default start time. The clients have written some data by then.
+const START: Time = Time::from_millis(600);
+
+/// When a trigger starts counting events, which is before any other fault starts.
+const TRIGGERS_FROM: Time = Time::from_millis(200);
+
+/// A trigger is overdue after this many failover times for each event, plus the time for a restart.
+const ELECTIONS_PER_EVENT: u32 = 4;
+const RESTART: Time = Time::from_secs(4);
+
+/// The facts that decide whether a plan can include a fault.
+pub(super) struct FaultContext<'a> {
+    pub variant: &'a Variant,
+    pub nodes: u16,
+    /// Whether a workload relies on leases.
+    pub has_leases: bool,
+    pub duration: Time,
+    pub election: Time,
+    pub resources: Resources,
+}
+
+impl<'a> FaultContext<'a> {
+    pub(super) fn for_plan(plan: &PlannedRun, variant: &'a Variant) -> Self {
+        FaultContext {
+            variant,
+            nodes: plan.target.nodes,
+            has_leases: relies_on_leases(&plan.workload),
+            duration: plan.duration,
+            election: Calibration::ASSUMED.units().election,
+            resources: Resources::UNKNOWN,
+        }
+    }
+
+    /// Returns the faults that the parts schedule, or random faults if the shape asks for them.
+    pub(super) fn draw_faults(
+        &self,
+        parts: &[&Part],
+        calibration: Calibration,
+        draw: &mut Draw<'_>,
+    ) -> Result<Vec<FaultSpec>, Refusal> {
+        let mut faults = draw_steps(&parts[0].steps, draw)?;
+        for part in parts {
+            faults.extend(draw_list(draw, &json!(part.faults))?);
+        }
+        if parts[0].name == random::NAME {
+            faults = self.random_faults(calibration, draw.rng)?;
+        }
+
+        if self.variant.upgrade.is_some() && value(draw, "begins-old")? {
+            faults.extend(draw_list(draw, &json!(["$upgrade"]))?);
+        }
+        self.complete(&mut faults)?;
+
+        let description = &self.variant.description;
+        if parts[0].name == CRASH_POINT {
+            self.check_images()?;
+            let has_outages = value(draw, "outages")? && self.nodes > 1;
+            // The user's writer may run only once. Its recoveries are recorded on crash images instead.
+            let is_embedded = self.variant.base.target.runs_commands();
+            let steps = if is_embedded {
+                Vec::new()
+            } else {
+                steps::walk(description, has_outages, draw.rng)
+            };
+            self.add_steps(&mut faults, &steps, json!({ "at": "2s" }), "1E + 500ms..1500ms", draw)?;
+        }
+        if value(draw, "follow-up")? {
+            let can_lead = self.nodes == 3
+                && check_need(Need::FailoverByCut, self.variant, calibration).is_ok();
+            let pause = "0.5E + 300ms";
+            let start = after_heal(MAIN_FAULT, pause);
+            self.add_steps(
+                &mut faults,
+                &steps::follow_up(description, can_lead),
+                start,
+                pause,
+                draw,
+            )?;
+        }
+        Ok(faults)
+    }
+
+    /// Appends each step that the store allows. The first step gets the schedule keys in `start`,
+    /// and each later step follows after a `pause`.
+    pub(super) fn add_steps(
+        &self,
+        faults: &mut Vec<FaultSpec>,
+        steps: &[Step<'_>],
+        mut start: Json,
+        pause: &str,
+        draw: &mut Draw<'_>,
+    ) -> Result<(), Refusal> {
+        for (number, step) in (1..).zip(steps) {
+            let label = format!("step-{number}");
+            let mut extended = faults.clone();
+            extended.extend(read::<Vec<FaultSpec>>(&draw.fill(&step.faults(&label, &start))?)?);
+
+            if self.complete(&mut extended).is_ok() {
+                *faults = extended;
+                start = after_heal(&label, pause);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that we can record this store, and start it on crash images.
+    pub(super) fn check_images(&self) -> Result<(), Refusal> {
+        let description = &self.variant.description;
+        if !description.has_own_processes() || !self.variant.base.hosts.is_empty() {
+            return Err(Refusal::unsupported(
+                "crash images need nodes that Splitbrain starts on this machine",
+            ));
+        }
+        // Only a node's own processes see its file layer, as they do for a power failure.
+        if !description.launch.sidecars.is_empty()
+            && let Some(why) = description.general.refuses.get(&FaultKind::PowerFailure)
+        {
+            return Err(Refusal::unsupported(why));
+        }
+        if let WorkloadSpec::Commands(spec) = &self.variant.base.workload
+            && !template::commands(spec)
+                .iter()
+                .flatten()
+                .any(|command| command.kind == CommandKind::Eventually)
+        {
+            return Err(Refusal::unsupported(
+                "a crash image needs an `eventually_` command that checks it",
+            ));
+        }
+        if self.crashes().is_empty() {
+            return Err(Refusal::unsupported(
+                "the store does not claim to survive a kill of all nodes",
+            ));
+        }
+
+        let why = disk::cannot_mount().map(String::from).or_else(sandbox::unavailable);
+        why.map_or(Ok(()), |why| Err(Refusal::Machine(why)))
+    }
+
+    pub(super) fn crashes(&self) -> Vec<Crash> {
+        let Variant { description, services, .. } = self.variant;
+        let mut all = services.values().map(|(_, service)| service).chain([description]);
+        if all.all(|target| target.survives() == Restart::Nothing) {
+            return Vec::new();
+        }
+
+        // The nodes aren't to blame for what their database loses in a power failure.
+        let are_services_durable =
+            services.values().all(|(_, service)| service.survives() == Restart::PowerFailure);
+
+        let is_guaranteed = |crash: &Crash| {
+            let spec: FaultSpec =
+                read(&json!({ crash.fault().name(): { "node": "all" } })).expect("this is a fault");
+            (are_services_durable || *crash == Crash::Kill)
+                && self.check_target(&spec).is_ok()
+                && exception::check(&self.variant.exceptions, &[&spec.fault], self.nodes).is_ok()
+        };
+        Crash::ALL.into_iter().take_while(is_guaranteed).collect()
+    }
+
+    /// Returns how long a fault may wait for its start or end condition.
+    fn patience(&self, schedule: &Schedule) -> Time {
+        // A wait for a labeled fault ends if that fault is skipped, so it needs no limit of its
+        // own.
+        let events = Vec::from_iter(schedule.triggers().flat_map(|trigger| trigger.sequence()));
+        if events.is_empty() || events.iter().any(|event| event.label.is_some()) {
+            return self.duration;
+        }
+
+        let count = events.iter().filter_map(|event| event.nth).max().unwrap_or(1);
+        let elections = Time::from_millis(
+            self.election.as_millis().saturating_mul(ELECTIONS_PER_EVENT).saturating_mul(count),
+        );
+        let delays = events.iter().filter_map(|event| event.delay);
+        delays.fold(elections.plus(RESTART), Time::plus).min(self.duration)
+    }
+
+    /// Fills in the template defaults for the faults, and checks them.
+    fn complete(&self, faults: &mut [FaultSpec]) -> Result<(), Refusal> {
+        for FaultSpec { schedule, .. } in faults.iter_mut() {
+            let start = if schedule.trigger.is_some() { TRIGGERS_FROM } else { START };
+            schedule.at.get_or_insert(start);
+            if schedule.until.is_some() || schedule.when.is_some() || schedule.trigger.is_some() {
+                schedule.at_most = schedule.at_most.or(Some(self.patience(schedule)));
+            }
+            // The store may never do what a trigger waits for.
+            schedule.drawn = true;
+        }
+
+        faults.iter().try_for_each(|spec| self.check_target(spec))?;
+        let unscheduled: Vec<&AnyFault> = faults.iter().map(|spec| &spec.fault).collect();
+        exception::check(&self.variant.exceptions, &unscheduled, self.nodes)?;
+        faults.iter().try_for_each(|spec| self.check_machine(spec))
+    }
+
+    /// Returns the plan's fault mix, if it has one. We only keep the faults that can be injected
+    /// any number of times.
+    pub(super) fn draw_mix(&self, draw: &mut Draw<'_>) -> Result<Option<Mix>, Refusal> {
+        let Some(mut mix) = value::<Option<Mix>>(draw, "mix")? else { return Ok(None) };
+
+        let refusal = mix.faults.iter().find_map(|spec| self.check_repeatable(spec).err());
+        mix.faults.retain(|spec| self.check_repeatable(spec).is_ok());
+        match refusal {
+            Some(refusal) if mix.faults.is_empty() => Err(refusal),
+            _ => Ok(Some(mix)),
+        }
+    }
+
+    fn check_repeatable(&self, spec: &FaultSpec) -> Result<(), Refusal> {
+        self.check_target(spec)?;
+        exception::check(&self.variant.exceptions, &[&spec.fault; 2], self.nodes)?;
+        self.check_machine(spec)
+    }
+
+    fn random_faults(
+        &self,
+        calibration: Calibration,
+        rng: &mut Stream,
+    ) -> Result<Vec<FaultSpec>, Refusal> {
+        let mut candidates = random::candidates(&self.variant.description, self.nodes);
+        candidates.retain(|fault| self.allows_at_random(fault, calibration));
+
+        if candidates.is_empty() {
+            return Err(Refusal::unsupported("the target supports no fault"));
+        }
+        Ok(random::draw(&candidates, self.nodes, rng))
+    }
+
+    fn allows_at_random(&self, fault: &AnyFault, calibration: Calibration) -> bool {
+        // Without elections, nothing stops the old leader when another node is promoted.
+        if fault.needs().has(Feature::Promote) && !calibration.fails_over_by(Cause::Kill) {
+            return false;
+        }
+        self.check_clocks(fault).is_ok()
+            && self.check_resources(fault).is_ok()
+            && exception::check(&self.variant.exceptions, &[fault], self.nodes).is_ok()
+    }
+
+    /// Checks that the target supports a fault, and that the fault makes sense in this plan.
+    fn check_target(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
+        let name = fault.named(schedule.trigger.as_ref());
+        let (description, nodes) = match name.and_then(|name| self.variant.services.get(&name)) {
+            Some((service, description)) => (description, service.nodes),
+            None => {
+                self.check_resources(fault)?;
+                (&self.variant.description, self.nodes)
+            }
+        };
+        if let Some(refusal) = fault.refusal(schedule, description) {
+            return Err(Refusal::unsupported(refusal.reason));
+        }
+
+        if let Some(why) = exception::kinds_of(fault)
+            .into_iter()
+            .find_map(|kind| description.general.refuses.get(&kind))
+        {
+            return Err(Refusal::unsupported(why));
+        }
+
+        // Services are numbered after the nodes.
+        let last = match fault.selector() {
+            Some(Selector::Node(node)) => nodes.max(node.0),
+            _ => nodes,
+        };
+        if let Some(problem) = fault.problems(last).first() {
+            return Err(Refusal::unsupported(&problem.message));
+        }
+        if nodes == 1 && schedule.needs_leader() {
+            return Err(Refusal::unsupported("a single-node cluster has no other leader"));
+        }
+        if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+            return Err(Refusal::unsupported("no event singles out a node"));
+        }
+
+        self.check_clocks(fault)
+    }
+
+    /// Checks that an application's workers use what a fault acts on. A store gets no such benefit of
+    /// the doubt, because it may write or replicate only later.
+    fn check_resources(&self, fault: &AnyFault) -> Result<(), Refusal> {
+        let needs = fault.needs();
+        let (usage, why) = if needs.only_peers {
+            (self.resources.peer_links, "the workers don't talk to each other")
+        } else if needs.data.is_some() || needs.held_call {
+            (self.resources.disks, "the workers changed no file in `{data}`")
+        } else if needs.skew != Skew::None {
+            (self.resources.wall_clock, "no worker read its wall clock")
+        } else {
+            return Ok(());
+        };
+
+        let is_unused = self.variant.description.is_application() && usage == Use::Unused;
+        if is_unused { Err(Refusal::unsupported(why)) } else { Ok(()) }
+    }
+
+    /// Checks that a clock fault is fair. A lease may assume that the monotonic clock's error is
+    /// bounded, and only the target description knows that bound.
+    fn check_clocks(&self, fault: &AnyFault) -> Result<(), Refusal> {
+        match fault.needs().skew {
+            Skew::None => Ok(()),
+            _ if self.has_leases => {
+                Err(Refusal::unsupported("this workload's leases need correct clocks"))
+            }
+            Skew::SteadyJump(_) => {
+                Err(Refusal::unsupported("a jump in the monotonic clock can break any lease"))
+            }
+            Skew::Rate(percent) if percent.abs_diff(100) > max_drift(&self.variant.description) => {
+                Err(Refusal::Unsupported(format!(
+                    "`explore.max-drift` in the target does not allow a clock at {percent}%"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_machine(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
+        if !self.variant.base.hosts.is_empty() {
+            return Ok(());
+        }
+
+        let awaits_call =
+            schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
+        if awaits_call && let Some(why) = intercept::unavailable() {
+            return Err(Refusal::Machine(why.to_string()));
+        }
+        fault
+            .needs()
+            .unavailable_here(&self.variant.description)
+            .map_or(Ok(()), |why| Err(Refusal::Machine(why)))
+    }
+}
+
+/// Returns the schedule keys for a fault that starts `delay` after the fault with this label is
+/// healed.
+fn after_heal(label: &str, delay: &str) -> Json {
+    json!({ "trigger": { "event": "fault-healed", "label": label, "delay": delay } })
+}
+
+/// Returns the faults in a shape's `steps`, each with a trigger that puts it in its place.
+fn draw_steps(steps: &[Vec<Json>], draw: &mut Draw<'_>) -> Result<Vec<FaultSpec>, Refusal> {
+    let mut faults = Vec::new();
+    let mut previous: Option<String> = None;
+
+    for (number, step) in (1..).zip(steps) {
+        let label = format!("step-{number}");
+        let mut own: Vec<FaultSpec> = draw_list(draw, &json!(step))?;
+        let Some((first, others)) = own.split_first_mut() else { continue };
+
+        first.schedule.label = Some(label.clone());
+        match &previous {
+            None => first.schedule.at = Some(value(draw, "warm-up")?),
+            Some(previous) => {
+                let start = draw.fill(&after_heal(previous, "$rest"))?;
+                first.schedule.trigger = Some(read(&start["trigger"])?);
+            }
+        }
+
+        for other in others.iter_mut().filter(|other| other.schedule.trigger.is_none()) {
+            let delay = other.schedule.at.take();
+            let trigger = json!({ "event": "fault-active", "label": label, "delay": delay });
+            other.schedule.trigger = Some(read(&draw.fill(&trigger)?)?);
+        }
+
+        faults.extend(own);
+        previous = Some(label);
+    }
+    Ok(faults)
+}
+
+pub(super) fn relies_on_leases(workload: &WorkloadSpec) -> bool {
+    matches!(workload, WorkloadSpec::Lock(_) | WorkloadSpec::Jobs(_))
+}

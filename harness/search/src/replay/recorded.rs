@@ -1,0 +1,163 @@
+//! Opens a recorded run: its plan, its fault timings and its result.
+//!
+//! Only `plan.yaml` is required, so we can also open a run that was copied from another machine, or
+//! whose harness was killed.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use splitbrain_config::usage::usage;
+use splitbrain_judge::measure::rate;
+use splitbrain_judge::measure::schedule::{self, FaultTiming};
+use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
+use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_runner::evaluate::read_events;
+use splitbrain_runner::images;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_targets::KnownTargets;
+
+use crate::from_yaml;
+
+/// A run that an earlier command recorded.
+#[derive(Clone, Debug)]
+pub struct RecordedRun {
+    /// The run's directory.
+    pub directory: RunDirectory,
+    /// The plan from `plan.yaml`.
+    pub plan: PlannedRun,
+    /// Each fault's times and victims, from `events.jsonl`. Empty if that file is missing.
+    pub faults: BTreeMap<FaultId, FaultTiming>,
+    /// The run's entry in the suite summary, or `None` if the run directory was copied without the
+    /// summary.
+    pub record: Option<RunRecord>,
+}
+
+impl RecordedRun {
+    /// Opens a run directory, or the run named `only` in a suite directory. If the suite has a
+    /// single run, `only` is optional.
+    pub fn open(path: &Path, only: Option<&str>, kinds: &KnownTargets) -> anyhow::Result<Self> {
+        let directory = find_directory(path, only)?;
+
+        let file = directory.plan().display().to_string();
+        let yaml = fs::read_to_string(directory.plan())
+            .map_err(|error| usage(format!("{file}: {error}")))?;
+        let imaging =
+            images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;
+        let plan = PlannedRun { imaging, ..from_yaml(&file, &yaml, kinds)? };
+
+        let events = if directory.events().exists() {
+            read_events(&directory.events()).map_err(|error| usage(format!("{error:#}")))?
+        } else {
+            Vec::new()
+        };
+
+        let record = read_record(&directory, &plan.name);
+        Ok(RecordedRun { directory, plan, faults: schedule::fault_timings(&events), record })
+    }
+
+    /// Returns the symptom that a repetition must show to count as the same failure.
+    pub fn symptom(&self) -> Symptom {
+        self.record.as_ref().map_or(Symptom::Anything, rate::symptom_of)
+    }
+}
+
+/// Returns the run directory that `path` and `only` refer to, after checking that it has a plan.
+fn find_directory(path: &Path, only: Option<&str>) -> anyhow::Result<RunDirectory> {
+    if !path.exists() {
+        return Err(not_a_run(path, "does not exist"));
+    }
+
+    // A path such as `.` doesn't tell us the run's name.
+    let resolved =
+        if path.file_name().is_some() { resolve_latest(path) } else { path.canonicalize()? };
+    let directory = match SuiteDirectory::open(&resolved) {
+        Some(suite) => suite.run(&select(&suite, only)?.directory),
+        None => {
+            let name = resolved.file_name().unwrap_or_default().to_string_lossy();
+            SuiteDirectory::at(resolved.parent().unwrap_or(resolved.as_path())).run(&name)
+        }
+    };
+
+    if !directory.plan().is_file() {
+        return Err(not_a_run(path, "is not a run directory: it has no plan.yaml"));
+    }
+    Ok(directory)
+}
+
+fn not_a_run(path: &Path, problem: &str) -> anyhow::Error {
+    usage(Diagnostic::new(
+        format!("{} {problem}", path.display()),
+        "give a run directory, such as runs/latest/leader-killed, or a suite directory with --only",
+    ))
+}
+
+/// Returns a run's entry in the summary next to its directory, if there is one.
+fn read_record(directory: &RunDirectory, name: &str) -> Option<RunRecord> {
+    let suite = SuiteDirectory::at(directory.path().parent()?);
+    suite.read_summary().ok()?.runs.into_iter().find(|run| run.name == name)
+}
+
+/// Returns the suite's run named `only` or, without a name, the suite's single run.
+fn select(suite: &SuiteDirectory, only: Option<&str>) -> anyhow::Result<RunRecord> {
+    let runs = suite.read_summary()?.runs;
+    let selected = match (only, &runs[..]) {
+        (Some(name), runs) => runs.iter().find(|run| run.name == name),
+        (None, [run]) => Some(run),
+        (None, _) => None,
+    };
+    if let Some(run) = selected {
+        return Ok(run.clone());
+    }
+
+    if runs.is_empty() {
+        return Err(usage(format!("{} has no runs", suite.path().display())));
+    }
+
+    let problem = match only {
+        Some(name) => format!("it has no run `{name}`"),
+        None => "--only is missing".to_string(),
+    };
+    let path = suite.path().display();
+    let message = format!("{path} is a suite with several runs, and {problem}");
+    Err(usage(Diagnostic::new(message, suggest_runs(&runs))))
+}
+
+/// Returns a help text that lists the runs that didn't pass, or all runs if they all passed.
+fn suggest_runs(runs: &[RunRecord]) -> String {
+    let failed = runs.iter().filter(|run| run.result != RunResult::Pass);
+    let failed: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
+    if !failed.is_empty() {
+        return format!("choose one that failed with --only: {}", failed.join(", "));
+    }
+
+    let all: Vec<&str> = runs.iter().map(|run| run.name.as_str()).collect();
+    format!("choose one with --only: {}", all.join(", "))
+}
+
+/// Follows a symlink in the last or second-to-last path component. Reports name the recorded run by
+/// its path, and `latest` will soon point elsewhere.
+fn resolve_latest(path: &Path) -> PathBuf {
+    let follow = |path: &Path| {
+        let target = fs::read_link(path).ok()?;
+        Some(path.parent().unwrap_or(Path::new("")).join(target))
+    };
+    let in_parent = || Some(follow(path.parent()?)?.join(path.file_name()?));
+    follow(path).or_else(in_parent).unwrap_or_else(|| path.to_path_buf())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_link_latest_is_resolved() {
+        let out = tempfile::tempdir().unwrap();
+        let (run, latest) = (out.path().join("old/a-run"), out.path().join("latest"));
+        fs::create_dir_all(&run).unwrap();
+        std::os::unix::fs::symlink("old", &latest).unwrap();
+        assert_eq!(resolve_latest(&latest), out.path().join("old"));
+        assert_eq!(resolve_latest(&latest.join("a-run")), run);
+        assert_eq!(resolve_latest(&run), run);
+    }
+}

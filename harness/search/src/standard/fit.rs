@@ -1,0 +1,215 @@
+//! Fits one standard test to a store.
+//!
+//! We add the test's steps one at a time, and keep those that give a valid plan. For example, if a
+//! guarantee excepts `power-failure of majority`, the power failure of all nodes is left out, and
+//! the leader's power failure remains.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value as Json, json};
+use splitbrain_history::operation::NodeId;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Obstacle, Requirement, Use};
+use splitbrain_runner::suite::Run;
+
+use super::list::{Instance, Step, Test};
+use crate::Refusal;
+use crate::application::Victim;
+use crate::plans::calibration::Calibration;
+use crate::plans::catalog::Need;
+use crate::plans::catalog::{Part, check_need, size_name};
+use crate::plans::space::Space;
+use crate::plans::template::Choices;
+use crate::subject::Variant;
+
+/// A store under one guarantee, and what we have measured so far.
+pub(super) struct Store<'a> {
+    pub space: &'a Space,
+    pub variant: &'a Variant,
+    pub calibration: Calibration,
+}
+
+/// What remains of a test. If both fields are `None`, the test is for another kind of store, or
+/// consists of crash images.
+#[derive(Default)]
+pub(super) struct Fitted {
+    pub run: Option<Run>,
+    /// Why some or all of the steps were left out.
+    pub obstacle: Option<Obstacle>,
+}
+
+impl Store<'_> {
+    pub(super) fn fit(&self, instance: &Instance) -> Fitted {
+        let test = instance.template;
+        if !self.meets(&test.needs) {
+            return Fitted::default();
+        }
+        if let Some(obstacle) = self.obstacle_to(instance) {
+            return Fitted { run: None, obstacle: Some(obstacle) };
+        }
+
+        if test.images.is_some() {
+            let refusal = self.space.check_images(self.variant).err();
+            return Fitted { run: None, obstacle: refusal.map(|refusal| obstacle(refusal, test)) };
+        }
+
+        let mut shape = Part::shape(&test.name, test.choose.clone());
+        shape.choose.extend(self.variables());
+        for (name, value) in instance.victim.iter().flat_map(Victim::variables) {
+            shape.choose.insert(name.to_string(), vec![value]);
+        }
+
+        let mut steps: Vec<Vec<Json>> =
+            test.steps.iter().flat_map(|step| self.expand(step)).collect();
+        if test.steps.is_empty() {
+            steps.push(Vec::new());
+        }
+
+        let mut run = None;
+        let mut obstacles = Vec::new();
+        for step in steps {
+            if test.needs_first_step && run.is_none() && !obstacles.is_empty() {
+                break;
+            }
+
+            shape.steps.push(step);
+            match self.draft(test, &shape) {
+                Ok(longer) => run = Some(longer),
+                Err(obstacle) => {
+                    shape.steps.pop();
+                    obstacles.push(obstacle);
+                }
+            }
+        }
+
+        if run.is_none()
+            && let Some(milder) = &test.otherwise
+        {
+            shape.steps.push(milder.clone());
+            run = self.draft(test, &shape).ok();
+        }
+
+        // An obstacle that prevents a pass matters most.
+        let obstacle = obstacles.into_iter().min_by_key(|obstacle| obstacle.waiver().is_none());
+        Fitted { run, obstacle }
+    }
+
+    fn meets(&self, needs: &[Need]) -> bool {
+        needs.iter().all(|need| check_need(*need, self.variant, self.calibration).is_ok())
+    }
+
+    /// Returns what rules out the whole test, if anything does.
+    fn obstacle_to(&self, instance: &Instance) -> Option<Obstacle> {
+        let test = instance.template;
+        let skip = &self.variant.guarantee.skip;
+        if let Some(why) =
+            test.names().find_map(|name| skip.get(name)).or(skip.get(&instance.name()))
+        {
+            return Some(Obstacle::Target(why.clone()));
+        }
+        let why = test.uses?.why_unused(self.calibration.resources)?;
+        Some(Obstacle::NotApplicable(why.to_string()))
+    }
+
+    /// Returns a copy of a step for each process that it hits in turn.
+    fn expand(&self, step: &Step) -> Vec<Vec<Json>> {
+        if !self.meets(&step.needs) {
+            return Vec::new();
+        }
+
+        let size = self.variant.base.target.nodes;
+        let nodes: Vec<String> = NodeId::first(size).map(|node| node.to_string()).collect();
+        let leader = ["leader".to_string()];
+        let possible_leaders =
+            if self.variant.description.reports_leader() { &leader[..] } else { &nodes };
+
+        let faults = copy_for_each(&step.faults, "$every-node", &nodes);
+        copy_for_each(&[faults], "$each", possible_leaders)
+    }
+
+    /// Returns the variables that only the standard tests use.
+    fn variables(&self) -> Choices {
+        let Variant { description, base, .. } = self.variant;
+        let has_leader = description.reports_leader();
+
+        let until_failover = if base.target.nodes == 1 {
+            json!({ "for": "1s" })
+        } else if has_leader {
+            json!({ "until": { "other-leader": true }, "at-most": "20s" })
+        } else if base.workload.is_commands() || !description.general.leaders.is_one() {
+            json!({ "for": "2E + 2s" })
+        } else {
+            json!({ "until": { "acknowledged": 25 }, "at-most": "8s" })
+        };
+        let talks_to_peers = self.calibration.resources.peer_links != Use::Unused;
+
+        let variables = [
+            ("leader", json!(if has_leader { "leader" } else { "n1" })),
+            ("follower", json!(if has_leader { "follower" } else { "n2" })),
+            ("until-failover", until_failover),
+            ("peers", json!(if talks_to_peers { "peers" } else { "$widest-scope" })),
+            ("hold", json!(if description.has_pods() { "drop" } else { "stall" })),
+        ];
+        variables.into_iter().map(|(name, value)| (name.to_string(), vec![value])).collect()
+    }
+
+    /// Returns a valid test with the steps that `shape` has so far.
+    fn draft(&self, test: &Test, shape: &Part) -> Result<Run, Obstacle> {
+        let names = [self.variant.name.clone(), size_name(self.variant.base.target.nodes)];
+        let parts = [vec![shape], self.space.catalog.named(&names)].concat();
+
+        // The standard tests make no random choices, so any seed will do.
+        let drafted = self.space.draft(&parts, self.calibration, &mut Seed(0).stream("standard"));
+        let mut run = drafted.map_err(|refusal| obstacle(refusal, test))?;
+        run.seed = None;
+        require_faults(&mut run, test);
+
+        let plan = self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
+        match plan.refusal_of_hosts(&self.variant.description) {
+            Some(why) => Err(Obstacle::Target(why)),
+            None => Ok(run),
+        }
+    }
+}
+
+fn obstacle(refusal: Refusal, test: &Test) -> Obstacle {
+    match refusal {
+        Refusal::Machine(why) => Obstacle::Machine(why),
+        Refusal::Unsupported(why) => Obstacle::Target(why),
+        Refusal::Malformed(why) => panic!("the standard test {} is invalid: {why}", test.name),
+    }
+}
+
+/// Replaces each template that mentions `variable` with one copy for each value.
+fn copy_for_each<T>(templates: &[T], variable: &str, values: &[String]) -> Vec<T>
+where
+    T: Clone + Serialize + DeserializeOwned,
+{
+    let variable = json!(variable).to_string();
+    let mut copies = Vec::new();
+    for template in templates {
+        let text = json!(template).to_string();
+        if !text.contains(&variable) {
+            copies.push(template.clone());
+            continue;
+        }
+        for value in values {
+            let copy = text.replace(&variable, &json!(value).to_string());
+            copies.push(serde_json::from_str(&copy).expect("only a string has changed"));
+        }
+    }
+    copies
+}
+
+/// A search's plan may miss some of its faults, but a standard test must do what its name says.
+fn require_faults(run: &mut Run, test: &Test) {
+    for spec in &mut run.faults {
+        // It's up to the store whether it fails over, or is back in time for a repetition.
+        spec.schedule.drawn = spec.schedule.until.is_some() || spec.schedule.every.is_some();
+    }
+
+    run.optional_faults = test.any_of.is_some();
+    if let Some(fault) = test.any_of {
+        run.require.push(Requirement { fault, form: None, hits: None, cluster: None, at_least: 1 });
+    }
+}

@@ -1,0 +1,145 @@
+//! The standard tests, as `tests.yaml` defines them.
+
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value as Json;
+use splitbrain_config::units::Time;
+use splitbrain_record::{FaultKind, Resources, Use};
+
+use crate::application::{Role, Victim};
+use crate::plans::calibration::Cause;
+use crate::plans::catalog::Need;
+use crate::plans::template::Choices;
+use crate::subject::Variant;
+
+/// The standard tests, in order.
+pub(crate) static TESTS: LazyLock<Vec<Test>> = LazyLock::new(|| {
+    let parsed = splitbrain_config::parse::<File>("tests.yaml", include_str!("tests.yaml"));
+    let (File { choose, mut tests }, _) = parsed.unwrap_or_else(|error| panic!("{error}"));
+
+    for test in &mut tests {
+        let own = std::mem::replace(&mut test.choose, choose.clone());
+        test.choose.extend(own);
+    }
+    tests
+});
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct File {
+    choose: Choices,
+    tests: Vec<Test>,
+}
+
+/// A standard test's template. `tests.yaml` explains the keys.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub(crate) struct Test {
+    pub name: String,
+    is: Vec<String>,
+    pub measures: Option<Measurement>,
+    pub(super) for_each: Option<Role>,
+    pub(super) needs: Vec<Need>,
+    pub(super) uses: Option<Resource>,
+    #[schemars(with = "Option<String>")]
+    pub(super) any_of: Option<FaultKind>,
+    pub(super) choose: Choices,
+    pub(super) steps: Vec<Step>,
+    pub(super) needs_first_step: bool,
+    pub(super) images: Option<Time>,
+    pub(super) otherwise: Option<Vec<Json>>,
+}
+
+impl Test {
+    /// Returns the test's name, followed by the search's names for its faults.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.name).chain(&self.is)
+    }
+
+    /// Returns the copies of this test for a store: one, or one for each process that it hits.
+    pub(super) fn instances(&'static self, variant: &Variant) -> Vec<Instance> {
+        let victims = match self.for_each {
+            Some(role) => variant.victims(role).into_iter().map(Some).collect(),
+            None => vec![None],
+        };
+        victims.into_iter().map(|victim| Instance { template: self, victim }).collect()
+    }
+
+    /// Returns the test's stage. A test is planned once all earlier stages have ended.
+    pub(super) fn stage(&self) -> u8 {
+        match self.measures {
+            Some(Measurement::Baseline) => 0,
+            Some(Measurement::Failover(Cause::Cut | Cause::Kill)) => 1,
+            // A store that fails over automatically may reject a promotion.
+            Some(Measurement::Failover(Cause::Promotion)) => 2,
+            None => 3,
+        }
+    }
+}
+
+/// A standard test, with the process that it hits.
+pub(crate) struct Instance {
+    pub template: &'static Test,
+    pub(super) victim: Option<Victim>,
+}
+
+impl Instance {
+    /// Returns the test without faults.
+    pub(crate) fn baseline() -> Instance {
+        Instance { template: &TESTS[0], victim: None }
+    }
+
+    /// Returns a name such as `pause` or `db-outage`.
+    pub(super) fn name(&self) -> String {
+        match &self.victim {
+            Some(victim) => format!("{}-{}", victim.name, self.template.name),
+            None => self.template.name.clone(),
+        }
+    }
+}
+
+/// Returns all standard tests that a store may have, in order.
+pub(super) fn instances(variant: &Variant) -> impl Iterator<Item = Instance> {
+    TESTS.iter().flat_map(|test| test.instances(variant))
+}
+
+/// Faults that overlap.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Step {
+    pub needs: Vec<Need>,
+    pub faults: Vec<Json>,
+}
+
+/// What the later tests learn from a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Measurement {
+    /// The latency, and the resources in use.
+    Baseline,
+    /// The failover time, and the resources that a failover uses.
+    Failover(Cause),
+}
+
+/// Something that a fault acts on.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Resource {
+    Connections,
+    Disks,
+    WallClock,
+}
+
+impl Resource {
+    /// Describes the evidence that the store doesn't use this resource, if there is any.
+    pub(super) fn why_unused(self, seen: Resources) -> Option<&'static str> {
+        let (usage, why) = match self {
+            Resource::Connections => (seen.connections, "the nodes only exchanged datagrams"),
+            Resource::Disks => (seen.disks, "the load changed no file in `{data}`"),
+            Resource::WallClock => (seen.wall_clock, "no node read its wall clock"),
+        };
+        (usage == Use::Unused).then_some(why)
+    }
+}

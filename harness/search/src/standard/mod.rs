@@ -1,0 +1,248 @@
+//! The standard suite: the same tests for every store, for a user who names no fault.
+//!
+//! ```text
+//! nothing-breaks  ->  kill, partition    ->  all other tests
+//! what is in use?     how long does a        scaled to that failover, and without the
+//!                     failover take?         faults that can't affect the store
+//! ```
+//!
+//! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `survey` decides which
+//! are due. [`StandardSuite`] hands them to `splitbrain run`. A search opens with the same tests.
+
+mod fit;
+mod images;
+pub(crate) mod list;
+pub(crate) mod survey;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use glob::Pattern;
+use splitbrain_config::units::Time;
+use splitbrain_config::usage::usage;
+use splitbrain_history::seed::Seed;
+use splitbrain_record::{Cause, Diagnostic, RunRecord, SuitePlan, Untested, Waiver};
+use splitbrain_runner::batch::selection::numbered_names;
+use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::{Run, Suite};
+
+pub use self::images::ImageTest;
+use self::list::{Instance, Measurement, TESTS, instances};
+use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
+use super::plans::catalog::Catalog;
+use super::plans::space::Space;
+use super::subject::Subject;
+
+/// The failover time that we assume in order to print the suite without running it.
+pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
+
+/// The standard suite for one target.
+pub struct StandardSuite {
+    space: Space,
+    /// Selects tests by name. The measurements that they depend on run too.
+    only: Pattern,
+    /// How many times each test runs.
+    repeat: u32,
+}
+
+impl StandardSuite {
+    /// Prepares the tests whose names match `only`.
+    ///
+    /// # Errors
+    ///
+    /// If the target's `explore` key is invalid, or leaves a guarantee without any workload.
+    pub fn new(subject: Subject, only: Option<&str>, repeat: u32) -> anyhow::Result<StandardSuite> {
+        let catalog = Catalog::load(&subject, None)?;
+        let space =
+            Space { subject, catalog, workloads: Vec::new(), file_operations: BTreeSet::new() };
+        check_skips(&space)?;
+
+        let only = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
+        let suite = StandardSuite { space, only, repeat };
+        for survey in suite.surveys(&Outcomes::new(), None) {
+            if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
+                let why = survey.scope.untested[0].obstacle.why();
+                let message = format!("the standard suite cannot test this target: {why}");
+                return Err(usage(Diagnostic::new(
+                    message,
+                    "see docs/reference/standard-suite.md",
+                )));
+            }
+        }
+        Ok(suite)
+    }
+
+    /// Returns the names of all tests that the suite may have.
+    pub fn names(&self) -> Vec<String> {
+        let subject = &self.space.subject;
+        let names =
+            |variant| instances(variant).map(move |test| test_name(subject, variant, &test));
+        subject.variants.iter().flat_map(names).collect()
+    }
+
+    /// Checks that none of the user's own tests has the name of a standard test.
+    pub fn check_names(&self, own: &Suite) -> anyhow::Result<()> {
+        let names = self.names();
+        let Some(test) = own.tests.iter().find(|test| names.contains(&test.name)) else {
+            return Ok(());
+        };
+
+        let message = format!("the standard suite already has a test named `{}`", test.name);
+        Err(usage(Diagnostic::new(message, "rename your test")))
+    }
+
+    /// Returns whether any test's name matches `only`.
+    pub fn is_selected(&self) -> bool {
+        self.names().iter().any(|name| self.only.matches(name))
+    }
+
+    /// Returns the tests as an ordinary suite. We assume that the store uses every resource, and
+    /// that its failover takes [`FAILOVER_ASSUMED`].
+    pub fn preview(&self, name: &str) -> Suite {
+        let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed())).collect();
+        let surveys = self.surveys(&outcomes, Some(FAILOVER_ASSUMED));
+        let mut tests: Vec<Run> =
+            surveys.into_iter().flat_map(|survey| survey.tests).map(|test| test.run).collect();
+
+        let base = &self.space.subject.variants[0].base;
+        for test in &mut tests {
+            test.target.take_if(|target| *target == base.target);
+        }
+        Suite { target: Some(base.target.clone()), tests, ..base.to_suite(name) }
+    }
+
+    /// Returns the plans that can start now that the `finished` runs have ended. There are none
+    /// once the suite is complete, or its baseline did not pass.
+    pub fn due(&self, finished: &[RunRecord], seed: Seed) -> Vec<PlannedRun> {
+        let outcomes = self.outcomes(finished);
+        let subject = &self.space.subject;
+
+        let mut plans = Vec::new();
+        for (variant, survey) in subject.variants.iter().zip(self.surveys(&outcomes, None)) {
+            let selected = instances(variant)
+                .filter(|test| self.only.matches(&test_name(subject, variant, test)));
+            let last_selected = selected.last().map(|test| test.template);
+            for test in survey.tests.iter().filter(|test| !outcomes.contains_key(&test.run.name)) {
+                let is_needed =
+                    last_selected.is_some_and(|last| test.template.stage() < last.stage());
+                if is_needed || self.only.matches(&test.run.name) {
+                    let names = self.run_names(&test.run.name).into_iter();
+                    plans.extend(names.map(|name| test.plan(&self.space, name, seed)));
+                }
+            }
+        }
+        plans
+    }
+
+    /// Returns the tests of crash images, which follow once nothing else is due.
+    pub fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
+        let subject = &self.space.subject;
+        let mut tests = Vec::new();
+        for (variant, survey) in
+            subject.variants.iter().zip(self.surveys(&self.outcomes(finished), None))
+        {
+            let Some(template) = survey.images else { continue };
+            let name = test_name(subject, variant, &Instance { template, victim: None });
+            for name in self.run_names(&name).into_iter().filter(|_| self.only.matches(&name)) {
+                tests.push(ImageTest {
+                    name,
+                    subject: subject.with_only(variant),
+                    time: template.images,
+                });
+            }
+        }
+        tests
+    }
+
+    /// Records in `plan` what the `finished` runs covered. Anything that this machine or a missing
+    /// failover ruled out prevents a pass, unless it is `waived`. `without_images` lists the image
+    /// tests that found nothing to test.
+    pub fn conclude(
+        &self,
+        finished: &[RunRecord],
+        without_images: &[Untested],
+        waived: &[Waiver],
+        plan: &mut SuitePlan,
+    ) {
+        for Survey { mut scope, .. } in self.surveys(&self.outcomes(finished), None) {
+            let prefix =
+                scope.guarantee.as_ref().map(|name| format!("{name}.")).unwrap_or_default();
+            scope
+                .untested
+                .retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
+            scope.untested.extend(
+                without_images.iter().filter(|test| test.name.starts_with(&prefix)).cloned(),
+            );
+
+            let needed = scope.untested.iter().filter_map(|untested| untested.obstacle.waiver());
+            for waiver in needed.filter(|waiver| !waived.contains(waiver)) {
+                plan.add_gap(Cause::FaultMissed, waiver.request());
+            }
+            if finished.iter().any(|run| run.name.starts_with(&prefix)) {
+                plan.standard.push(scope);
+            }
+        }
+
+        // The baseline alone is only enough if the user asked for nothing else.
+        let selected = self.names().into_iter().filter(|name| self.only.matches(name));
+        let with_faults: Vec<String> =
+            selected.filter(|name| !name.ends_with(&TESTS[0].name)).collect();
+        let outcomes = self.outcomes(finished);
+        if !with_faults.is_empty() && !with_faults.iter().any(|name| outcomes.contains_key(name)) {
+            plan.add_gap(Cause::FaultMissed, "none of the selected faults could be tested");
+        }
+    }
+
+    fn surveys(&self, outcomes: &Outcomes, failover: Option<Time>) -> Vec<Survey> {
+        let variants = self.space.subject.variants.iter();
+        variants.map(|variant| Survey::new(&self.space, variant, outcomes, failover)).collect()
+    }
+
+    /// Returns each finished test's outcome. If it was repeated, its worst run counts.
+    fn outcomes(&self, finished: &[RunRecord]) -> Outcomes {
+        let outcome = |test: String| {
+            let names = self.run_names(&test);
+            let runs = finished.iter().filter(|run| names.contains(&run.name));
+            Some((test, Outcome::new(runs.max_by_key(|run| run.result)?, &self.space.subject)))
+        };
+        self.names().into_iter().filter_map(outcome).collect()
+    }
+
+    fn run_names(&self, test: &str) -> Vec<String> {
+        if self.repeat == 1 {
+            return vec![test.to_string()];
+        }
+        numbered_names(test, self.repeat).collect()
+    }
+}
+
+impl ReadyTest {
+    /// Plans one run of this test, whose own seed derives from `seed` and `name`.
+    pub(crate) fn plan(&self, space: &Space, name: String, seed: Seed) -> PlannedRun {
+        let seed = Some(seed.child(&name));
+        let plan = space.plan(Run { name: self.template.name.clone(), seed, ..self.run.clone() });
+        PlannedRun { name, observes: self.observes, ..plan.expect("the test was validated") }
+    }
+
+    pub(crate) fn is_baseline(&self) -> bool {
+        self.template.measures == Some(Measurement::Baseline)
+    }
+}
+
+/// Checks that each name under a guarantee's `skip` means something.
+pub(crate) fn check_skips(space: &Space) -> anyhow::Result<()> {
+    let tests: Vec<Instance> = space.subject.variants.iter().flat_map(instances).collect();
+    let is_known = |name: &String| {
+        space.catalog.find(name).is_some()
+            || TESTS[1..].iter().any(|test| test.name == *name)
+            || tests[1..].iter().any(|test| test.victim.is_some() && test.name() == *name)
+    };
+    let mut names = space.subject.variants.iter().flat_map(|variant| variant.guarantee.skip.keys());
+    let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
+
+    Err(usage(Diagnostic::new(
+        format!("`skip`: expected a standard test, a shape or a part, got `{unknown}`"),
+        "docs/reference/standard-suite.md and search.md list them",
+    )))
+}

@@ -1,0 +1,278 @@
+//! Decides which standard tests are due, given the results so far. This is a pure function, so
+//! `run`, a search and a resumed search all get the same tests.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_config::units::Time;
+use splitbrain_history::Micros;
+use splitbrain_record::{Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use};
+use splitbrain_runner::suite::Run;
+use splitbrain_runner::suite::plan::Observation;
+use splitbrain_workloads::WorkloadSpec;
+
+use super::fit::{Fitted, Store};
+use super::list::{self, Instance, Measurement, Resource, TESTS, Test};
+use crate::plans::calibration::{
+    Calibration, Cause, Failover, convergence_time, failover_time, rate_limit,
+};
+use crate::plans::space::Space;
+use crate::subject::{Subject, Variant};
+
+/// What the later tests need to know about a finished test.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Outcome {
+    pub(crate) result: RunResult,
+    pub(crate) latency: Option<Micros>,
+    pub(crate) rate_limit: Option<u32>,
+    pub(crate) failover: Option<Time>,
+    pub(crate) convergence: Option<Time>,
+    pub(crate) resources: Resources,
+    /// Whether the last quarter of the faults still found a new kind of request, so that there may be more.
+    #[serde(default)]
+    pub(crate) had_more_requests: bool,
+}
+
+impl Outcome {
+    pub(crate) fn new(record: &RunRecord, subject: &Subject) -> Outcome {
+        let late =
+            record.faults.iter().filter(|fault| fault.id.0 as usize * 4 > record.faults.len() * 3);
+        let mut late_triggers = late.filter_map(|fault| fault.trigger.as_ref());
+        Outcome {
+            result: record.result,
+            latency: record.latency.p50,
+            rate_limit: rate_limit(record),
+            failover: failover_time(record, subject.variants[0].description.reports_leader()),
+            convergence: convergence_time(record),
+            resources: record.resources.unwrap_or_default(),
+            had_more_requests: late_triggers.any(|trigger| trigger.request.is_some()),
+        }
+    }
+
+    /// Returns a pass in which nothing was measured.
+    pub(crate) fn assumed() -> Outcome {
+        Outcome {
+            result: RunResult::Pass,
+            latency: None,
+            rate_limit: None,
+            failover: None,
+            convergence: None,
+            resources: Resources::default(),
+            had_more_requests: false,
+        }
+    }
+}
+
+/// The finished tests, by name.
+pub(crate) type Outcomes = BTreeMap<String, Outcome>;
+
+/// A standard test that is ready to run.
+pub(crate) struct ReadyTest {
+    pub template: &'static Test,
+    pub run: Run,
+    pub observes: Option<Observation>,
+}
+
+/// The standard suite for one guarantee, as far as we can plan it yet.
+pub(crate) struct Survey {
+    /// The tests whose earlier stages have ended, including the tests that have already run.
+    pub tests: Vec<ReadyTest>,
+    /// `None` while some tests still wait for a measurement.
+    pub failover: Option<Failover>,
+    pub scope: StandardScope,
+    /// The test of crash images, once it is due.
+    pub images: Option<&'static Test>,
+}
+
+impl Survey {
+    /// Plans stage after stage, until one has not ended. A failover time that is `given` replaces
+    /// the measured one.
+    pub(crate) fn new(
+        space: &Space,
+        variant: &Variant,
+        outcomes: &Outcomes,
+        given: Option<Time>,
+    ) -> Survey {
+        let scope = StandardScope {
+            guarantee: (space.subject.variants.len() > 1).then(|| variant.name.clone()),
+            tests: Vec::new(),
+            workloads: Vec::new(),
+            resources: Resources::default(),
+            failover: None,
+            stopped_by: None,
+            untested: Vec::new(),
+        };
+        let mut survey = Survey { tests: Vec::new(), failover: None, scope, images: None };
+
+        for stage in TESTS.chunk_by(|test, next| test.stage() == next.stage()) {
+            let Some(measured) = survey.measurements(outcomes) else { break };
+            survey.scope.resources = resources(&measured);
+            let baseline = measured.first().map(|(_, baseline)| baseline);
+            survey.scope.stopped_by = baseline
+                .map(|baseline| baseline.result)
+                .filter(|result| *result != RunResult::Pass);
+            if survey.scope.stopped_by.is_some() {
+                break;
+            }
+
+            let failover = given
+                .map_or_else(|| failover(&measured, survey.awaits_new_leader()), Failover::Given);
+            match stage[0].measures {
+                Some(Measurement::Failover(Cause::Promotion)) if failover != Failover::Missing => {
+                    continue;
+                }
+                Some(_) => {}
+                None => survey.set_failover(failover, variant),
+            }
+
+            let latency = baseline.and_then(|baseline| baseline.latency);
+            let rate_limit = baseline.and_then(|baseline| baseline.rate_limit);
+            let convergence = measured.iter().filter_map(|(_, test)| test.convergence).max();
+            let calibration = Calibration {
+                convergence,
+                rate_limit,
+                resources: survey.scope.resources,
+                ..Calibration::new(survey.failover, latency)
+            };
+            let store = Store { space, variant, calibration };
+            for test in stage.iter().flat_map(|test| test.instances(variant)) {
+                survey.add(&test, &store, outcomes);
+            }
+        }
+
+        survey.list_workloads(space, variant);
+        survey
+    }
+
+    /// Returns what the planned tests measured, or `None` if one of them has not ended.
+    fn measurements(&self, outcomes: &Outcomes) -> Option<Vec<(Measurement, Outcome)>> {
+        let measured =
+            |test: &ReadyTest| Some((test.template.measures?, *outcomes.get(&test.run.name)?));
+        self.tests.iter().map(measured).collect()
+    }
+
+    /// Returns whether some planned fault lasts until another node takes over.
+    fn awaits_new_leader(&self) -> bool {
+        let faults = self.tests.iter().flat_map(|test| &test.run.faults);
+        faults.filter_map(|spec| spec.schedule.until.as_ref()).any(|until| until.other_leader)
+    }
+
+    fn set_failover(&mut self, failover: Failover, variant: &Variant) {
+        self.failover = Some(failover);
+        self.scope.failover = (failover != Failover::NotMeasurable).then(|| failover.describe());
+
+        // A store with a fixed leader has no use for epochs.
+        if failover == Failover::Missing && variant.description.status.epoch.is_some() {
+            let why = "no node took over, although the status has an epoch; check that the other nodes can vote";
+            let obstacle = Obstacle::Failover(why.to_string());
+            self.scope.untested.push(Untested {
+                name: "failover".to_string(),
+                is_partial: false,
+                obstacle,
+            });
+        }
+    }
+
+    fn add(&mut self, test: &Instance, store: &Store<'_>, outcomes: &Outcomes) {
+        let template = test.template;
+        let name = test_name(&store.space.subject, store.variant, test);
+
+        let Fitted { run, mut obstacle } = store.fit(test);
+        if template.images.is_some() && obstacle.is_none() {
+            self.images = Some(template);
+            self.scope.tests.push(name.clone());
+        }
+        if outcomes.get(&name).is_some_and(|outcome| outcome.had_more_requests) {
+            let why = "the test ended while it was still finding new kinds of request";
+            obstacle.get_or_insert(Obstacle::Target(why.to_string()));
+        }
+        if let Some(obstacle) = obstacle {
+            let is_partial = run.is_some();
+            self.scope.untested.push(Untested { name: test.name(), is_partial, obstacle });
+        }
+
+        let Some(run) = run else { return };
+        let observes = template.measures.map(|measurement| observation(measurement, store));
+        self.scope.tests.push(name.clone());
+        self.tests.push(ReadyTest { template, run: Run { name, ..run }, observes });
+    }
+
+    /// Names the workloads that the tests run, and those that the target could run but they don't.
+    fn list_workloads(&mut self, space: &Space, variant: &Variant) {
+        let StandardScope { workloads, untested, .. } = &mut self.scope;
+        // Under a rate limit, the baseline has workloads that meet no fault.
+        let has_faults = self.tests.len() > 1;
+        for ReadyTest { run, .. } in &self.tests[usize::from(has_faults)..] {
+            for workload in std::iter::once(&run.workload).chain(&run.alongside) {
+                if !workloads.iter().any(|name| name == workload.name()) {
+                    workloads.push(workload.name().to_string());
+                }
+            }
+        }
+
+        // A workload's last form needs the fewest operations.
+        let candidates = space.combinable_workloads();
+        for forms in candidates.chunk_by(|form, next| form.name() == next.name()) {
+            let simplest: &WorkloadSpec = &forms[forms.len() - 1];
+            let name = simplest.name().to_string();
+            if !workloads.contains(&name) {
+                let why = variant.check_workload(simplest).err();
+                let why = why.map_or("cannot run beside the other workloads".to_string(), |why| {
+                    why.to_string()
+                });
+                untested.push(Untested {
+                    name,
+                    is_partial: false,
+                    obstacle: Obstacle::Target(why),
+                });
+            }
+        }
+    }
+}
+
+/// Returns a test's name, which starts with its guarantee if the target has several.
+pub(crate) fn test_name(subject: &Subject, variant: &Variant, test: &Instance) -> String {
+    if subject.variants.len() == 1 {
+        return test.name();
+    }
+    format!("{}.{}", variant.name, test.name())
+}
+
+/// Combines the resources that the measuring tests saw in use. The baseline comes first.
+fn resources(measured: &[(Measurement, Outcome)]) -> Resources {
+    let combine = |all: Resources, seen: Resources| Resources {
+        peer_links: all.peer_links.max(seen.peer_links),
+        connections: all.connections.max(seen.connections),
+        wall_clock: all.wall_clock.max(seen.wall_clock),
+        // A restart writes files even if the store keeps its data in memory.
+        disks: all.disks,
+    };
+    measured.iter().map(|(_, outcome)| outcome.resources).reduce(combine).unwrap_or_default()
+}
+
+/// Returns the failover time for the first cause that worked.
+fn failover(measured: &[(Measurement, Outcome)], awaited_new_leader: bool) -> Failover {
+    let mut times = BTreeMap::new();
+    for (measurement, outcome) in measured {
+        if let Measurement::Failover(cause) = measurement {
+            times.insert(*cause, outcome.failover);
+        }
+    }
+
+    if let Some((cause, time)) = times.iter().find_map(|(cause, time)| Some((*cause, (*time)?))) {
+        return Failover::Measured(cause, time);
+    }
+    if awaited_new_leader { Failover::Missing } else { Failover::NotMeasurable }
+}
+
+/// Returns what a measuring test observes. Tracing slows the nodes down, so we only watch their
+/// clocks while that could still rule out a test.
+fn observation(measurement: Measurement, store: &Store<'_>) -> Observation {
+    let tests = list::instances(store.variant);
+    let mut clock_tests = tests.filter(|test| test.template.uses == Some(Resource::WallClock));
+    let is_open = match measurement {
+        Measurement::Baseline => clock_tests.any(|test| store.fit(&test).run.is_some()),
+        Measurement::Failover(_) => store.calibration.resources.wall_clock == Use::Unused,
+    };
+    if is_open { Observation::ResourcesAndClocks } else { Observation::Resources }
+}

@@ -1,0 +1,156 @@
+//! Tests which standard tests a store gets, without starting any processes.
+
+use splitbrain_record::{Obstacle, Resources, RunResult, Use};
+use splitbrain_runner::suite;
+use splitbrain_targets::KnownTargets;
+use splitbrain_targets::description::Description;
+
+use super::*;
+use crate::subject::Given;
+use crate::testing::{full, small, subject};
+
+const UNUSED: Resources = Resources {
+    peer_links: Use::Unused,
+    connections: Use::Unused,
+    disks: Use::Unused,
+    wall_clock: Use::Unused,
+};
+
+fn standard(target: Description) -> StandardSuite {
+    StandardSuite::new(subject(target, Given::default()), None, 1).unwrap()
+}
+
+/// Returns the survey once the baseline, the kill and the partition have ended, as far as given.
+fn after(target: Description, outcomes: &[Outcome]) -> Survey {
+    let suite = standard(target);
+    let outcomes = suite.names().into_iter().zip(outcomes.iter().copied()).collect();
+    suite.surveys(&outcomes, None).remove(0)
+}
+
+fn passed(resources: Resources) -> Outcome {
+    Outcome { failover: Some(Time::from_secs(2)), resources, ..Outcome::assumed() }
+}
+
+fn faults(survey: &Survey, test: &str) -> String {
+    let test = survey.tests.iter().find(|other| other.run.name == test).unwrap();
+    suite::write(&test.run.faults, &[])
+}
+
+fn not_applicable(survey: &Survey) -> Vec<&str> {
+    let untested = survey.scope.untested.iter();
+    let exempt = untested.filter(|test| matches!(test.obstacle, Obstacle::NotApplicable(_)));
+    exempt.map(|test| test.name.as_str()).collect()
+}
+
+#[test]
+fn tests_wait_for_the_measurements_and_follow_the_failover_time() {
+    let outcomes = [passed(Resources::default()); 3];
+    let survey = |ended| after(small("nodes: 3"), &outcomes[..ended]);
+
+    assert_eq!(survey(0).scope.tests, ["nothing-breaks"]);
+    assert_eq!(survey(2).scope.tests, ["nothing-breaks", "kill", "partition"]);
+    assert!(faults(&survey(3), "pause").contains("for: 5s"));
+}
+
+#[test]
+fn without_a_failover_faults_follow_the_slowest_convergence() {
+    let converged =
+        |secs| Outcome { convergence: Some(Time::from_secs(secs)), ..Outcome::assumed() };
+
+    let survey = after(small("nodes: 3"), &[converged(1), converged(4), converged(2)]);
+
+    assert!(faults(&survey, "one-way-partition").contains("for: 9s"));
+}
+
+#[test]
+fn the_tests_stay_within_a_rate_limit_that_the_baseline_hit() {
+    let outcomes = [Outcome { rate_limit: Some(30), ..Outcome::assumed() }; 3];
+
+    let survey = after(small("nodes: 3"), &outcomes);
+
+    let rates = survey.tests[1..].iter().map(|test| test.run.rate.unwrap().per_second().unwrap());
+    assert_eq!(rates.max(), Some(30));
+}
+
+#[test]
+fn nothing_follows_a_baseline_that_did_not_pass() {
+    for result in [RunResult::Fail, RunResult::Undecided] {
+        let scope = after(small("nodes: 3"), &[Outcome { result, ..Outcome::assumed() }]).scope;
+
+        assert_eq!(scope.tests, ["nothing-breaks"]);
+        assert_eq!(scope.stopped_by, Some(result));
+    }
+}
+
+#[test]
+fn an_unused_resource_never_exempts_a_store_from_kills_partitions_or_power_failures() {
+    let survey = after(small("nodes: 3"), &[passed(UNUSED); 3]);
+
+    assert_eq!(not_applicable(&survey), ["broken-links", "disk-errors", "clock-skew"]);
+}
+
+#[test]
+fn a_clock_is_tested_if_a_failover_read_it_or_we_could_not_tell() {
+    for wall_clock in [Use::Used, Use::Unknown] {
+        let failover = passed(Resources { wall_clock, ..UNUSED });
+        let survey = after(small("nodes: 3"), &[passed(UNUSED), passed(UNUSED), failover]);
+
+        assert_eq!(not_applicable(&survey), ["broken-links", "disk-errors"]);
+    }
+}
+
+#[test]
+fn an_exception_removes_only_the_steps_that_it_names() {
+    let target = small("explore: { guarantees: [{ except: { kill of leader: it forgets } }] }");
+    let survey = after(target, &[passed(Resources::default()); 3]);
+
+    let catch_up = faults(&survey, "catch-up");
+    assert!(
+        catch_up.contains("node: follower") && !catch_up.contains("node: leader"),
+        "{catch_up}"
+    );
+    let listed = survey.scope.untested.iter().find(|test| test.name == "catch-up").unwrap();
+    assert!(listed.is_partial && listed.obstacle.why().contains("it forgets"));
+}
+
+#[test]
+fn each_node_is_hit_if_the_leader_is_unknown() {
+    let mut target = small("nodes: 3");
+    target.status.leader = None;
+
+    let partitions = faults(&after(target, &[Outcome::assumed()]), "partition");
+
+    assert!(["n1", "n2", "n3"].iter().all(|node| partitions.contains(node)), "{partitions}");
+}
+
+#[test]
+fn a_store_with_epochs_must_fail_over() {
+    let needs_waiver = |keys| {
+        let untested = after(small(keys), &[Outcome::assumed(); 3]).scope.untested;
+        untested.iter().any(|test| test.obstacle.waiver() == Some(Waiver::Failover))
+    };
+
+    assert!(needs_waiver("epoch: /term"));
+    assert!(!needs_waiver("nodes: 3"));
+}
+
+#[test]
+fn the_printed_suite_is_an_ordinary_suite() {
+    let preview = standard(full()).preview("mine");
+
+    let text = suite::write(&preview, &[]);
+    let parsed = suite::parse("mine.yaml", &text, &KnownTargets::from_iter([full()])).unwrap();
+
+    assert!(!parsed.has_standard_tests());
+    assert_eq!(parsed.tests, preview.tests);
+}
+
+#[test]
+fn the_documentation_lists_every_test() {
+    let page = include_str!("../../../../docs/reference/standard-suite.md");
+    for test in TESTS.iter() {
+        // A test for each process appears under an example's name, such as `db-outage`.
+        let before = if test.for_each.is_some() { "-" } else { "| `" };
+        assert!(page.contains(&format!("{before}{}` |", test.name)), "{}", test.name);
+    }
+}

@@ -1,0 +1,234 @@
+//! Describes what went wrong in a failed run, most informative symptom first: the user's own check,
+//! a crash, an anomaly, and then a gate.
+//!
+//! For example, if n2 crashes and the cluster then fails to settle, we show the crash and skip the
+//! broken gates, since they are just its consequences.
+
+use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_judge::measure::main_anomaly::main_anomaly;
+use splitbrain_judge::violation::Violation;
+use splitbrain_judge::wording;
+use splitbrain_record::{
+    Check, CheckName, Event, ExitCause, Incident, Metric, ProcessChange, Purpose, RunRecord,
+    RunResult, process_name,
+};
+
+use super::example;
+use crate::text::RunDetail;
+use crate::text::layout::{table, words};
+
+/// The maximum number of symptoms to show. The rest are usually consequences, and the report lists
+/// them.
+const SHOWN_MAX: usize = 3;
+
+/// How many trailing lines the screen quotes from a script's output.
+const OUTPUT_LINES: usize = 4;
+
+/// The maximum length for a sentence, in characters. Sentences may contain text from the store or
+/// the user.
+const SENTENCE_MAX: usize = 300;
+
+const CANARY_NOTE: &str = "This test is a canary: it has an unsafe setting, and must show the anomaly \
+                           in its `expect`. Otherwise the other tests could be missing it too.";
+
+/// Where a failure's description appears.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Medium {
+    /// The screen of `run`, which only has room for the end of a command's output.
+    Screen,
+    /// A report, which needs no example because the whole proof follows.
+    Report,
+    /// `finding.md`, whose readers have nothing else.
+    Page,
+}
+
+/// One symptom's lines, starting with its headline.
+type Symptom = Vec<String>;
+
+/// Renders each symptom, marked with a `✗`.
+pub(crate) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
+    let mut symptoms = Vec::from_iter(run.workloads().flat_map(|own| user_failures(own, medium)));
+    let crash = detail.and_then(|detail| crash_symptom(run, detail));
+    let has_crashed = crash.is_some();
+    symptoms.extend(crash);
+    symptoms.extend(detail.and_then(|detail| anomaly_symptom(run, detail, medium)));
+    symptoms.extend(other_workloads(run));
+
+    // Skip the gates after a crash, since a node that is down breaks most of them.
+    if !has_crashed {
+        symptoms.extend(gate_failures(run));
+    }
+    // A canary fails by showing something other than what it predicted, and only the reason
+    // explains that.
+    if symptoms.is_empty() || !run.expectation.must_break.is_empty() {
+        let mut sentences = vec![run.why.clone()];
+        if run.purpose == Purpose::Canary {
+            sentences.push(CANARY_NOTE.to_string());
+        }
+        symptoms = vec![symptom(&sentences)];
+    }
+
+    symptoms.truncate(SHOWN_MAX);
+    let mut lines = symptoms.concat();
+    for gate in run.gates().filter(|gate| gate.outcome.is_unknown() && gate.measurement.is_some()) {
+        let Check { name, rule, outcome, .. } = gate;
+        let text = format!("gate {name} ({rule}) is undecided: {}.", outcome.text());
+        lines.extend(table::wrapped("  Note: ", &text));
+    }
+    for remark in &run.remarks {
+        lines.extend(table::wrapped("  Note: ", &format!("{remark}.")));
+    }
+    lines
+}
+
+/// Lays out a headline and the sentences that support it.
+fn symptom(sentences: &[String]) -> Symptom {
+    let mut lines = Vec::new();
+    for (index, sentence) in sentences.iter().enumerate() {
+        let margin = if index == 0 { "  ✗ " } else { "    " };
+        lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
+    }
+    lines
+}
+
+fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
+    run.checks.iter().filter(|check| check.outcome.is_broken() && !run.expectation.accepts(check))
+}
+
+fn user_failures(run: &RunRecord, medium: Medium) -> Vec<Symptom> {
+    let is_unexpected = |name: &CheckName| unexpected(run).any(|check| check.name == *name);
+
+    let incident = run.main_incident().filter(|incident| is_unexpected(&incident.check));
+    let mut symptoms =
+        Vec::from_iter(incident.map(|incident| incident_symptom(run, incident, medium)));
+    for script in
+        run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
+    {
+        let headline = format!("your check script {} failed", script.name);
+        symptoms.push(symptom(&[vec![headline], quote(&script.output, medium)].concat()));
+    }
+    symptoms
+}
+
+fn incident_symptom(run: &RunRecord, incident: &Incident, medium: Medium) -> Symptom {
+    let Incident { check, at, process, location, details, exit_code, output, .. } = incident;
+    let when = wording::faults_at(*at, &run.faults);
+
+    let mut sentences = match check {
+        CheckName::Assertion(message) => {
+            let source =
+                location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
+            vec![format!("assertion failed: {message}"), format!("In {process}{source}, {when}.")]
+        }
+        _ => match exit_code {
+            Some(code) => vec![format!("{process} exited with code {code}, {when}")],
+            None => vec![format!("{process} failed {when}")],
+        },
+    };
+    sentences.extend(details.clone());
+    sentences.extend(quote(output, medium));
+    symptom(&sentences)
+}
+
+fn quote(output: &[String], medium: Medium) -> Vec<String> {
+    let count = if medium == Medium::Screen { OUTPUT_LINES } else { output.len() };
+    output[output.len().saturating_sub(count)..]
+        .iter()
+        .filter(|line| !line.trim().is_empty())
+        .map(|line| format!("| {line}"))
+        .collect()
+}
+
+fn crash_symptom(run: &RunRecord, detail: &RunDetail) -> Option<Symptom> {
+    let check = unexpected(run).find(|check| check.name == CheckName::NoCrash)?;
+    let mut causes = detail.events.iter().filter_map(|record| match &record.event {
+        Event::CrashCause { node, line, frames } if !run.expectation.may_crash.contains(node) => {
+            Some((process_name(&run.target.sidecars, *node), line, frames))
+        }
+        _ => None,
+    });
+    let Some((first, line, frames)) = causes.next() else {
+        return Some(symptom(&[format!("a node crashed: {}", check.outcome.text())]));
+    };
+
+    let nodes: Vec<String> =
+        [first.clone()].into_iter().chain(causes.map(|(node, ..)| node)).collect();
+
+    // A node may log one of the target's `crash` strings and keep running.
+    let has_exited = detail.events.iter().any(|record| {
+        matches!(
+            record.event,
+            Event::Process { change: ProcessChange::Exited { cause: ExitCause::Crash, .. }, .. }
+        )
+    });
+    let verb = if has_exited { "crashed" } else { "reported a crash" };
+
+    let mut sentences =
+        vec![format!("{} {verb}; {first} logged:", words::row(&nodes)), format!("| {line}")];
+    sentences.extend(frames.iter().map(|frame| format!("| at {frame}")));
+    Some(symptom(&sentences))
+}
+
+fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Option<Symptom> {
+    let main = main_anomaly(&run.judgements, run.main_kind())?;
+    let is_known = run.expectation.allows(&splitbrain_record::Symptom::Anomaly(main.anomaly.kind));
+    if is_known {
+        return None;
+    }
+
+    let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
+    let mut lines = symptom(&[vec![summary], notes].concat());
+    if medium != Medium::Report {
+        lines.extend(example::lines(main.anomaly, &detail.history));
+    }
+    if main.anomaly.kind != AnomalyKind::TwoHolders {
+        lines.extend(two_holders(run));
+    }
+    Some(lines)
+}
+
+/// Counts the anomalies in the other workloads that failed, since the run's own counts leave them out.
+fn other_workloads(run: &RunRecord) -> Option<Symptom> {
+    let failed = run.alongside.iter().filter(|other| other.result == RunResult::Fail);
+    let found: Vec<String> = failed
+        .filter(|other| !words::found(&other.judgements).is_empty())
+        .map(|other| {
+            format!("{} in the {} workload", words::finding(other), words::workload_name(other))
+        })
+        .collect();
+
+    (!found.is_empty()).then(|| symptom(&[format!("also {}", found.join("; "))]))
+}
+
+/// Shows two clients that held the same lock at once, if the checker found any.
+fn two_holders(run: &RunRecord) -> Vec<String> {
+    let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
+    let Some(anomaly) = anomalies.find(|anomaly| anomaly.kind == AnomalyKind::TwoHolders) else {
+        return Vec::new();
+    };
+
+    let mut lines = table::wrapped("    ", &format!("Two clients held the lock {}:", anomaly.key));
+    lines.extend(anomaly.explanation.iter().flat_map(|step| table::wrapped("    - ", step)));
+    lines
+}
+
+fn gate_failures(run: &RunRecord) -> Vec<Symptom> {
+    let has_anomaly = !words::found(&run.judgements).is_empty();
+    let mut symptoms = Vec::new();
+    for Check { name, rule, outcome, measurement, .. } in unexpected(run) {
+        // An anomaly comes with its own note on convergence.
+        let is_told = name.is_user_defined()
+            || (has_anomaly && *name == CheckName::Gate(Metric::Convergence));
+        if name.is_gate() && !is_told {
+            let headline = format!("gate {name}: {}", outcome.text());
+            let mut required = format!("Required: {rule}.");
+            if measurement
+                .is_some_and(|value| value.at_most.is_some_and(|most| most > value.at_least))
+            {
+                required += " We can measure only a range, and all of it misses the limit.";
+            }
+            symptoms.push(symptom(&[headline, required]));
+        }
+    }
+    symptoms
+}

@@ -1,0 +1,178 @@
+//! The output for `splitbrain shrink`: a progress line for each plan, and the final report.
+
+use splitbrain_history::Micros;
+use splitbrain_judge::measure::rate::HitRate;
+use splitbrain_record::{Symptom, page, units};
+
+use crate::text::Style;
+use crate::text::layout::{table, theme, words};
+use crate::text::sections::next;
+
+/// One candidate plan that we tested.
+#[derive(Clone, Copy, Debug)]
+pub struct ShrinkStep<'a> {
+    /// The step number, starting at 1.
+    pub number: u64,
+    /// Briefly describes the reduction.
+    pub change: &'a str,
+    /// Whether the candidate fails; `None` if the test was undecided.
+    pub fails: Option<bool>,
+    /// The failures among the candidate's decided runs.
+    pub failures: HitRate,
+    /// The time since the search started.
+    pub elapsed: Micros,
+    /// Briefly describes the smallest failing plan so far.
+    pub best: &'a str,
+}
+
+/// Renders a progress line: `step  4  fault 7  fails  1 of 1  [ 61.2 s]  left: 1 fault, 3s, ...`.
+pub fn shrink_step(step: &ShrinkStep<'_>, style: &Style) -> String {
+    let verdict = match step.fails {
+        Some(true) => "fails",
+        Some(false) => "holds",
+        None => "not decided",
+    };
+    let line = format!(
+        "step {:>2}  {:28}  {verdict:11}  {} of {}  [{:>7}]  left: {}",
+        step.number,
+        table::shortened(step.change, 28),
+        step.failures.hits,
+        step.failures.of,
+        units::duration(step.elapsed),
+        step.best
+    );
+    theme::finish(&[line], style).trim_end().to_string()
+}
+
+/// The result of shrinking a plan.
+#[derive(Clone, Debug)]
+pub struct ShrinkReport {
+    /// The recorded run's directory.
+    pub recorded: String,
+    /// The failure that the smaller plans had to reproduce.
+    pub symptom: Symptom,
+    /// Why the search ended.
+    pub ended: &'static str,
+    /// The number of candidates tested.
+    pub steps: u64,
+    /// The number of runs.
+    pub runs: u64,
+    /// How long the search took.
+    pub took: Micros,
+    /// Each plan dimension's name, with its value before and after.
+    pub dimensions: Vec<(&'static str, String, String)>,
+    /// The remaining faults, one line each.
+    pub faults: Vec<String>,
+    /// The recorded plan's failure rate.
+    pub before: HitRate,
+    /// The smallest plan's failure rate.
+    pub after: HitRate,
+    /// The path to the suite with the smallest plan.
+    pub file: String,
+    /// A run directory in which the smallest plan failed.
+    pub example: Option<String>,
+    /// The exit code and its reason.
+    pub exit: (u8, String),
+}
+
+/// Renders the final report.
+pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
+    let title = format!("{} in {}", report.symptom, report.recorded);
+    let effort = format!(
+        "{} after {}, {} and {}",
+        report.ended,
+        units::counted(report.steps, "step"),
+        units::counted(report.runs, "run"),
+        units::duration(report.took)
+    );
+    let mut lines = table::wrapped("SHRINK  ", &title);
+    lines.extend(table::wrapped("  ", &effort));
+
+    lines.push(String::new());
+    lines.extend(comparison(report));
+
+    lines.push(String::new());
+    if report.faults.is_empty() {
+        lines.push("FAULTS LEFT  none: it fails without any fault".to_string());
+    } else {
+        lines.push("FAULTS LEFT".to_string());
+        lines.extend(report.faults.iter().flat_map(|fault| table::wrapped("  ", fault)));
+    }
+
+    lines.extend(table::titled("NEXT", commands(report)));
+    lines.extend(next::exit(report.exit.0, &report.exit.1));
+    theme::finish(&lines, style)
+}
+
+/// Renders a table with the recorded plan and the smallest one side by side.
+fn comparison(report: &ShrinkReport) -> Vec<String> {
+    let mut rows = Vec::new();
+    for (name, before, after) in &report.dimensions {
+        let left = if before == after { "as before".to_string() } else { after.clone() };
+        rows.push(vec![name.to_string(), before.clone(), left]);
+    }
+    rows.push(vec!["failed".to_string(), report.before.to_string(), report.after.to_string()]);
+
+    table::blank(&["", "recorded", "left"], &rows, &[], 1)
+}
+
+/// Renders the commands that run the smallest plan and examine its failure.
+fn commands(report: &ShrinkReport) -> Vec<String> {
+    let file = words::quoted(&report.file);
+    let mut lines = page::command("  run it        ", &format!("splitbrain run {file}"));
+
+    if let Some(example) = &report.example {
+        let failed = words::quoted(example);
+        let replay = format!("splitbrain replay {failed} -n 50");
+        lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
+        lines.extend(page::command("  how often     ", &replay));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::verdict::AnomalyKind;
+
+    use super::*;
+
+    #[test]
+    fn what_was_removed_and_what_is_left_are_side_by_side() {
+        let part = |name, before: &str, after: &str| (name, before.to_string(), after.to_string());
+        let parts = [
+            part("faults", "10", "1"),
+            part("load", "24s", "2.5s"),
+            part("clients", "10", "3"),
+            part("workload", "set, 100,000 elements", "set, 100,000 elements"),
+        ];
+        let report = ShrinkReport {
+            recorded: "runs/latest/noisy".into(),
+            symptom: Symptom::Anomaly(AnomalyKind::LostWrite),
+            ended: "nothing smaller fails as often",
+            steps: 14,
+            runs: 23,
+            took: Micros(184_000_000),
+            dimensions: parts.to_vec(),
+            faults: vec!["at 1s  partition leader alone, for 2s".to_string()],
+            before: HitRate { hits: 3, of: 3 },
+            after: HitRate { hits: 9, of: 10 },
+            file: "runs/20261121-095148-noisy-shrink/shrunk.yaml".into(),
+            example: Some("runs/20261121-095148-noisy-shrink/attempts/result-3".into()),
+            exit: (0, "a smaller plan fails, too".into()),
+        };
+        insta::assert_snapshot!(shrink(&report, &Style::default()));
+        let step = |fails, change| ShrinkStep {
+            number: 4,
+            change,
+            fails,
+            failures: HitRate { hits: 0, of: 2 },
+            elapsed: Micros(61_200_000),
+            best: "4 faults, 9s, 10 clients",
+        };
+        let lines = [
+            shrink_step(&step(Some(false), "faults 1 2 3 4 5 6 7 8 9 10 11 12"), &Style::default()),
+            shrink_step(&step(None, "load 2.5s"), &Style::default()),
+        ];
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+}

@@ -1,0 +1,163 @@
+//! Describes what a pass demonstrated, such as `no lost writes (8 verified)`, and what we couldn't
+//! check.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use consistency_checker::final_state::agreement;
+use splitbrain_history::level::Level;
+use splitbrain_history::verdict::{Judgement, Verdict};
+use splitbrain_record::{
+    Check, CheckName, FaultClass, Metric, Outcome, RunRecord, SuiteRecord, units,
+};
+
+use crate::text::layout::table;
+
+/// Returns a phrase for each guarantee that held in these runs.
+pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
+    let runs: &[&RunRecord] = &Vec::from_iter(runs.iter().flat_map(|run| run.workloads()));
+
+    let mut all = Vec::from_iter(consistent(runs));
+    all.extend(durable(runs));
+    all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
+    let with_faults: Vec<&RunRecord> =
+        runs.iter().copied().filter(|run| !run.faults.is_empty()).collect();
+    let served = "the cluster served requests again after the faults";
+    all.extend(with_share(served, &with_faults, is_serving));
+
+    all.extend(gates(runs));
+
+    let assertions = held(runs, "assertion", |name| matches!(name, CheckName::Assertion(_)));
+    all.extend(assertions.map(|count| format!("{count} held")));
+    let scripts =
+        held(runs, "script", |name| matches!(name, CheckName::Command(_) | CheckName::User(_)));
+    all.extend(scripts.map(|count| format!("{count} of yours passed")));
+    all
+}
+
+/// Lists the user's gates that held, each with its worst value in any run.
+fn gates(runs: &[&RunRecord]) -> Option<String> {
+    let mut worst = BTreeMap::new();
+    for gate in runs.iter().flat_map(|run| run.gates()).filter(|gate| gate.outcome.is_held()) {
+        let (CheckName::Gate(metric), Some(value)) = (&gate.name, gate.measurement) else {
+            continue;
+        };
+        let badness = match metric {
+            Metric::Availability => -value.at_least,
+            _ => value.at_most.unwrap_or(value.at_least),
+        };
+
+        let entry = worst.entry(&gate.name).or_insert((badness, gate));
+        if badness > entry.0 {
+            *entry = (badness, gate);
+        }
+    }
+
+    let describe = |gate: &Check| format!("{} {} ({})", gate.name, gate.outcome.text(), gate.rule);
+    let gates: Vec<String> = worst.values().map(|(_, gate)| describe(gate)).collect();
+    (!gates.is_empty()).then(|| format!("gates held: {}", gates.join("; ")))
+}
+
+/// Renders the checks that did not apply, for the full report.
+pub(crate) fn limits(suite: &SuiteRecord) -> Vec<String> {
+    let runs = Vec::from_iter(suite.runs.iter().flat_map(RunRecord::workloads));
+    let mut lines = Vec::new();
+    for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
+        let text = with_share(&subject, &runs, |run| not_checked(run).contains(&subject));
+        lines.extend(text.iter().flat_map(|text| table::wrapped("  ", text)));
+    }
+    table::titled("NOT CHECKED", lines)
+}
+
+/// Counts the distinct checks of one kind that held.
+fn held(runs: &[&RunRecord], noun: &str, is_wanted: fn(&CheckName) -> bool) -> Option<String> {
+    let held = runs.iter().flat_map(|run| &run.checks).filter(|check| check.outcome.is_held());
+    let names = BTreeSet::from_iter(held.map(|check| &check.name).filter(|name| is_wanted(name)));
+    (!names.is_empty()).then(|| units::counted(names.len() as u64, noun))
+}
+
+fn passed(run: &RunRecord) -> impl Iterator<Item = &Judgement> {
+    run.judgements.iter().filter(|judgement| judgement.verdict == Verdict::Pass)
+}
+
+/// Names the consistency levels that were checked. Returns `None` if no run has a history.
+fn consistent(runs: &[&RunRecord]) -> Option<String> {
+    runs.iter().find(|run| !run.judgements.is_empty())?;
+    if runs.iter().any(|run| run.verdict == Verdict::Fail) {
+        return Some("no anomalies apart from known bugs".to_string());
+    }
+
+    let checkers =
+        runs.iter().flat_map(|run| passed(run)).map(|judgement| judgement.checker.clone());
+    Some(match &distinct(checkers.filter(|name| name.parse::<Level>().is_ok()))[..] {
+        [] => "no anomalies".to_string(),
+        levels => format!("no anomalies (consistency: {})", levels.join(", ")),
+    })
+}
+
+/// Describes the verified writes, or returns `None` if any run may have lost a write. A run can
+/// pass despite a loss, if the loss is a known bug.
+fn durable(runs: &[&RunRecord]) -> Option<String> {
+    let runs = Vec::from_iter(runs.iter().filter(|run| run.commands.is_empty()));
+    if runs.is_empty() {
+        return None;
+    }
+
+    let mut verified = 0;
+    for run in &runs {
+        verified += passed(run).find_map(Judgement::verified_writes)?.verified;
+    }
+
+    let verified = units::count(verified);
+    let were_restarted = runs.iter().all(|run| run.has_held(&CheckName::Durable));
+    let when = if were_restarted { " after restarting all nodes" } else { "" };
+
+    // A kill leaves the page cache intact, so it says nothing about syncs.
+    let lost_power = runs.iter().any(|run| run.fault_classes.contains(&FaultClass::PowerFailure));
+    Some(if lost_power {
+        format!("no lost writes, even after a power failure ({verified} verified{when})")
+    } else {
+        format!("no lost writes ({verified} verified{when}), but no power failure was tested")
+    })
+}
+
+fn has_equal_replicas(run: &RunRecord) -> bool {
+    run.has_held(&CheckName::Replicas)
+        && passed(run).any(|judgement| judgement.checker == agreement::NAME)
+}
+
+fn is_serving(run: &RunRecord) -> bool {
+    // Skip commands, since a driver that ignores errors succeeds even if the store doesn't serve
+    // it.
+    run.commands.is_empty() && run.has_held(&CheckName::Serving)
+}
+
+/// Returns the checks that do not apply, and how the network differed from a real network.
+fn not_checked(run: &RunRecord) -> Vec<String> {
+    let limits = run.checks.iter().filter(|check| {
+        matches!(check.outcome, Outcome::NotApplicable(_)) || check.name == CheckName::Network
+    });
+    limits.map(|check| format!("{} ({})", check.name, check.outcome.text())).collect()
+}
+
+/// Returns `subject` if it applies to any run. If it doesn't apply to all runs, adds how many it
+/// applies to.
+fn with_share(
+    subject: &str,
+    runs: &[&RunRecord],
+    applies: impl Fn(&RunRecord) -> bool,
+) -> Option<String> {
+    let has_several = runs.iter().any(|run| !run.alongside.is_empty());
+    let unit = if has_several { "workload" } else { "test" };
+
+    match runs.iter().filter(|run| applies(run)).count() {
+        0 => None,
+        all if all == runs.len() => Some(subject.to_string()),
+        some => Some(format!("{subject} in {}", units::counted(some as u64, unit))),
+    }
+}
+
+/// Removes duplicates, keeping the order.
+fn distinct(items: impl Iterator<Item = String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    items.filter(|item| seen.insert(item.clone())).collect()
+}

@@ -1,0 +1,45 @@
+//! The LAG section: how far nodes were behind the leader, according to their own status and to what
+//! clients read.
+
+use splitbrain_history::Micros;
+use splitbrain_history::operation::NodeId;
+use splitbrain_judge::measure::Window;
+use splitbrain_judge::measure::lag::{self, Lag};
+use splitbrain_record::{RunRecord, units};
+
+use crate::text::RunDetail;
+use crate::text::layout::{table, words};
+
+/// A shorter lag may just be the interval between two status polls.
+const LAG_MIN: Micros = Micros(100_000);
+
+/// Renders a row for each node. Empty if no node was behind.
+pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+    let load = Window { from: run.load_began, to: run.load_began + run.load };
+    let lags = lag::by_node(&detail.events, load);
+    if lags.values().all(|lag| lag.behind < LAG_MIN) {
+        return Vec::new();
+    }
+
+    let stalest_reads = lag::read(&detail.history);
+    let rows: Vec<Vec<String>> =
+        lags.iter().map(|(node, lag)| row(*node, lag, stalest_reads.get(node).copied())).collect();
+
+    let header = ["node", "behind", "at", "positions", "says", "reads"];
+    let title = "LAG  maximum replication lag behind the leader";
+    table::titled(title, table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0))
+}
+
+fn row(node: NodeId, lag: &Lag, stalest_read: Option<Micros>) -> Vec<String> {
+    let mut cells = if lag.behind >= LAG_MIN {
+        let name = format!("{node}{}", lag.group.suffix());
+        vec![name, units::duration(lag.behind), units::moment(lag.at)]
+    } else {
+        vec![node.to_string(), "-".to_string(), "-".to_string()]
+    };
+
+    cells.push(units::count(lag.positions));
+    cells.push(words::duration_cell(lag.reported));
+    cells.push(words::duration_cell(stalest_read));
+    cells
+}
