@@ -1,9 +1,9 @@
 //! Tests runs with several workloads. Each workload is judged, and none sees another's data.
 
 use std::fs;
-use std::process::Command;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
+use crate::program;
 
 /// Returns a store that runs the register workload, with these workloads alongside.
 fn with_alongside(workloads: &str) -> Toy {
@@ -47,7 +47,5 @@ fn a_run_does_not_pass_again_without_the_files_of_a_workload() {
 
     fs::remove_dir_all(directory.path().join("runs/latest/only/alongside-set")).unwrap();
 
-    let mut check = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let checked = check.current_dir(&directory).args(["check", "runs/latest"]).output().unwrap();
-    assert_eq!(checked.status.code(), Some(UNDECIDED));
+    program::ends(directory.path(), "check runs/latest", UNDECIDED, &[]);
 }

@@ -7,7 +7,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use crate::broken_stores::{FAIL, PASS, UNDECIDED};
-use crate::crash_images::ends;
+use crate::program::ends;
 
 /// Writes the application's suite. `rest` has its tests, if any.
 fn application(flaw: &str, links: &str, rest: &str) -> TempDir {

@@ -5,6 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, USAGE, ends};
+use crate::program;
 
 /// Returns a store that is almost always partway through several responses.
 fn streaming(fault: &str, victim: &str) -> Toy {
@@ -80,14 +81,7 @@ fn an_exit_on_a_full_results_disk_is_not_a_crash() {
         let script = r#"mkdir runs && mount -t tmpfs -o size=200m,nr_inodes=100 results runs &&
             "$0" run suite.yaml; code=$?; cp runs/latest/only/events.jsonl .; exit $code"#;
         let mut command = Command::new("unshare");
-        command.args([
-            "--map-root-user",
-            "--mount",
-            "sh",
-            "-c",
-            script,
-            env!("CARGO_BIN_EXE_splitbrain"),
-        ]);
+        command.args(["--map-root-user", "--mount", "sh", "-c", script, program::PATH]);
         let output = command.current_dir(&directory).output().unwrap();
 
         assert_eq!(output.status.code(), Some(ENVIRONMENT), "{output:?}");

@@ -7,6 +7,10 @@
 use std::fs;
 use std::process::Command;
 
+use indoc::{formatdoc, indoc};
+
+use crate::program;
+
 pub(crate) const PASS: i32 = 0;
 pub(crate) const FAIL: i32 = 1;
 pub(crate) const USAGE: i32 = 2;
@@ -140,11 +144,16 @@ impl Toy {
         fs::write(directory.path().join("toy_driver.py"), include_str!("toy_driver.py")).unwrap();
         let (target, run) = (self.target.concat(), self.run.concat());
         let Toy { nodes, workload, http, command, .. } = self;
-        format!(
-            "suite: toy\ntarget:\n  nodes: {nodes}\n  run: {command}{http}{target}\n\
-             defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}\n\
-             tests:\n- name: only\n  workload: {workload}{run}\n"
-        )
+        formatdoc! {"
+            suite: toy
+            target:
+              nodes: {nodes}
+              run: {command}{http}{target}
+            defaults: {{ clients: 3, rate: 80, duration: 2s, timeout: 1s }}
+            tests:
+            - name: only
+              workload: {workload}{run}
+        "}
     }
 }
 
@@ -157,25 +166,13 @@ pub(crate) fn ends(
     expected: &[&str],
 ) -> String {
     fs::write(directory.join("suite.yaml"), suite).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(directory).args(["run", "suite.yaml", "--seed", "1", "--verbose"]);
-    let output = command.output().unwrap();
-    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{report}");
+    let report = program::ends(directory, "run suite.yaml --seed 1 --verbose", code, expected);
     if code != USAGE && directory.join("runs/latest/summary.json").is_file() {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-        let checked =
-            command.current_dir(directory).args(["check", "runs/latest"]).output().unwrap();
-        let lines = String::from_utf8_lossy(&checked.stdout);
-        assert_eq!(checked.status.code(), Some(code), "{lines}");
-        assert!(!lines.contains("in the run; now"), "{lines}");
+        let checked = program::ends(directory, "check runs/latest", code, &[]);
+        assert!(!checked.contains("in the run; now"), "{checked}");
         record(&directory.join("runs/latest/only"), code);
     }
-    let normalized = report.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in expected {
-        assert!(normalized.contains(part), "no {part:?} in\n{report}");
-    }
-    normalized
+    report
 }
 
 /// Keeps a run for `scripts/dev/record-toy-runs.py`, under the test's name and the exit code that it expects.
@@ -391,11 +388,21 @@ fn a_starved_harness_is_not_charged_to_the_store() {
 #[test]
 #[ignore = "long"]
 fn a_short_pause_is_not_charged_for_a_long_one_that_overlaps_it() {
-    let suite = "suite: overlap\ntarget: { store: { nodes: 5, profile: raft } }\ntests:\n\
-                 - name: only\n  workload: register\n  clients: 5\n  rate: 50\n  duration: 9s\n  \
-                 timeout: 300ms\n  gates: { recovery: <= 4s }\n  faults:\n  \
-                 - pause: { node: follower, at: 800ms, for: 400ms }\n  \
-                 - pause: { node: follower, at: 1s, for: 6s }\n";
+    let suite = indoc! {"
+        suite: overlap
+        target: { store: { nodes: 5, profile: raft } }
+        tests:
+        - name: only
+          workload: register
+          clients: 5
+          rate: 50
+          duration: 9s
+          timeout: 300ms
+          gates: { recovery: <= 4s }
+          faults:
+          - pause: { node: follower, at: 800ms, for: 400ms }
+          - pause: { node: follower, at: 1s, for: 6s }
+    "};
     ends(tempfile::tempdir().unwrap().path(), suite, UNDECIDED, &["recovery UNKNOWN"]);
 }
 

@@ -4,23 +4,19 @@
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Output};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use crate::docs::shows;
+use crate::program;
 use crate::terminal::terminal;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn pipe(directory: &Path, lines: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.args(["cluster", "up"]).current_dir(directory);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-
-    let mut child = command.spawn().unwrap();
-    child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
-    child.wait_with_output().unwrap()
+    let mut command = assert_cmd::Command::from_std(program::command());
+    command.args(["cluster", "up"]).current_dir(directory).write_stdin(lines).output().unwrap()
 }
 
 #[test]
@@ -51,7 +47,7 @@ impl Session {
     fn start(directory: &Path) -> Session {
         let (keyboard, program) = terminal();
         let mut command = Command::new("setsid");
-        command.args(["--ctty", "--wait", env!("CARGO_BIN_EXE_splitbrain"), "cluster", "up"]);
+        command.args(["--ctty", "--wait", program::PATH, "cluster", "up"]);
         command.current_dir(directory).env("TERM", "xterm");
         command.stdin(program.try_clone().unwrap()).stdout(program.try_clone().unwrap());
         let child = command.stderr(program).spawn().unwrap();

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::program;
+
 const REGISTER: &str = "\
 [{:process 0, :type :invoke, :f :write, :value 1}
  {:process 0, :type :ok, :f :write, :value 1}
@@ -24,11 +26,8 @@ const STRINGS: &str = r#"{:process 0, :type :invoke, :f :append, :key "0", :valu
 
 /// Runs the command, and returns its exit code, stdout and stderr.
 fn check(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    command.current_dir(directory).arg("check").args(arguments);
-    let output = command.args(["--charset", "ascii", "--color", "never"]).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+    let plain = ["--charset", "ascii", "--color", "never"];
+    program::run(directory, &[&["check"], arguments, &plain].concat())
 }
 
 fn directory() -> tempfile::TempDir {
@@ -298,10 +297,6 @@ fn an_ambiguous_file_is_refused_until_an_option_resolves_it() {
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "absent"]).0, 1);
     assert_eq!(check(directory.path(), &["nil.txt", "--nil-read", "unknown"]).0, 0);
     let mut piped = Command::new("sh");
-    piped.args([
-        "-c",
-        r#"cat nil.txt | "$0" check /dev/stdin --nil-read absent"#,
-        env!("CARGO_BIN_EXE_splitbrain"),
-    ]);
+    piped.args(["-c", r#"cat nil.txt | "$0" check /dev/stdin --nil-read absent"#, program::PATH]);
     assert_eq!(piped.current_dir(directory.path()).output().unwrap().status.code(), Some(1));
 }

@@ -7,6 +7,8 @@ use std::process::Command;
 
 use serde_yaml::Value;
 
+use crate::program;
+
 /// Returns the YAML example that contains `text`.
 fn example(text: &str) -> Value {
     let guides = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides");
@@ -75,8 +77,7 @@ impl Runner {
         fs::write(file("my-store.yaml"), format!("suite: my\n{suite}\n")).unwrap();
 
         fs::create_dir_all(file("archive/splitbrain/bin")).unwrap();
-        symlink(env!("CARGO_BIN_EXE_splitbrain"), file("archive/splitbrain/bin/splitbrain"))
-            .unwrap();
+        symlink(program::PATH, file("archive/splitbrain/bin/splitbrain")).unwrap();
 
         fs::create_dir(file("else")).unwrap();
         for (name, script) in [("make", "#!/bin/sh\n"), ("curl", CURL)] {
@@ -255,7 +256,7 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let argv: Vec<String> = argv
         .map(|argument| argument.as_str().unwrap().replace("/results", results.to_str().unwrap()))
         .collect();
-    let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
+    let programs = Path::new(program::PATH).parent().unwrap();
     let path = format!("{}:{}", programs.display(), runner.path);
     std::thread::scope(|scope| {
         for pod in 0..pods {

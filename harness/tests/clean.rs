@@ -11,11 +11,13 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use indoc::{formatdoc, indoc};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain_testbed::linux::ProcessTable;
 
 use crate::broken_stores::Toy;
+use crate::program;
 
 /// The timeout for every wait, generous enough for a very busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -25,11 +27,17 @@ const WITH_SERVICE: &str = "{ store: { set: { election: lease } } }";
 
 /// Returns a suite that kills nodes constantly, so that some node is usually restarting.
 fn busy(target: &str) -> String {
-    format!(
-        "suite: busy\ntarget: {target}\ntests:\n  - name: busy\n    workload: set\n    \
-         duration: 6s\n    faults:\n      - kill: {{ node: follower, every: 700ms, for: 200ms }}\n      \
-         - pause: {{ node: leader, at: 1500ms, for: 1s }}\n"
-    )
+    formatdoc! {"
+        suite: busy
+        target: {target}
+        tests:
+          - name: busy
+            workload: set
+            duration: 6s
+            faults:
+              - kill: {{ node: follower, every: 700ms, for: 200ms }}
+              - pause: {{ node: leader, at: 1500ms, for: 1s }}
+    "}
 }
 
 fn start(directory: &Path, target: &str) -> Child {
@@ -38,7 +46,7 @@ fn start(directory: &Path, target: &str) -> Child {
 
 fn start_suite(directory: &Path, suite: &str) -> Child {
     std::fs::write(directory.join("busy.yaml"), suite).unwrap();
-    Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    program::command()
         .args(["run", "busy.yaml", "--quiet"])
         .current_dir(directory)
         .stdout(Stdio::null())
@@ -292,12 +300,16 @@ fn a_service_exits_with_the_harness() {
 #[ignore = "long"]
 fn the_service_of_a_run_exits_before_that_of_the_next_starts() {
     let directory = tempfile::tempdir().unwrap();
-    let text = format!(
-        "suite: two\ntarget: {WITH_SERVICE}\ndefaults: {{ duration: 1s }}\ntests:\n  \
-         - {{ name: first, workload: set }}\n  - {{ name: second, workload: set }}\n"
-    );
+    let text = formatdoc! {"
+        suite: two
+        target: {WITH_SERVICE}
+        defaults: {{ duration: 1s }}
+        tests:
+          - {{ name: first, workload: set }}
+          - {{ name: second, workload: set }}
+    "};
     std::fs::write(directory.path().join("two.yaml"), text).unwrap();
-    let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    let harness = program::command()
         .args(["run", "two.yaml", "--quiet"])
         .current_dir(directory.path())
         .stdout(Stdio::null())
@@ -320,7 +332,7 @@ fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     let directory = tempfile::tempdir().unwrap();
     let mut harness = KillOnDrop(start(directory.path(), "store"));
     let runs = directory.path().join("runs");
-    let of_first = || {
+    let first_run = || {
         let entries = std::fs::read_dir(&runs).into_iter().flatten().flatten();
         let mut directories = entries.map(|entry| entry.path()).filter(|path| !path.is_symlink());
         let has_data = |path: &Path, node| path.join("busy/nodes").join(node).join("data").is_dir();
@@ -329,7 +341,7 @@ fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     };
     let mut left = None;
     until(&harness.0, "every node has data", |_| {
-        left = of_first();
+        left = first_run();
         left.is_some()
     });
     let left = left.unwrap();
@@ -338,7 +350,7 @@ fn the_data_of_a_killed_harness_is_swept_by_the_next_one() {
     harness.0.wait().unwrap();
     all_end(&started, "a killed harness");
     assert!(left.join("running").exists());
-    let mut report = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut report = program::command();
     let report = report.arg("report").arg(&left).output().unwrap();
     let report = String::from_utf8(report.stdout).unwrap();
     assert!(report.contains("0 of 1 run done"), "{report}");
@@ -370,7 +382,7 @@ fn report_in(directory: &Path) -> String {
 fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("busy.yaml"), busy("store")).unwrap();
-    let mut harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    let mut harness = program::command()
         .args(["run", "busy.yaml"])
         .current_dir(directory.path())
         .stdout(Stdio::piped())
@@ -408,7 +420,7 @@ fn a_full_disk_ends_the_run_as_environment_and_nothing_survives() {
         exec \"$0\" run busy.yaml --quiet";
     let mut harness = Command::new("unshare")
         .args(own_mounts)
-        .args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")])
+        .args(["sh", "-c", script, program::PATH])
         .current_dir(directory.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -447,10 +459,15 @@ impl Drop for KillOnDrop {
 #[ignore = "long"]
 fn cluster_up_serves_until_it_is_interrupted() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: left\ntarget: store\ntests:\n  - { name: first, workload: set }\n  \
-                 - { name: second, workload: set }\n";
+    let suite = indoc! {"
+        suite: left
+        target: store
+        tests:
+          - { name: first, workload: set }
+          - { name: second, workload: set }
+    "};
     std::fs::write(directory.path().join("left.yaml"), suite).unwrap();
-    let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    let harness = program::command()
         .args(["cluster", "up", "left.yaml", "--only", "second"])
         .current_dir(directory.path())
         .stdin(Stdio::piped())
@@ -510,10 +527,15 @@ fn a_signal_before_the_first_run_ends_the_command_with_its_exit_code() {
         let program = directory.path().join("etcd");
         std::fs::write(&program, SLOW_TO_START).unwrap();
         std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
-        let suite = "suite: slow\ntarget: { like: etcd, package: null }\ntests:\n  - { name: it, workload: set }\n";
+        let suite = indoc! {"
+            suite: slow
+            target: { like: etcd, package: null }
+            tests:
+              - { name: it, workload: set }
+        "};
         std::fs::write(directory.path().join("slow.yaml"), suite).unwrap();
         let path = std::env::var("PATH").unwrap();
-        let harness = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+        let harness = program::command()
             .args(["run", "slow.yaml"])
             .current_dir(directory.path())
             .env("PATH", format!("{}:{path}", directory.path().display()))

@@ -20,7 +20,7 @@ fn server(script: &str, faults: &str) -> Server {
 fn offsets(server: &Server) -> Vec<i64> {
     let hours = |seconds: &str| (seconds.parse::<f64>().unwrap() / 3600.0).round() as i64;
     let log = server.log();
-    let lines = log.lines().map(|line| BTreeSet::from_iter(line.split(' ').map(hours)));
+    let lines = log.lines().map(|line| line.split(' ').map(hours).collect::<BTreeSet<_>>());
 
     let mut offsets: Vec<i64> = lines.filter(|line| line.len() == 1).flatten().collect();
     offsets.dedup();

@@ -15,13 +15,13 @@ use splitbrain_testbed::linux::{ProcessStat, ProcessTable};
 use splitbrain_testbed::process::{Process, ProcessError, ProcessSpec, Processes, Purpose, Reaper};
 use tempfile::TempDir;
 
+use crate::program;
+
 /// The timeout for every wait, generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
-
 fn reaper() -> Processes {
-    Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap()
+    Reaper::start_program(Path::new(program::PATH)).unwrap().into_async().unwrap()
 }
 
 fn spec(dir: &Path, program: &str, args: &[&str]) -> ProcessSpec {
@@ -318,7 +318,7 @@ const ESCAPEES: &str = "
 fn harness_to_be_killed() {
     let Some(dir) = std::env::var_os("SPLITBRAIN_TEST_DIR") else { return };
     let dir = PathBuf::from(dir);
-    let reaper = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap();
+    let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let processes = reaper.into_async().unwrap();

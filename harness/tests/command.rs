@@ -8,8 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
+use indoc::{formatdoc, indoc};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use splitbrain_results::compressed;
+
+use crate::program;
 
 /// The smoke suite run that the tests share.
 struct Smoke {
@@ -47,7 +50,7 @@ fn root() -> &'static Path {
 }
 
 fn splitbrain(directory: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.current_dir(directory);
     command
 }
@@ -73,10 +76,22 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
     needs!(Namespaces);
     let own_mounts = ["--user", "--map-root-user", "--mount"];
     let directory = tempfile::tempdir().unwrap();
-    let target = "run: sleep 100 {client} {peer} {data}\nhttp:\n  read: { GET: \"/{key}\" }\n  \
-                  write: { PUT: \"/{key}\", body: \"{value}\" }\n";
-    let suite = "suite: s\ntarget: kv.yaml\ntests:\n- name: a\n  workload: { register: { \
-                 compare-and-sets: 0 } }\n  faults:\n  - power-failure: { node: n1, at: 2s, for: 1s }\n";
+    let target = indoc! {r#"
+        run: sleep 100 {client} {peer} {data}
+        http:
+          read: { GET: "/{key}" }
+          write: { PUT: "/{key}", body: "{value}" }
+    "#};
+    let suite = indoc! {"
+        suite: s
+        target: kv.yaml
+        tests:
+        - name: a
+          workload: { register: { \
+            compare-and-sets: 0 } }
+          faults:
+          - power-failure: { node: n1, at: 2s, for: 1s }
+    "};
     fs::write(directory.path().join("kv.yaml"), target).unwrap();
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // A read-only device has the same effect as a missing one.
@@ -85,7 +100,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
         fi
         \"$0\" validate s.yaml && exec \"$0\" run s.yaml";
     let mut command = Command::new("unshare");
-    command.args(own_mounts).args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")]);
+    command.args(own_mounts).args(["sh", "-c", script, program::PATH]);
     let (code, stdout, stderr) = run_to_end(command.current_dir(directory.path()));
     assert_eq!(code, 4, "{stderr}");
     let why = "a: cannot inject power-failure: it needs /dev/fuse";
@@ -298,8 +313,15 @@ fn the_history_of_a_run_with_one_read_altered_fails() {
 #[test]
 fn an_invalid_suite_is_reported_with_its_line_and_not_run() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: bad\ntarget: store\ntests:\n  - name: it\n    workload: set\n    \
-                 faults:\n      - kill: { node: n7, at: 2s, for: 1s }\n";
+    let suite = indoc! {"
+        suite: bad
+        target: store
+        tests:
+          - name: it
+            workload: set
+            faults:
+              - kill: { node: n7, at: 2s, for: 1s }
+    "};
     fs::write(directory.path().join("bad.yaml"), suite).unwrap();
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
     assert_eq!(code, 2);
@@ -319,7 +341,12 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
         let output = child.wait_with_output().unwrap();
         (output.status.code(), String::from_utf8(output.stdout).unwrap(), output.stderr)
     };
-    let suite = "suite: piped\ntarget: store\ntests:\n  - { name: it, workload: set }\n";
+    let suite = indoc! {"
+        suite: piped
+        target: store
+        tests:
+          - { name: it, workload: set }
+    "};
     let (code, stdout, _) = validated(suite);
     assert_eq!((code, stdout.as_str()), (Some(0), "ok: piped, 1 run\n"));
     let (code, stdout, stderr) =
@@ -333,8 +360,12 @@ fn a_suite_can_be_piped_in_and_is_then_called_stdin() {
 #[ignore = "long"]
 fn settings_without_failover_leave_a_failover_test_undecided() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: store\ntests:\n- { name: paused, workload: set, rate: 100, duration: 4s, \
-                 faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 1s } }] }";
+    let suite = indoc! {"
+        suite: s
+        target: store
+        tests:
+        - { name: paused, workload: set, rate: 100, duration: 4s, \
+    faults: [{ pause: { node: leader, at: 1s, until: { other-leader: true }, at-most: 1s } }] }"};
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     // With this profile only an operator promotes a follower.
     let arguments = ["run", "s.yaml", "--set", "profile=postgres-sync", "--out", "my runs"];
@@ -349,8 +380,12 @@ fn settings_without_failover_leave_a_failover_test_undecided() {
 #[ignore = "long"]
 fn the_report_on_own_settings_names_their_losses_and_the_setting_that_prevents_them() {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: s\ntarget: store\ntests:\n- { name: late-holders, workload: { lock: { late: 50 } }, \
-                 rate: 200, duration: 8s }";
+    let suite = indoc! {"
+        suite: s
+        target: store
+        tests:
+        - { name: late-holders, workload: { lock: { late: 50 } }, \
+    rate: 200, duration: 8s }"};
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let arguments = ["run", "s.yaml", "--set", "resource-tokens=ignored"];
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));
@@ -396,9 +431,14 @@ tests: [{ name: a, workload: { register: { compare-and-sets: 0 } } }]
 fn a_profile_or_switch_that_the_store_does_not_have_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     for target in ["{ profile: rafft }", "{ set: { fencinng: off } }"] {
-        let suite = format!(
-            "suite: bad\ntarget:\n  store: {target}\ntests:\n  - name: it\n    workload: set\n"
-        );
+        let suite = formatdoc! {"
+            suite: bad
+            target:
+              store: {target}
+            tests:
+              - name: it
+                workload: set
+        "};
         fs::write(directory.path().join("bad.yaml"), suite).unwrap();
         let (code, _, stderr) =
             run_to_end(splitbrain(directory.path()).args(["validate", "bad.yaml"]));
@@ -415,9 +455,14 @@ fn settings_that_the_store_rejects_are_refused_before_anything_starts() {
         ("{ set: { majority: off } }", "an election by votes needs a majority"),
         ("{ set: { replication: semi-sync, replicas: 3 } }", "at most 2"),
     ] {
-        let suite = format!(
-            "suite: bad\ntarget:\n  store: {target}\ntests:\n  - name: it\n    workload: set\n"
-        );
+        let suite = formatdoc! {"
+            suite: bad
+            target:
+              store: {target}
+            tests:
+              - name: it
+                workload: set
+        "};
         fs::write(directory.path().join("bad.yaml"), suite).unwrap();
         let (code, _, stderr) = run_to_end(splitbrain(directory.path()).args(["run", "bad.yaml"]));
         assert_eq!(code, 2, "{stderr}");
@@ -519,12 +564,17 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
 /// Runs many clients after using the shell command `limits` to limit the number of open files.
 fn with_open_files(limits: &str) -> (i32, String, String, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    let suite = "suite: many\ntarget: store\ndefaults: { clients: 100, rate: 100, duration: 4s }\n\
-                 tests:\n  - { name: it, workload: { register: { keys: 4, compare-and-sets: 0 } } }\n";
+    let suite = indoc! {"
+        suite: many
+        target: store
+        defaults: { clients: 100, rate: 100, duration: 4s }
+        tests:
+          - { name: it, workload: { register: { keys: 4, compare-and-sets: 0 } } }
+    "};
     fs::write(directory.path().join("many.yaml"), suite).unwrap();
     let script = format!("{limits} && exec \"$0\" run many.yaml --quiet");
     let mut shell = Command::new("sh");
-    shell.current_dir(directory.path()).args(["-c", &script, env!("CARGO_BIN_EXE_splitbrain")]);
+    shell.current_dir(directory.path()).args(["-c", &script, program::PATH]);
     let (code, stdout, stderr) = run_to_end(&mut shell);
     (code, stdout, stderr, directory)
 }
@@ -563,10 +613,17 @@ fn limit_open_files(pid: u32, soft: Option<u64>) {
 fn running_out_of_file_descriptors_is_an_environment_error() {
     let directory = tempfile::tempdir().unwrap();
     // The clients reconnect constantly, and a failed connection would break the gate.
-    let suite = "suite: few\ntarget: store\ndefaults: { rate: 200, duration: 10s }\ntests:\n  \
-                 - name: it\n    workload: { register: { keys: 4 } }\n    faults:\n      \
-                 - reset: { node: all, scope: clients, again: 50ms, at: 1s, for: 8s }\n    \
-                 gates: { availability: \">= 100%\" }\n";
+    let suite = indoc! {r#"
+        suite: few
+        target: store
+        defaults: { rate: 200, duration: 10s }
+        tests:
+          - name: it
+            workload: { register: { keys: 4 } }
+            faults:
+              - reset: { node: all, scope: clients, again: 50ms, at: 1s, for: 8s }
+            gates: { availability: ">= 100%" }
+    "#};
     fs::write(directory.path().join("few.yaml"), suite).unwrap();
     let stderr = directory.path().join("stderr");
     let mut command = splitbrain(directory.path());
@@ -615,7 +672,7 @@ fn an_argument_that_is_not_utf_8_is_a_usage_error() {
     use std::os::unix::ffi::OsStrExt as _;
 
     for before in [&[][..], &["run", "--out"]] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let mut command = program::command();
         let output =
             command.args(before).arg(std::ffi::OsStr::from_bytes(b"\xff")).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");

@@ -10,8 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::own_workload::{ASSERTING_NODE, RUNS_WITH_RESTART};
-
-const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+use crate::program;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -32,7 +31,7 @@ impl Engine {
         let etcd = crate::etcd::program().expect("etcd is installed");
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777)).unwrap();
-        fs::copy(SPLITBRAIN, directory.path().join("splitbrain")).unwrap();
+        fs::copy(program::PATH, directory.path().join("splitbrain")).unwrap();
         let example = root().join("workloads/examples/compose/compose.yaml");
         fs::copy(example, directory.path().join("compose.yaml")).unwrap();
         let import = r#"PATH=${0%/*}:$PATH
@@ -226,7 +225,7 @@ fn the_examples_are_valid_and_impossible_faults_are_refused() {
         let suite = root().join("workloads/examples").join(example).join("suite.yaml");
         let suite = fs::read_to_string(suite).unwrap().replace(from, to);
         fs::write(directory.path().join("suite.yaml"), suite).unwrap();
-        let mut command = Command::new(SPLITBRAIN);
+        let mut command = program::command();
         let output =
             command.args(["validate", "suite.yaml"]).current_dir(&directory).output().unwrap();
         (output.status.success(), String::from_utf8(output.stderr).unwrap())

@@ -2,11 +2,12 @@
 //! slowly it replicates, and each flaw gets its own verdict.
 
 use std::fs;
-use std::process::Command;
 
+use indoc::formatdoc;
 use tempfile::TempDir;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, UNDECIDED, ends};
+use crate::program;
 
 const COMMAND: &str = "python3 gossip_store.py {client} {others.dial} {data}";
 const HTTP: &str = r#"http:
@@ -35,12 +36,18 @@ fn directory() -> TempDir {
 /// expected string. `target` and `run` are extra keys for the target and the test.
 #[track_caller]
 fn gossip(arguments: &str, target: &str, run: &[&str], code: i32, expected: &[&str]) -> String {
-    let suite = format!(
-        "suite: gossip\ntarget:\n  run: {COMMAND} {arguments}\n  {HTTP}\n  {target}\n\
-         consistency: eventual\ndefaults: {{ clients: 3, rate: 30, duration: 6s, timeout: 1s }}\n\
-         tests:\n- name: only\n  {}\n",
-        run.join("\n  ")
-    );
+    let suite = formatdoc! {"
+        suite: gossip
+        target:
+          run: {COMMAND} {arguments}
+          {HTTP}
+          {target}
+        consistency: eventual
+        defaults: {{ clients: 3, rate: 30, duration: 6s, timeout: 1s }}
+        tests:
+        - name: only
+          {}
+    ", run.join("\n ")};
     ends(directory().path(), &suite, code, expected)
 }
 
@@ -96,12 +103,20 @@ fn a_leader_must_accept_writes_while_it_is_cut_off() {
 #[test]
 #[ignore = "long"]
 fn a_node_whose_ordinary_reads_stay_old_fails() {
-    let suite = format!(
-        "suite: gossip\ntarget:\n  run: {COMMAND} 0.2 cached\n  {}\n  {IMPATIENT}\n  \
-         consistency: {{ linearizable: any, local: local }}\nconsistency: eventual\n\
-         tests:\n- name: only\n  rate: 30\n  duration: 4s\n  {REGISTER}\n",
-        HTTP.replacen("{key}", "{key}?{consistency}", 1)
-    );
+    let suite = formatdoc! {"
+        suite: gossip
+        target:
+          run: {COMMAND} 0.2 cached
+          {}
+          {IMPATIENT}
+          consistency: {{ linearizable: any, local: local }}
+        consistency: eventual
+        tests:
+        - name: only
+          rate: 30
+          duration: 4s
+          {REGISTER}
+    ", HTTP.replacen("{key}", "{key}?{consistency}", 1)};
     ends(directory().path(), &suite, FAIL, &["n3", "lost"]);
 }
 
@@ -155,9 +170,7 @@ fn a_description_that_expects_one_leader_is_told_of_leaders_many() {
 fn init_sees_that_all_nodes_lead() {
     let directory = directory();
     let splitbrain = |args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-        let output = command.current_dir(directory.path()).args(args).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+        program::assert_ends(program::command().current_dir(directory.path()).args(args), 0, &[]);
     };
     let run = format!("{COMMAND} 0.2 none");
     let requests = ["--read", "GET /kv/{key}", "--write", r#"PUT /kv/{key} "{value}""#];

@@ -1,24 +1,10 @@
 //! Tests `explore --crash-points` against `toy_store.py`, and `explore --write` against shell commands.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
-
-/// Runs the program, and asserts its exit code and that its output contains each expected string,
-/// ignoring differences in whitespace.
-#[track_caller]
-pub(crate) fn ends(directory: &Path, arguments: &str, code: i32, expected: &[&str]) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.current_dir(directory).args(arguments.split(' ')).output().unwrap();
-    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{report}");
-    let normalized = report.split_whitespace().collect::<Vec<_>>().join(" ");
-    for part in expected {
-        assert!(normalized.contains(part), "no {part:?} in\n{report}");
-    }
-}
+use crate::program;
+use crate::program::ends;
 
 /// Searches a store's crash images. Returns the directory, and the report with normalized
 /// whitespace.
@@ -29,7 +15,7 @@ fn search(toy: Toy, options: &str, code: i32) -> (tempfile::TempDir, String) {
     ends(directory.path(), &format!("explore suite.yaml --crash-points -j 2 {options}"), code, &[]);
 
     let report = fs::read_to_string(directory.path().join("runs/latest/report.txt")).unwrap();
-    (directory, Vec::from_iter(report.split_whitespace()).join(" "))
+    (directory, report.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 /// The toy store never syncs.
@@ -84,7 +70,7 @@ fn a_recording_that_is_cut_short_leaves_the_search_undecided() {
 #[track_caller]
 fn search_program(write: &str, check: &str, code: i32) -> (tempfile::TempDir, String) {
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.current_dir(&directory).args(["explore", "--first", "-j2"]);
     for (option, script) in [("--setup", "echo old >value"), ("--write", write), ("--check", check)]
     {

@@ -4,14 +4,14 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
+use indoc::{formatdoc, indoc};
 use splitbrain_history::operation::OpKind;
 use splitbrain_runner::suite;
 use splitbrain_targets::description::{Description, Links};
 use tempfile::TempDir;
 
-const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+use crate::program;
 
 const RUNS: &str = "tests: [{ name: calm, workload: { register: { compare-and-sets: 0, keys: 2 } }, \
                     clients: 2, rate: 100, duration: 2s, timeout: 2s }]";
@@ -31,7 +31,14 @@ impl Project {
         let directory = root.path().join("My Projects $(touch owned) {x}");
         fs::create_dir(&directory).unwrap();
         let project = Project { root, directory };
-        project.write("suite.yaml", &format!("suite: s\ntarget: {target}\n{RUNS}\n"));
+        project.write(
+            "suite.yaml",
+            &formatdoc! {"
+            suite: s
+            target: {target}
+            {RUNS}
+        "},
+        );
         project
     }
 
@@ -47,17 +54,13 @@ impl Project {
 
     /// Runs splitbrain, asserts its exit code, and returns its output as one line.
     fn call(&self, args: &[&str], env: &[(&str, &str)], code: i32) -> String {
-        let mut command = Command::new(SPLITBRAIN);
+        let mut command = program::command();
         command.current_dir(&self.directory).args(args).env_remove("USER");
-        let output = command.envs(env.iter().copied()).output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        // Reports wrap their lines.
-        text.split_whitespace().collect::<Vec<_>>().join(" ")
+        program::assert_ends(command.envs(env.iter().copied()), code, &[])
     }
 
     fn parse(&self) -> Result<suite::Suite, String> {
-        let kinds = splitbrain_targets::kinds_of(Path::new(SPLITBRAIN)).unwrap();
+        let kinds = splitbrain_targets::kinds_of(Path::new(program::PATH)).unwrap();
         let file = self.directory.join("suite.yaml").display().to_string();
         suite::parse(&file, &self.read("suite.yaml"), &kinds).map_err(|error| error.to_string())
     }
@@ -142,9 +145,15 @@ fn like_changes_exactly_the_keys_that_are_written() {
     project.write("more/middle.yaml", "like: base.yaml\nabout: middle\n");
     project.write(
         "more/base.yaml",
-        "run: kv {all.peer} {sync}\nlinks: namespaces\nnodes: 5\nprogress: true\nstatus: { GET: / }\n\
-         set: { sync: { default: '1', about: when to sync } }\n\
-         http: { read: { GET: / }, write: { POST: /old, body: x }, delete: { DELETE: / } }\n",
+        indoc! {"
+            run: kv {all.peer} {sync}
+            links: namespaces
+            nodes: 5
+            progress: true
+            status: { GET: / }
+            set: { sync: { default: '1', about: when to sync } }
+            http: { read: { GET: / }, write: { POST: /old, body: x }, delete: { DELETE: / } }
+        "},
     );
     let whole = project.description();
     assert_eq!(
@@ -264,18 +273,18 @@ fn paths_and_settings_are_never_shell_code() {
     let label = "a  b'; touch owned; \"$(touch owned)`touch owned`";
     let (out, set) = ("o-$(touch owned) `touch owned`", format!("label={label}"));
     project.call(&["run", "suite.yaml", "--out", out, "--set", &set], &[], 0);
-    let of_node = |name: &str| project.read(&format!("{out}/latest/calm/nodes/n1/{name}"));
-    let from_file = of_node("from-file");
+    let node_file = |name: &str| project.read(&format!("{out}/latest/calm/nodes/n1/{name}"));
+    let from_file = node_file("from-file");
     let lines: Vec<&str> = from_file.lines().collect();
     assert_eq!(lines[0], label);
     assert!(!lines[1].is_empty(), "the user has a name without USER");
-    assert_eq!(of_node("from-command"), label);
-    assert_eq!(of_node("from-vars"), label);
+    assert_eq!(node_file("from-command"), label);
+    assert_eq!(node_file("from-vars"), label);
     let plan = project.read(&format!("{out}/latest/calm/plan.yaml"));
     assert!(plan.contains("from-vars") && !plan.contains("include"), "{plan}");
-    assert_eq!(of_node("called-as"), "linked.sh\n");
+    assert_eq!(node_file("called-as"), "linked.sh\n");
     assert_eq!(project.files().iter().find(|file| file.ends_with("owned")), None);
-    let script = of_node("note.sh");
+    let script = node_file("note.sh");
     let link = script.lines().next().unwrap().rsplit(' ').next().unwrap();
     assert!(fs::symlink_metadata(link.strip_suffix("/nodes/n1").unwrap()).is_err(), "{script}");
 }
@@ -358,7 +367,7 @@ async fn the_error_of_a_driver_is_passed_on_and_its_pipes_are_closed() {
 
     let project = Project::with_target("{ driver: sh, run: sh, status: { driver: status } }");
     let target = splitbrain_targets::open(&project.parse().unwrap().target.unwrap()).unwrap();
-    let processes = Reaper::start_program(Path::new(SPLITBRAIN)).unwrap().into_async().unwrap();
+    let processes = Reaper::start_program(Path::new(program::PATH)).unwrap().into_async().unwrap();
     let words = ["sh", "-c", REFUSING].map(str::to_string);
     let processes = std::sync::Arc::new(processes);
     let commands = Commands::new(processes.clone(), project.directory.clone(), Default::default());

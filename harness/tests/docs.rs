@@ -14,6 +14,9 @@ use splitbrain_history::seed::Seed;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_targets::installed::Package;
+use strum::IntoEnumIterator as _;
+
+use crate::program;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -96,7 +99,7 @@ fn every_link_between_pages_leads_somewhere() {
     let mut broken = Vec::new();
     for page in pages().into_iter().chain([root().join("ARCHITECTURE.md")]) {
         let text = fs::read_to_string(&page).unwrap();
-        let prose = String::from_iter(text.split("```").step_by(2));
+        let prose: String = text.split("```").step_by(2).collect();
         let links = prose.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
 
         for link in links.filter(|link| !link.contains("://")) {
@@ -231,7 +234,7 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
 #[ignore = "it takes more than a minute, and its gates need a machine that no other test keeps busy"]
 fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     let folder = tempfile::tempdir().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     let output = command
         .args(["run", "--seed", "3"])
         .current_dir(folder.path())
@@ -291,10 +294,10 @@ fn resembles(text: &str, screen: &str) -> anyhow::Result<()> {
     let headlines = |text: &str| {
         let headline = |line: &str| {
             let words = line.split_whitespace().filter(|word| !word.contains(char::is_numeric));
-            let words = Vec::from_iter(words.take(2));
+            let words: Vec<_> = words.take(2).collect();
             MARKS.contains(words.first()?).then(|| words.join(" "))
         };
-        BTreeSet::from_iter(text.lines().filter_map(headline))
+        text.lines().filter_map(headline).collect::<BTreeSet<_>>()
     };
 
     let expected = headlines(screen);
@@ -311,7 +314,7 @@ type Comparison = fn(&str, &str) -> anyhow::Result<()>;
 /// name is that file. An `sh` block is run, and the `text` block after it is its expected output.
 fn execute(page: &str, compare: Comparison) -> usize {
     let folder = tempfile::tempdir().unwrap();
-    let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
+    let programs = Path::new(program::PATH).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
     let (mut printed, mut checked) = (String::new(), 0);
     for block in page.split("```").skip(1).step_by(2) {
@@ -439,7 +442,7 @@ fn every_word_of_the_reports_is_explained() {
     assert!(words.len() > 60, "{words:?}");
     // The samples lack some kinds of operation and some failure reasons, so add those.
     let source = |file: &str| fs::read_to_string(root().join(file)).unwrap();
-    words.extend(splitbrain_history::operation::OpKind::ALL.map(|kind| kind.to_string()));
+    words.extend(splitbrain_history::operation::OpKind::iter().map(|kind| kind.to_string()));
     for client in ["answer", "driver", "http", "response", "exchange"] {
         let client = source(&format!("harness/targets/src/client/{client}.rs"));
         let without_tests = client.split("#[cfg(test)]").next().unwrap();
@@ -449,7 +452,7 @@ fn every_word_of_the_reports_is_explained() {
     words.insert(splitbrain_history::operation::Reason::UNSUPPORTED.to_string());
     assert!(words.contains("write-guarded") && words.contains("driver-broken"), "{words:?}");
     let is_unknown = |word: &&String| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let mut command = program::command();
         !command.args(["explain", word]).output().unwrap().status.success()
     };
     let unknown: Vec<_> = words.iter().filter(is_unknown).collect();

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use splitbrain_targets::installed::Package;
+
+use crate::program;
 
 /// Returns the etcd binary that `splitbrain install` unpacked, falling back to `PATH`.
 pub(crate) fn program() -> Option<PathBuf> {
@@ -19,7 +20,7 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
     needs!(Etcd);
     let directory = tempfile::tempdir().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    let output = program::command()
         .arg("run")
         .arg(root.join("workloads/stores/etcd/suites/etcd.yaml"))
         .args(["--only", "leader-cut-off", "--out"])
@@ -60,8 +61,5 @@ fn etcd_survives_a_partition_of_its_leader_and_its_status_shows_it() {
 fn a_store_is_reached_over_tls_and_with_a_login() {
     needs!(Etcd);
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.args(["run", "etcd-tls"]).current_dir(directory.path()).output().unwrap();
-    let (stdout, stderr) = (output.stdout.escape_ascii(), output.stderr.escape_ascii());
-    assert_eq!(output.status.code(), Some(0), "{stdout}\n{stderr}");
+    program::ends(directory.path(), "run etcd-tls", 0, &[]);
 }

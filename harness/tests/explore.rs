@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
-use crate::crash_images::ends;
+use crate::program::ends;
 
 /// Shapes with one fault each, so that the test doesn't depend on what a search draws.
 const SHAPES: &str = "

@@ -5,6 +5,8 @@
 use std::fs;
 use std::path::Path;
 
+use indoc::formatdoc;
+
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, UNDECIDED, ends};
 
 /// Runs the store with a bug, and asserts the exit code and that the report contains each expected
@@ -21,11 +23,14 @@ fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&
         fs::write(directory.path().join(file), text.replacen(edit.0, edit.1, 1)).unwrap();
     }
     assert!(is_edited, "the example has no `{}`", edit.0);
-    let suite = format!(
-        "suite: sharded\ntarget: {{ target.yaml: {{ bug: {bug} }} }}\n\
-         defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}\ntests:\n- name: only\n  {}\n",
-        run.join("\n  ")
-    );
+    let suite = formatdoc! {"
+        suite: sharded
+        target: {{ target.yaml: {{ bug: {bug} }} }}
+        defaults: {{ clients: 8, rate: 40, duration: 8s, timeout: 1s }}
+        tests:
+        - name: only
+          {}
+    ", run.join("\n ")};
     ends(directory.path(), &suite, code, expected)
 }
 

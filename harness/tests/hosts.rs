@@ -4,13 +4,14 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::own_workload::{ASSERTING_NODE, BARE_TARGET, RUNS_WITH_RESTART};
+use crate::program;
 
 #[test]
 fn faults_work_on_hosts_and_nothing_outlives_a_run() {
     needs!(Ssh);
     let directory = tempfile::tempdir().unwrap();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/harness/tests/hosts.sh");
-    on_hosts(directory.path(), &[script, env!("CARGO_BIN_EXE_splitbrain")]);
+    on_hosts(directory.path(), &[script, program::PATH]);
 }
 
 /// Runs a command that can reach the hosts `a`, `b` and `c`, and asserts that it succeeds.
@@ -35,5 +36,5 @@ fn commands_reach_a_host_and_its_assertions_come_back() {
         BARE_TARGET.replace("run: '", &format!("files: {files}, run: 'sh {{folder}}/node.sh "));
     let suite = format!("suite: s\nhosts: [a]\ntarget: {target}{RUNS_WITH_RESTART}");
     std::fs::write(directory.path().join("suite.yaml"), suite).unwrap();
-    on_hosts(directory.path(), &[env!("CARGO_BIN_EXE_splitbrain"), "run", "suite.yaml"]);
+    on_hosts(directory.path(), &[program::PATH, "run", "suite.yaml"]);
 }

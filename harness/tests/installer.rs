@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::program;
+
 /// A fake `go` that knows three releases. To build, it copies the file `server`, unless a `build`
 /// script overrides that.
 const GO: &str = r#"#!/bin/sh
@@ -61,7 +63,7 @@ impl Home {
 
     fn command(&self, line: &str) -> Command {
         let path = format!("{}:{}", self.path("bin").display(), std::env::var("PATH").unwrap());
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let mut command = program::command();
         command.args(line.split(' ')).current_dir(self.0.path()).env("HOME", self.0.path());
         command.env("PATH", path).env("TMPDIR", self.0.path());
         without_installed_stores(&mut command, self.0.path());

@@ -47,7 +47,7 @@ fn section(name: &str, schema: &Json) -> String {
         key_table(keys, schema)
     } else if let Some(forms) = schema["oneOf"].as_array() {
         let row = |form: &Json| format!("| {} | {} |\n", type_of(form), meaning(form));
-        "| value | meaning |\n|---|---|\n".to_string() + &String::from_iter(forms.iter().map(row))
+        "| value | meaning |\n|---|---|\n".to_string() + &forms.iter().map(row).collect::<String>()
     } else {
         format!("Form: {}.\n", type_of(schema))
     };

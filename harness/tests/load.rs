@@ -16,10 +16,12 @@ use splitbrain_runner::suite::{self, plan};
 use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::process::Reaper;
 
+use crate::program;
+
 /// Executes and judges a run against `memory_driver.py`, which responds after `delay_ms`. When the
 /// workload ends, we turn on the named `flaw` in the driver.
 async fn run_and_judge(delay_ms: u64, run: &str, flaw: Option<&'static str>) -> RunRecord {
-    let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+    let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let scratch = tempfile::tempdir().unwrap();
     let directory = SuiteDirectory::at(scratch.path()).run("it");

@@ -6,6 +6,7 @@
 
 #[macro_use]
 mod machine;
+mod program;
 
 mod alongside;
 mod applications;

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::broken_stores::{COMMAND, ENVIRONMENT, PASS, Toy, UNDECIDED, USAGE};
+use crate::program;
 
 /// Large enough that a disk fault would choose this file.
 static CONTENTS: [u8; 100_000] = [b'7'; 100_000];
@@ -64,7 +64,7 @@ fn names_in_a_description_do_not_lead_out_of_the_directory_of_a_node() {
 }
 
 fn splitbrain(out: &Path, arguments: &[&str]) -> Option<i32> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(arguments).arg("--out").arg(out).output().unwrap().status.code()
 }
 

@@ -4,10 +4,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
-use std::process::Command;
 
+use indoc::formatdoc;
 use splitbrain_record::{CommandKind, Event, Execution, ExecutionEnd};
 use splitbrain_runner::evaluate::read_events;
+
+use crate::program;
 
 /// A target with only a start command and a readiness check.
 pub(crate) const BARE_TARGET: &str = "{ nodes: 1, ready: { GET: /status }, run: '{splitbrain} node --id {node} \
@@ -61,24 +63,18 @@ impl Project {
     /// Runs a suite that has a single test with these keys.
     #[track_caller]
     fn run(&self, target: &str, keys: &str, code: i32, expected: &[&str]) {
-        let suite = format!(
-            "suite: s\ntarget: {target}\ndefaults: {{ clients: 2, duration: 2s }}\ntests: [{{ name: r, {keys} }}]"
-        );
+        let suite = formatdoc! {"
+            suite: s
+            target: {target}
+            defaults: {{ clients: 2, duration: 2s }}
+            tests: [{{ name: r, {keys} }}]"};
         fs::write(self.path("suite.yaml"), suite).unwrap();
         self.splitbrain("run suite.yaml", code, expected);
     }
 
     #[track_caller]
     fn splitbrain(&self, arguments: &str, code: i32, expected: &[&str]) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-        let output = command.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
-        let screen = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{screen}");
-
-        let words = Vec::from_iter(screen.split_whitespace()).join(" ");
-        for text in expected {
-            assert!(words.contains(text), "expected {text:?} in\n{screen}");
-        }
+        program::ends(self.0.as_ref(), arguments, code, expected);
     }
 
     fn executions(&self) -> Vec<Execution> {
@@ -192,7 +188,7 @@ fn faults_wait_for_the_first_request_and_an_endless_driver_is_stopped() {
     let keys = "workload: commands, faults: [{ pause: { node: n1, at: 500ms, for: 100ms } }]";
     project.run(BARE_TARGET, keys, 0, &[]);
 
-    let ends = Vec::from_iter(project.executions().iter().map(|execution| execution.end));
+    let ends: Vec<_> = project.executions().iter().map(|execution| execution.end).collect();
     assert_eq!(ends, [ExecutionEnd::Stopped, ExecutionEnd::Stopped, ExecutionEnd::Exited(0)]);
 }
 

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::{fs, thread};
 
 use crate::broken_stores::{FAIL, PASS};
+use crate::program;
 
 /// How a README command starts, its expected exit code, and some text that it must print.
 type Claim = (&'static str, i32, &'static str);
@@ -63,7 +64,7 @@ fn verify(claims: &[Claim]) -> tempfile::TempDir {
 
 #[track_caller]
 fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
-    let programs = Path::new(env!("CARGO_BIN_EXE_splitbrain")).parent().unwrap();
+    let programs = Path::new(program::PATH).parent().unwrap();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
 
     let mut shell = Command::new("sh");
@@ -72,7 +73,7 @@ fn run(directory: &Path, arguments: &str, code: i32, text: &str) {
 
     let screen = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "splitbrain {arguments}\n{screen}");
-    let unwrapped = Vec::from_iter(screen.split_whitespace()).join(" ");
+    let unwrapped = screen.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(unwrapped.contains(text), "splitbrain {arguments}: no {text:?} in\n{screen}");
 }
 

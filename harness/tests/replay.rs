@@ -13,7 +13,8 @@ use splitbrain_history::Micros;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
 use splitbrain_record::{FaultId, json, units};
 
-use super::search::{newest, splitbrain};
+use super::search::newest;
+use crate::program;
 
 /// Each fault on the leader starts during the election that the previous fault caused, and faults
 /// of different kinds overlap on one node.
@@ -34,7 +35,7 @@ tests:
 ";
 
 fn run(directory: &Path, arguments: &[&str]) -> String {
-    let (code, stdout, stderr) = splitbrain(directory, arguments);
+    let (code, stdout, stderr) = program::run(directory, arguments);
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     stdout
 }

@@ -4,7 +4,7 @@
 use std::fs;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED, USAGE};
-use crate::crash_images::ends;
+use crate::program::ends;
 
 /// Writes a suite for the toy store, with `rest` appended.
 fn suite(toy: Toy, rest: &str) -> tempfile::TempDir {

@@ -4,13 +4,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use regex_lite::Regex;
 use serde_json::Value as Json;
 
+use crate::program;
+
 pub(crate) fn schema() -> Json {
-    let output = Command::new(env!("CARGO_BIN_EXE_splitbrain")).arg("schema").output().unwrap();
+    let output = program::command().arg("schema").output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }

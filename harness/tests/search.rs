@@ -11,8 +11,11 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use indoc::indoc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+
+use crate::program;
 
 const SUITE: &str = "\
 suite: unsafe
@@ -38,20 +41,15 @@ fn directory() -> &'static Path {
     let directory = DIRECTORY.get_or_init(|| {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("unsafe.yaml"), SUITE).unwrap();
-        let (code, stdout, stderr) =
-            splitbrain(directory.path(), &["run", "unsafe.yaml", "--seed", "5", "--out", "first"]);
+        let (code, stdout, stderr) = program::run(
+            directory.path(),
+            &["run", "unsafe.yaml", "--seed", "5", "--out", "first"],
+        );
         assert_eq!(code, 1, "{stdout}\n{stderr}");
         assert!(stdout.contains("lost write"), "{stdout}");
         directory
     });
     directory.path()
-}
-
-pub(crate) fn splitbrain(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.current_dir(directory).args(arguments).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
 /// Returns the newest results in `out`. We can't use the `latest` link, because not every command
@@ -71,7 +69,7 @@ fn line<'t>(text: &'t str, word: &str) -> &'t str {
 #[test]
 fn a_replay_has_the_recorded_order_and_the_same_binary() {
     let arguments = ["replay", "first/latest", "--out", "replayed", "--quiet"];
-    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
+    let (code, stdout, stderr) = program::run(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("the same"), "{stdout}");
     assert!(line(&stdout, "order").contains("the same, 2 faults"), "{stdout}");
@@ -92,7 +90,7 @@ fn a_replay_needs_no_summary() {
     }
     let path = copy.path().to_str().unwrap();
     let arguments = ["replay", path, "--out", "copied", "--quiet"];
-    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
+    let (code, stdout, stderr) = program::run(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(line(&stdout, "binary").ends_with("is unknown"), "{stdout}");
 }
@@ -100,7 +98,7 @@ fn a_replay_needs_no_summary() {
 #[test]
 fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
     let arguments = ["report", "first/latest", "--format", "junit"];
-    let (code, stdout, _) = splitbrain(directory(), &arguments);
+    let (code, stdout, _) = program::run(directory(), &arguments);
     assert_eq!(code, 0);
     assert!(stdout.starts_with("<?xml"), "{stdout}");
     assert!(stdout.contains("<failure ") && stdout.contains(" type=\"lost-write\""), "{stdout}");
@@ -111,25 +109,31 @@ fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
         assert!(copying.status().unwrap().success());
     }
     let arguments = ["compare", "first/latest", "--baseline", "before-1", "before-2"];
-    let (code, stdout, _) = splitbrain(directory(), &arguments);
+    let (code, stdout, _) = program::run(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}: no regression, but the suite failed");
     assert!(line(&stdout, "regressions").contains("none in"), "{stdout}");
     assert!(line(&stdout, "results").contains("FAIL"), "{stdout}");
     let (code, _, stderr) =
-        splitbrain(directory(), &["compare", "first/latest", "--baseline", "nowhere"]);
+        program::run(directory(), &["compare", "first/latest", "--baseline", "nowhere"]);
     assert_eq!(code, 2, "{stderr}");
 }
 
 #[test]
 #[ignore = "long"]
 fn a_suite_can_be_repeated_split_into_parts_and_merged() {
-    let suite = "suite: two\ntarget: store\ndefaults: { duration: 1s, rate: 100 }\ntests:\n\
-                 - { name: one, workload: set }\n- { name: two, workload: register }\n";
+    let suite = indoc! {"
+        suite: two
+        target: store
+        defaults: { duration: 1s, rate: 100 }
+        tests:
+        - { name: one, workload: set }
+        - { name: two, workload: register }
+    "};
     fs::write(directory().join("two.yaml"), suite).unwrap();
     let run = ["run", "two.yaml", "--quiet", "--part"];
     for (part, out) in [("1/2", "one"), ("2/2", "two")] {
         let options = [part, "--repeat", "2", "--seed", "7", "--out", out];
-        let (code, stdout, stderr) = splitbrain(directory(), &[&run[..], &options].concat());
+        let (code, stdout, stderr) = program::run(directory(), &[&run[..], &options].concat());
         assert_eq!(code, 0, "{stdout}\n{stderr}");
     }
     for (name, exists) in [("two-1", true), ("two-2", true), ("one-1", false), ("two", false)] {
@@ -137,27 +141,27 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
     }
 
     let merge = ["merge", "two/latest", "one/latest", "--out", "whole"];
-    let (code, stdout, stderr) = splitbrain(directory(), &merge);
+    let (code, stdout, stderr) = program::run(directory(), &merge);
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     let whole = newest(&directory().join("whole"));
     let whole = whole.to_str().unwrap();
-    let (code, report, stderr) = splitbrain(directory(), &["report", whole]);
+    let (code, report, stderr) = program::run(directory(), &["report", whole]);
     assert!(code == 0 && report.contains("one-1") && report.contains("two-2"), "{stderr}");
-    let (_, checked, _) = splitbrain(directory(), &["check", whole]);
+    let (_, checked, _) = program::run(directory(), &["check", whole]);
     for name in ["one-1", "one-2", "two-1", "two-2"] {
         assert!(checked.contains(&format!("{name}  same result as in the run")), "{checked}");
     }
-    let (code, stdout, _) = splitbrain(directory(), &["merge", "two/latest", "--out", "half"]);
+    let (code, stdout, _) = program::run(directory(), &["merge", "two/latest", "--out", "half"]);
     assert_eq!(code, 3, "{stdout}");
     let missing = "missing: part 1/2; 2 of 4 runs did not start: one-1, one-2";
     let flattened = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flattened.contains(missing), "{stdout}");
-    let (code, _, stderr) = splitbrain(directory(), &["merge", "two/latest", "first/latest"]);
+    let (code, _, stderr) = program::run(directory(), &["merge", "two/latest", "first/latest"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("first/latest is not a part of a suite"), "{stderr}");
 
     for (part, why) in [("2/1", "expected a part such as `2/5`"), ("2/2", "--part needs a seed")] {
-        let (code, _, stderr) = splitbrain(directory(), &[&run[..], &[part]].concat());
+        let (code, _, stderr) = program::run(directory(), &[&run[..], &[part]].concat());
         assert_eq!(code, 2);
         assert!(stderr.contains(why), "{stderr}");
     }
@@ -167,10 +171,11 @@ fn a_suite_can_be_repeated_split_into_parts_and_merged() {
 #[ignore = "long"]
 fn a_path_without_a_recorded_run_is_refused_with_help() {
     let directory = directory();
-    let (code, _, stderr) = splitbrain(directory, &["replay", "."]);
+    let (code, _, stderr) = program::run(directory, &["replay", "."]);
     assert_eq!(code, 2);
     assert!(stderr.contains("no plan.yaml") && stderr.contains("help:"), "{stderr}");
-    let (code, _, stderr) = splitbrain(directory, &["replay", "first/latest", "--only", "cut-of"]);
+    let (code, _, stderr) =
+        program::run(directory, &["replay", "first/latest", "--only", "cut-of"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("it has no run `cut-of`"), "{stderr}");
     assert!(stderr.contains("choose one that failed with --only: cut-off"), "{stderr}");
@@ -180,7 +185,7 @@ fn a_path_without_a_recorded_run_is_refused_with_help() {
 #[ignore = "long"]
 fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
     let arguments = ["replay", "first/latest", "-n", "3", "-j", "2", "--out", "rate", "--fresh"];
-    let (code, stdout, stderr) = splitbrain(directory(), &arguments);
+    let (code, stdout, stderr) = program::run(directory(), &arguments);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
     assert!(
         line(&stdout, "REPLAY").contains("-unsafe/cut-off, 2 at a time, a fresh seed"),
@@ -201,7 +206,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
         .collect();
     let seed = |plan: &String| line(plan, "seed:").to_string();
     assert_ne!(seed(&plans[0]), seed(&plans[1]), "a seed of its own for each");
-    let (code, stdout, _) = splitbrain(directory(), &["check", suite.to_str().unwrap()]);
+    let (code, stdout, _) = program::run(directory(), &["check", suite.to_str().unwrap()]);
     assert_eq!(code, 1, "{stdout}");
     assert!(stdout.contains("same result as in the run"), "{stdout}");
 }
@@ -211,7 +216,7 @@ fn parallel_replays_give_a_failure_rate_and_all_are_saved() {
 fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resumed() {
     // With this budget only the recorded plan is run.
     let shrink = ["shrink", "first/latest", "-j", "2", "--out", "small", "--budget"];
-    let (code, stdout, stderr) = splitbrain(directory(), &[&shrink[..], &["1s"]].concat());
+    let (code, stdout, stderr) = program::run(directory(), &[&shrink[..], &["1s"]].concat());
     assert_eq!(code, 0, "{stdout}\n{stderr}");
     assert!(stdout.contains("the --budget time limit was reached"), "{stdout}");
     let search = newest(&directory().join("small"));
@@ -219,7 +224,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     assert!(before.lines().skip(1).all(|line| line.contains(r#""plan":"recorded""#)), "{before}");
 
     // How long the next steps take depends on the machine, so the test ends the search itself.
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(shrink).args(["20m", "--resume", search.to_str().unwrap()]);
     let mut child = command.current_dir(directory()).stdout(Stdio::piped()).spawn().unwrap();
     while child.try_wait().unwrap().is_none() {
@@ -240,7 +245,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     let shrunk = fs::read_to_string(search.join("shrunk.yaml")).unwrap();
     assert!(shrunk.contains("partition") && !shrunk.contains("pause"), "{shrunk}");
     let suite = search.join("shrunk.yaml");
-    let (code, _, stderr) = splitbrain(directory(), &["validate", suite.to_str().unwrap()]);
+    let (code, _, stderr) = program::run(directory(), &["validate", suite.to_str().unwrap()]);
     assert_eq!(code, 0, "{stderr}");
 
     let other = directory().join("other");
@@ -251,7 +256,7 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
     )
     .unwrap();
     let (code, _, stderr) =
-        splitbrain(directory(), &["shrink", "first/latest", "--resume", "other"]);
+        program::run(directory(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
     assert!(stderr.contains("holds a different search"), "{stderr}");
 }
@@ -261,7 +266,7 @@ fn a_run_that_did_not_fail_is_not_shrunk() {
     let copy = tempfile::tempdir().unwrap();
     fs::copy(directory().join("first/latest/cut-off/plan.yaml"), copy.path().join("plan.yaml"))
         .unwrap();
-    let (code, _, stderr) = splitbrain(directory(), &["shrink", copy.path().to_str().unwrap()]);
+    let (code, _, stderr) = program::run(directory(), &["shrink", copy.path().to_str().unwrap()]);
     assert_eq!(code, 2);
     assert!(stderr.contains("did not fail") && stderr.contains("help:"), "{stderr}");
 }
@@ -269,7 +274,7 @@ fn a_run_that_did_not_fail_is_not_shrunk() {
 #[test]
 #[ignore = "long"]
 fn interrupted_replays_print_the_rate_so_far() {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(["replay", "first/latest", "-n", "100", "--out", "stopped"]);
     command.current_dir(directory()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
@@ -295,7 +300,7 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
         let common = "explore store --set bug=stale-follower-read --set apply-delay=100ms --no-shrink \
                       --focus pause --workload register --election 300ms --runs 1 --set nodes=3";
         let arguments: Vec<&str> = common.split(' ').chain(more.iter().copied()).collect();
-        splitbrain(directory(), &arguments)
+        program::run(directory(), &arguments)
     };
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--out", "explored"]);
     assert_eq!(code, 1, "{stdout}\n{stderr}");
@@ -305,7 +310,7 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
 
     // The failed run can be used like any recorded run.
     let (code, report, stderr) =
-        splitbrain(directory(), &["report", "explored/latest/explored-0001"]);
+        program::run(directory(), &["report", "explored/latest/explored-0001"]);
     assert!(code == 0 && report.contains("\nFAIL  "), "{report}\n{stderr}");
 
     let (code, stdout, stderr) = explore(&["--part", "1/2", "--resume", "explored/latest"]);
@@ -314,9 +319,9 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     assert!(code == 2 && stderr.contains("holds a different search"), "{stderr}");
 
     let (code, stdout, stderr) =
-        splitbrain(directory(), &["merge", "explored/latest", "--out", "explored-whole"]);
+        program::run(directory(), &["merge", "explored/latest", "--out", "explored-whole"]);
     assert!(code == 1 && stdout.contains("Tried 2 plans in"), "{stdout}\n{stderr}");
     let (code, _, stderr) =
-        splitbrain(directory(), &["merge", "explored/latest", "explored/latest"]);
+        program::run(directory(), &["merge", "explored/latest", "explored/latest"]);
     assert!(code == 2 && stderr.contains("is part 1 again"), "{stderr}");
 }

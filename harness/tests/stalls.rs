@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
-use crate::crash_images::ends;
+use crate::program::ends;
 use crate::traced::Server;
 
 const ENVIRONMENT: i32 = 4;

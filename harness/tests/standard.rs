@@ -1,7 +1,7 @@
 //! Tests the standard suite on real processes.
 
 use crate::broken_stores::{FAIL, PASS, Toy};
-use crate::crash_images::ends;
+use crate::program::ends;
 
 #[test]
 fn a_store_that_fails_without_faults_gets_no_further_tests() {

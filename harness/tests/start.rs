@@ -3,7 +3,6 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 
 use splitbrain_history::operation::NodeId;
@@ -23,9 +22,11 @@ use splitbrain_testbed::linux::ProcessStat;
 use splitbrain_testbed::process::Reaper;
 use tokio::sync::watch::{self, Receiver};
 
+use crate::program;
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_start_of_one_node_leaves_no_process() {
-    let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+    let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let scratch = tempfile::tempdir().unwrap();
     let directory = SuiteDirectory::at(scratch.path()).run("it");
@@ -82,7 +83,7 @@ async fn run_and_judge(
     listener: Listener,
     interrupt: Receiver<bool>,
 ) -> RunRecord {
-    let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+    let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
     let processes = Arc::new(reaper.into_async().unwrap());
     let scratch = tempfile::tempdir().unwrap();
     let plan = planned(script);
@@ -161,10 +162,10 @@ tests:
       - kill: { node: n2, trigger: { event: fault-healed, match: restart }, at-most: 28s, for: 200ms }
 ";
     std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_splitbrain"))
+    let output = program::command()
         .args(["run", "hangs.yaml", "--quiet"])
         .current_dir(scratch.path())
-        .env("SPLITBRAIN", env!("CARGO_BIN_EXE_splitbrain"))
+        .env("SPLITBRAIN", program::PATH)
         .output()
         .unwrap();
     let report = String::from_utf8_lossy(&output.stdout);

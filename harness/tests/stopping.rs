@@ -4,17 +4,10 @@
 //! starts.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
 
-fn splitbrain(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output = command.current_dir(directory).args(arguments).output().unwrap();
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
-}
+use crate::program;
 
 /// Runs a suite, and returns its directory, exit code, output and summary.
 fn run(suite: &str, more: &[&str]) -> (tempfile::TempDir, i32, String, Value) {
@@ -22,7 +15,7 @@ fn run(suite: &str, more: &[&str]) -> (tempfile::TempDir, i32, String, Value) {
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     let whole = ["run", "suite.yaml", "--seed", "11", "--color", "never", "--verbose"];
     let arguments = [&whole, more].concat();
-    let (code, stdout, stderr) = splitbrain(directory.path(), &arguments);
+    let (code, stdout, stderr) = program::run(directory.path(), &arguments);
     let summary = fs::read_to_string(directory.path().join("runs/latest/summary.json")).unwrap();
     (directory, code, format!("{stdout}\n{stderr}"), serde_json::from_str(&summary).unwrap())
 }
@@ -74,7 +67,7 @@ fn a_stopped_run_keeps_a_copy_of_the_data_and_reports_what_it_skipped() {
         let data = data.to_str().unwrap();
         let of = ["node", "--id", "n1", "--cluster", cluster, "--data-dir", data];
         let read = [&of[..], &["--replay-to", "end"]].concat();
-        let (code, stdout, stderr) = splitbrain(directory.path(), &read);
+        let (code, stdout, stderr) = program::run(directory.path(), &read);
         assert_eq!(code, 0, "{stderr}");
         serde_json::from_str::<Value>(&stdout).unwrap()["index"].as_u64().unwrap()
     };

@@ -12,9 +12,11 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{KnownTargets, kinds_of};
 
+use crate::program;
+
 /// Returns the targets that the program under test knows.
 pub(crate) fn kinds() -> KnownTargets {
-    let kinds = kinds_of(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+    let kinds = kinds_of(Path::new(program::PATH)).unwrap();
     // The `check` command would run this test binary.
     let without_check = |mut kind: Description| {
         kind.general.check = None;
@@ -110,7 +112,7 @@ fn every_shipped_suite_is_valid_and_heals_its_faults_before_the_end() {
 
 #[test]
 fn every_value_of_every_switch_is_exercised_by_a_run_of_a_shipped_suite() {
-    let program = env!("CARGO_BIN_EXE_splitbrain");
+    let program = program::PATH;
     let output = Command::new(program).args(["node", "--describe"]).output().unwrap();
     let described: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let profiles = described["profiles"].as_array().unwrap();

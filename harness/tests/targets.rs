@@ -5,22 +5,20 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use indoc::{formatdoc, indoc};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::broken_stores::{COMMAND, FAIL, PASS, Toy};
-
-const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+use crate::program;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn splitbrain(directory: &Path, args: &[&str]) -> (i32, String) {
-    let mut command = Command::new(SPLITBRAIN);
-    let output = command.current_dir(directory).args(args).output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap(), String::from_utf8(text).unwrap())
+    let (code, stdout, stderr) = program::run(directory, args);
+    (code, stdout + &stderr)
 }
 
 /// Runs a suite, and asserts the exit code and some strings in the output.
@@ -45,6 +43,7 @@ impl ExternalCluster {
         let directory = tempfile::tempdir().unwrap();
         let [.., high, low] = std::process::id().to_be_bytes();
         let host = format!("127.99.{high}.{low}");
+        let splitbrain = program::PATH;
         let script = format!(
             r#"set -eu
 cd "$(dirname "$0")"
@@ -53,7 +52,7 @@ start)
     peers=
     for n in 1 2 3; do [ n$n = $2 ] || peers="$peers --peer=n$n={host}:800$n"; done
     port=${{2#n}}
-    setsid "{SPLITBRAIN}" node --id $2 --cluster elsewhere --data-dir $2 --profile raft \
+    setsid "{splitbrain}" node --id $2 --cluster elsewhere --data-dir $2 --profile raft \
         --client-listen {host}:700$port --peer-listen {host}:800$port $peers >$2.log 2>&1 &
     echo $! >$2.pid ;;
 process) ! grep -qs '^State:.[RSDT]' /proc/$(cat $2.pid)/status || cat $2.pid ;;
@@ -186,14 +185,19 @@ fn final_reads_are_marked_for_the_driver() {
     let register = root().join("workloads/drivers/register.py");
     let script = format!("tee '{}' | python3 '{}'\n", requests.display(), register.display());
     let driver = with_driver(directory.path(), &script);
-    let suite = format!(
-        "suite: driver\ntarget: {{ like: store, driver: {driver} }}\ntests:\n- name: calm\n  \
-         workload: {{ register: {{ keys: 4, compare-and-sets: 0 }} }}\n  duration: 2s\n"
-    );
+    let suite = formatdoc! {"
+        suite: driver
+        target: {{ like: store, driver: {driver} }}
+        tests:
+        - name: calm
+          workload: {{ register: {{ keys: 4, compare-and-sets: 0 }} }}
+          duration: 2s
+    "};
     run(directory.path(), &suite, 0, &["PASS"]);
     let requests = fs::read_to_string(requests).unwrap();
-    let of_clients = requests.lines().filter(|line| line.contains(r#""key":"r"#));
-    let are_final: Vec<bool> = of_clients.map(|line| line.contains(r#""final":true"#)).collect();
+    let client_requests = requests.lines().filter(|line| line.contains(r#""key":"r"#));
+    let are_final: Vec<bool> =
+        client_requests.map(|line| line.contains(r#""final":true"#)).collect();
     let first = are_final.iter().position(|is_final| *is_final).expect("some reads are final");
     let finals = are_final[first..].iter().take_while(|is_final| **is_final).count();
     assert!(first > 0 && finals >= 4, "{are_final:?}");
@@ -217,10 +221,15 @@ fn a_broken_driver_is_blamed_and_not_the_store() {
         (r#"while read -r line; do echo '{"id":1000000,"ok":true}'; done"#, "never given"),
     ] {
         let driver = with_driver(directory.path(), driver);
-        let suite = format!(
-            "suite: driver\ntarget: {{ like: store, driver: {driver} }}\ntests:\n- name: broken\n  \
-             workload: {{ register: {{ compare-and-sets: 0 }} }}\n  duration: 2s\n  timeout: 100ms\n"
-        );
+        let suite = formatdoc! {"
+            suite: driver
+            target: {{ like: store, driver: {driver} }}
+            tests:
+            - name: broken
+              workload: {{ register: {{ compare-and-sets: 0 }} }}
+              duration: 2s
+              timeout: 100ms
+        "};
         run(directory.path(), &suite, 4, &["the driver is broken", expected]);
     }
 }
@@ -372,7 +381,7 @@ fn the_examples_work_without_the_repository() {
         ("check write-skew", 1),
         ("check write-skew --consistency snapshot-isolation", 0),
     ] {
-        let (code, text) = splitbrain(directory.path(), &Vec::from_iter(line.split(' ')));
+        let (code, text) = splitbrain(directory.path(), &line.split(' ').collect::<Vec<_>>());
         assert_eq!(code, expected_code, "{line}: {text}");
     }
 }
@@ -393,12 +402,17 @@ fn init_refuses_a_missing_directory_before_it_starts_a_node() {
 fn a_known_anomaly_passes_whether_or_not_it_appears() {
     let directory = tempfile::tempdir().unwrap();
     for (bug, expected) in [("stale-follower-read", "example.org/issues/7"), ("", "no anomalies")] {
-        let suite = format!(
-            "suite: known\ntarget: {{ store: {{ bug: \"{bug}\" }} }}\ntests:\n- name: reads\n  \
-             workload: {{ set: {{ by-key: true }} }}\n  duration: 8s\n  rate: 100\n  \
-             faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]\n  \
-             known: {{ symptoms: stale-read, issue: \"https://example.org/issues/7\" }}\n"
-        );
+        let suite = formatdoc! {r#"
+            suite: known
+            target: {{ store: {{ bug: "{bug}" }} }}
+            tests:
+            - name: reads
+              workload: {{ set: {{ by-key: true }} }}
+              duration: 8s
+              rate: 100
+              faults: [{{ delay: {{ node: follower, by: 120ms, at: 1s, for: 6s }} }}]
+              known: {{ symptoms: stale-read, issue: "https://example.org/issues/7" }}
+        "#};
         run(directory.path(), &suite, 0, &[expected]);
     }
 }
@@ -409,7 +423,11 @@ fn a_service_that_exits_during_the_start_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nservices: { cache: { run: 'false' } }\n";
     fs::write(directory.path().join("with-cache.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: with-cache.yaml\ntests: [{ name: any, workload: { register: {} } }]\n";
+    let suite = indoc! {"
+        suite: beside
+        target: with-cache.yaml
+        tests: [{ name: any, workload: { register: {} } }]
+    "};
     run(directory.path(), suite, 4, &["while running `cache`"]);
 }
 
@@ -418,14 +436,23 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: { with-agent.yaml: { set: { election: lease } } }\ntests:\n\
-                 - name: locks-and-agent\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
-                 stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
-                 - kill: { node: locks, at: 1s, for: 1s }\n  \
-                 - partition: { isolate: locks, at: 2500ms, for: 1s }\n  \
-                 - kill: { node: agent-2, at: 4s, for: 1s }\n  \
-                 - pause: { node: n1, at: 5500ms, for: 1s }\n  \
-                 require: [{ fault: kill }, { fault: partition }, { fault: pause }]\n";
+    let suite = indoc! {"
+        suite: beside
+        target: { with-agent.yaml: { set: { election: lease } } }
+        tests:
+        - name: locks-and-agent
+          workload: { register: { keys: 4 } }
+          duration: 30s
+          stop: after-faults
+          clients: 6
+          rate: 100
+          faults:
+          - kill: { node: locks, at: 1s, for: 1s }
+          - partition: { isolate: locks, at: 2500ms, for: 1s }
+          - kill: { node: agent-2, at: 4s, for: 1s }
+          - pause: { node: n1, at: 5500ms, for: 1s }
+          require: [{ fault: kill }, { fault: partition }, { fault: pause }]
+    "};
     run(directory.path(), suite, 0, &["of n7 exited", "of n5 exited", "nothing passed"]);
     let refused = suite.replace("kill: { node: agent-2", "partition: { isolate: n5");
     run(directory.path(), &refused, 2, &["no node `n5`"]);
@@ -438,13 +465,22 @@ fn faults_on_a_node_and_on_its_sidecar_follow_each_other() {
     let directory = tempfile::tempdir().unwrap();
     let description = "like: store\nsidecars: { agent: sleep 1000 }\n";
     fs::write(directory.path().join("with-agent.yaml"), description).unwrap();
-    let suite = "suite: beside\ntarget: with-agent.yaml\ntests:\n\
-                 - name: both\n  workload: { register: { keys: 4 } }\n  duration: 30s\n  \
-                 stop: after-faults\n  clients: 6\n  rate: 100\n  faults:\n  \
-                 - kill: { node: n4, at: 1s, for: 1s }\n  \
-                 - pause: { node: n1, at: 1200ms, for: 1s }\n  \
-                 - pause: { node: n2, at: 4s, for: 1s }\n  \
-                 - kill: { node: n5, at: 4200ms, for: 1s }\n";
+    let suite = indoc! {"
+        suite: beside
+        target: with-agent.yaml
+        tests:
+        - name: both
+          workload: { register: { keys: 4 } }
+          duration: 30s
+          stop: after-faults
+          clients: 6
+          rate: 100
+          faults:
+          - kill: { node: n4, at: 1s, for: 1s }
+          - pause: { node: n1, at: 1200ms, for: 1s }
+          - pause: { node: n2, at: 4s, for: 1s }
+          - kill: { node: n5, at: 4200ms, for: 1s }
+    "};
 
     run(directory.path(), suite, 0, &["4 of 4 faults took effect"]);
 
@@ -458,7 +494,7 @@ fn without_namespaces(directory: &Path) -> (i32, String) {
     let script = "echo 0 >/proc/sys/user/max_net_namespaces && \"$0\" validate suite.yaml && \
                   exec \"$0\" run suite.yaml";
     let mut command = Command::new("unshare");
-    command.args(["--user", "--map-root-user", "sh", "-c", script, SPLITBRAIN]);
+    command.args(["--user", "--map-root-user", "sh", "-c", script, program::PATH]);
     let output = command.current_dir(directory).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.code().unwrap(), String::from_utf8(text).unwrap())
@@ -472,15 +508,23 @@ fn links_between_nodes_in_namespaces_can_be_cut() {
     let directory = tempfile::tempdir().unwrap();
     let command = "\"{splitbrain}\" node --id {node} --cluster {cluster} --profile raft --data-dir {data} \
                    --client-listen {client} --peer-listen {peer} --peer={others.node}={others.peer}...";
-    let suite = format!(
-        "suite: apart\ntarget:\n  run: '{command}'\n  links: namespaces\n{}\ntests:\n  \
-         - name: links\n    workload: {{ register: {{ keys: 4 }} }}\n    duration: 6s\n    clients: 6\n    \
-         rate: 100\n    faults:\n    \
-         - partition: {{ links: [n1->n2, n2->n1, n1->n3, n3->n1], at: 1s, for: 2s }}\n    \
-         - kill: {{ node: follower, at: 4s, for: 500ms }}\n    \
-         require: [{{ fault: partition }}, {{ fault: kill }}]\n",
-        REQUESTS.trim_end()
-    );
+    let suite = formatdoc! {"
+        suite: apart
+        target:
+          run: '{command}'
+          links: namespaces
+        {}
+        tests:
+          - name: links
+            workload: {{ register: {{ keys: 4 }} }}
+            duration: 6s
+            clients: 6
+            rate: 100
+            faults:
+            - partition: {{ links: [n1->n2, n2->n1, n1->n3, n3->n1], at: 1s, for: 2s }}
+            - kill: {{ node: follower, at: 4s, for: 500ms }}
+            require: [{{ fault: partition }}, {{ fault: kill }}]
+    ", REQUESTS.trim_end()};
     run(directory.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
     let (status, text) = without_namespaces(directory.path());
     assert_eq!(status, 4, "{text}");

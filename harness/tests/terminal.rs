@@ -9,12 +9,14 @@ use std::process::{Child, Command};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use indoc::indoc;
 use rustix::fs::{Mode, OFlags};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 use vt100::{Color, Screen};
 
 use crate::docs::shows;
+use crate::program;
 
 /// Starting three nodes takes a second, and much longer on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -50,7 +52,7 @@ impl Session {
     fn start(directory: &Path, arguments: &str) -> Session {
         let (keyboard, program) = terminal();
         let child = Command::new("setsid")
-            .args(["--ctty", "--wait", env!("CARGO_BIN_EXE_splitbrain")])
+            .args(["--ctty", "--wait", program::PATH])
             .args(arguments.split(' '))
             .current_dir(directory)
             .envs([("TERM", "xterm"), ("LC_ALL", "C.UTF-8")])
@@ -79,9 +81,8 @@ impl Session {
     fn expect(mut self, code: i32, color: Color, expected: &str) {
         let status = self.child.wait().unwrap();
         let screen = self.screen.join().unwrap();
-        let text = String::from_iter(
-            screen.rows(0, COLUMNS.get()).map(|row| format!("{}\n", row.trim_end())),
-        );
+        let text: String =
+            screen.rows(0, COLUMNS.get()).map(|row| format!("{}\n", row.trim_end())).collect();
         assert_eq!(status.code(), Some(code), "{text}");
         shows(&text, expected).unwrap_or_else(|difference| panic!("{difference}"));
 
@@ -139,7 +140,7 @@ FAIL  1 of 1 test failed in ... (seed 0x7)";
     assert!(directory.path().join("runs/latest/cut/timeline.svg").exists());
 
     let printed = |arguments: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let mut command = program::command();
         let output = command.args(arguments.split(' ')).current_dir(&directory).output().unwrap();
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     };
@@ -164,10 +165,11 @@ fn a_search_ends_with_its_verdict() {
 
 #[test]
 fn ctrl_c_leaves_a_screen_that_shows_the_progress_of_the_suite() {
-    let directory = with_suite(
-        "target: store\ndefaults: { clients: 2, rate: 50, duration: 10m }\n\
-         tests: [{ name: first, workload: set }, { name: second, workload: set }]\n",
-    );
+    let directory = with_suite(indoc! {"
+            target: store
+            defaults: { clients: 2, rate: 50, duration: 10m }
+            tests: [{ name: first, workload: set }, { name: second, workload: set }]
+        "});
     let mut session = Session::start(directory.path(), "run suite.yaml --color never -j 1");
 
     let began = Instant::now();

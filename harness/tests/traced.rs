@@ -7,6 +7,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::program;
+
 /// A directory with the compiled `server`, and `suite.yaml`.
 pub(crate) struct Server(TempDir);
 
@@ -50,7 +52,7 @@ tests: [{{ name: only, workload: set, duration: 60s, stop: after-faults, rate: 5
     /// events.
     #[track_caller]
     pub(crate) fn run(&self, code: i32, expected: &str) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+        let mut command = program::command();
         let output = command
             .args(["run", "suite.yaml", "--quiet"])
             .current_dir(self.path())

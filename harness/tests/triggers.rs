@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
+use crate::program;
 
 fn with_faults(faults: &str) -> Toy {
     let toy = Toy::new().flaw("data-directory").workload("set");
@@ -50,10 +51,7 @@ fn a_trigger_that_never_fires_is_undecided_beside_other_faults_and_in_a_replay()
         UNDECIDED,
         &["fault 2 (pause) never began", "in step 1"],
     );
-    let mut replay = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-    let output =
-        replay.current_dir(&directory).args(["replay", "runs/latest/only"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(UNDECIDED), "{output:?}");
+    program::ends(directory.path(), "replay runs/latest/only", UNDECIDED, &[]);
 }
 
 #[test]
@@ -104,7 +102,7 @@ fn a_fault_of_the_first_start_keeps_its_record_if_the_disk_fills_up() {
         exit $code"#;
     let output = Command::new("unshare")
         .args(["--user", "--map-root-user", "--mount"])
-        .args(["sh", "-c", script, env!("CARGO_BIN_EXE_splitbrain")])
+        .args(["sh", "-c", script, program::PATH])
         .current_dir(directory.path())
         .output()
         .unwrap();

@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, PASS, Toy, UNDECIDED, USAGE};
+use crate::program;
 
 #[test]
 fn a_check_gets_the_whole_history_and_a_running_cluster() {
@@ -19,8 +19,7 @@ shutil.copy(f'{run}/history.jsonl', copy)";
     let command = format!("python3 {} {{run}} {{all.client}} {}", script.display(), copy.display());
     Toy::new().run(&format!("checks: {{ mine: '{command}' }}")).ends(PASS, &["check:mine held"]);
     // A history without its trailer would be undecided.
-    let judged = Command::new(env!("CARGO_BIN_EXE_splitbrain")).arg("check").arg(copy).output();
-    assert_eq!(judged.as_ref().unwrap().status.code(), Some(PASS), "{judged:?}");
+    program::ends(directory.path(), "check copy", PASS, &[]);
 }
 
 #[test]
@@ -73,13 +72,7 @@ tests:
         ("report runs/latest --format junit", PASS, "one-node: found 3"),
         ("replay runs/latest/plain", FAIL, "check script one-node failed"),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
-        let output = command.args(arguments.split(' ')).current_dir(&directory).output().unwrap();
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(
-            output.status.code() == Some(code) && text.contains(expected),
-            "{arguments}: {text}"
-        );
+        program::ends(directory.path(), arguments, code, &[expected]);
     }
     assert!(read("runs/latest/summary.json").contains("\"found 3\""));
 }

@@ -96,7 +96,7 @@ fn by_suspicion<'h>(
     history: &'h History,
     faults: &[Range<Micros>],
 ) -> Vec<(&'h Key, &'h Operation)> {
-    let mut writes = Vec::from_iter(last_writes(history));
+    let mut writes: Vec<_> = last_writes(history).into_iter().collect();
     writes.sort_by_key(|(_, write)| Reverse(write.id));
 
     let mut turns = BTreeMap::new();
@@ -130,8 +130,8 @@ fn keys_around(history: &History, time: Micros) -> Vec<&Key> {
         .rposition(|write| write.op.is_acknowledged_write(&write.outcome))
         .unwrap_or(0);
 
-    let mut nearby =
-        Vec::from_iter(last.saturating_sub(DISTANCE_MAX)..all.len().min(last + DISTANCE_MAX));
+    let mut nearby: Vec<_> =
+        (last.saturating_sub(DISTANCE_MAX)..all.len().min(last + DISTANCE_MAX)).collect();
     nearby.sort_by_key(|index| index.abs_diff(last));
     let writes = nearby.into_iter().map(|index| &all[index]).filter(|write| !write.op.is_read());
     writes.flat_map(keys_under_test).collect()

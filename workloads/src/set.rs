@@ -290,7 +290,7 @@ mod tests {
         let written = (0..=SET_SIZE).map(|_| generator.next(ClientId(0)).unwrap().key().clone());
 
         let reads = spec.final_reads(&written.collect(), Consistency::Local);
-        assert_eq!(Vec::from_iter(reads.iter().map(Op::to_string)), ["list s/*", "list s1/*"]);
+        assert_eq!(reads.iter().map(Op::to_string).collect::<Vec<_>>(), ["list s/*", "list s1/*"]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ const SIMILARITY_MIN: f64 = 0.8;
 /// Returns the name that's most similar to `got`, if any is similar enough. If `got` is a prefix of
 /// several names, we'd only be guessing, so we don't suggest any of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let mut close = BTreeSet::from_iter(names);
+    let mut close: BTreeSet<_> = names.into_iter().collect();
     close.retain(|name| *name != got && !got.is_empty() && is_close(got, name));
 
     let is_longer_form = |name: &str| name.starts_with(got) && name.len() > got.len() + 2;

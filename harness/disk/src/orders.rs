@@ -28,7 +28,7 @@ pub(super) struct DiskControl {
     version: u32,
     /// The next start loses the unsynced data.
     #[serde(default)]
-    pub(super) power_failure: Option<PowerCut>,
+    pub(super) power_failure: Option<PowerFailure>,
     #[serde(default)]
     pub(super) full: Option<NoSpaceMode>,
     #[serde(default)]
@@ -46,7 +46,7 @@ pub(super) struct DiskControl {
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields)]
-pub(super) struct PowerCut {
+pub(super) struct PowerFailure {
     /// The power failure's sequence number, starting at 1. We skip it if the report says it already
     /// happened.
     pub(super) number: u64,
@@ -133,7 +133,7 @@ mod tests {
             "fail":"syncs","sync-delay-ms":20,"stall-syncs":true,"sync-all":true}"#;
         let expected = DiskControl {
             version: VERSION,
-            power_failure: Some(PowerCut { number: 1, torn: Some(77), only_contents: false }),
+            power_failure: Some(PowerFailure { number: 1, torn: Some(77), only_contents: false }),
             full: Some(NoSpaceMode::Growth),
             fail: Some(Fail::Syncs),
             sync_delay_ms: 20,

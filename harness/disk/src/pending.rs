@@ -295,7 +295,7 @@ impl Pending {
             Event::WrittenBack { upto } => {
                 self.committed = self.committed.max(upto);
                 self.linked.retain(|_, commits| commits.fsync >= upto);
-                for file in Vec::from_iter(self.files.keys().copied()) {
+                for file in self.files.keys().copied().collect::<Vec<_>>() {
                     self.sync_file(file, upto);
                 }
                 return self.sync_names(upto, |_| true);
@@ -363,7 +363,7 @@ impl Pending {
     ) -> Vec<KeptLink> {
         let durable =
             self.names.extract_if(.., |(number, change)| *number < upto && matches(change));
-        let durable = Vec::from_iter(durable);
+        let durable: Vec<_> = durable.into_iter().collect();
         if self.names.is_empty() {
             self.linked.clear();
         }
@@ -375,7 +375,7 @@ impl Pending {
         &mut self,
         changes: impl IntoIterator<Item = (u64, DirectoryChange)>,
     ) -> Vec<KeptLink> {
-        let links = Vec::from_iter(changes.into_iter().filter_map(|(_, change)| change.kept()));
+        let links: Vec<_> = changes.into_iter().filter_map(|(_, change)| change.kept()).collect();
         for link in &links {
             match self.kept_links(link.file) - 1 {
                 0 => self.kept_links.remove(&link.file),

@@ -17,7 +17,7 @@ const VERSION: u32 = 1;
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Report {
     version: u32,
-    pub(super) power_cuts: u64,
+    pub(super) power_failures: u64,
     /// Bytes that power failures rolled back.
     pub(super) lost_bytes: u64,
     /// The files that lost bytes or their name in the last power failure, relative to the data directory.
@@ -46,7 +46,7 @@ impl Default for Report {
     fn default() -> Self {
         Report {
             version: VERSION,
-            power_cuts: 0,
+            power_failures: 0,
             lost_bytes: 0,
             lost_files: Vec::new(),
             lost_names: 0,

@@ -11,7 +11,7 @@ use crate::Disk;
 /// A data directory and its fault orders. To simulate killing the process, drop its [`Disk`].
 pub struct Machine {
     dir: TempDir,
-    power_cuts: u64,
+    power_failures: u64,
 }
 
 impl Machine {
@@ -21,7 +21,7 @@ impl Machine {
         let dir = tempfile::tempdir().expect("a directory");
         fs::create_dir(dir.path().join("orders")).expect("a directory");
         fs::create_dir(dir.path().join("data")).expect("a directory");
-        Machine { dir, power_cuts: 0 }
+        Machine { dir, power_failures: 0 }
     }
 
     /// The data directory.
@@ -48,8 +48,8 @@ impl Machine {
 
     /// Orders a power failure, which the next start carries out.
     pub fn cut_power(&mut self, torn: Option<u64>) {
-        self.power_cuts += 1;
-        self.order(json!({ "power-failure": { "number": self.power_cuts, "torn": torn } }));
+        self.power_failures += 1;
+        self.order(json!({ "power-failure": { "number": self.power_failures, "torn": torn } }));
     }
 
     /// Reads a counter from the report.

@@ -62,7 +62,7 @@ fn a_kill_loses_nothing_and_a_power_failure_loses_all_unsynced_data() {
     drop((file, disk));
     drop(machine.start());
     assert_eq!(machine.read("a").as_deref(), Some("2irst"));
-    assert_eq!(machine.report("power-cuts"), 1);
+    assert_eq!(machine.report("power-failures"), 1);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn names_are_lost_until_their_directory_is_synced_and_bytes_until_their_file_is(
 }
 
 #[test]
-fn a_power_cut_before_a_new_name_is_synced_leaves_the_old_file_and_after_it_the_new_one() {
+fn a_power_failure_before_a_new_name_is_synced_leaves_the_old_file_and_after_it_the_new_one() {
     for synced in [false, true] {
         let mut machine = Machine::new();
         let disk = machine.start();
@@ -147,7 +147,7 @@ fn after_a_failed_sync_only_pages_that_are_written_again_reach_the_disk() {
 }
 
 #[test]
-fn a_power_cut_that_tears_only_contents_keeps_names_and_lengths() {
+fn a_power_failure_that_tears_only_contents_keeps_names_and_lengths() {
     for seed in 0..10 {
         let machine = Machine::new();
         let disk = machine.start();
@@ -164,7 +164,7 @@ fn a_power_cut_that_tears_only_contents_keeps_names_and_lengths() {
 }
 
 #[test]
-fn a_torn_power_cut_keeps_whole_sectors_and_a_prefix_of_the_writes_to_each() {
+fn a_torn_power_failure_keeps_whole_sectors_and_a_prefix_of_the_writes_to_each() {
     let (mut whole, mut nothing, mut between) = (0, 0, 0);
     for seed in 0..40 {
         let mut machine = Machine::new();

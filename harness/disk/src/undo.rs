@@ -44,7 +44,9 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, loss: Loss) -> Result<Dam
         .with_context(|| format!("cannot search {}", data.display()))?;
 
     // Inode numbers differ between runs, and a seed should not depend on them.
-    for (path, file) in BTreeMap::from_iter(files.into_iter().map(|(file, path)| (path, file))) {
+    for (path, file) in
+        files.into_iter().map(|(file, path)| (path, file)).collect::<BTreeMap<_, _>>()
+    {
         let lost_before = rollback.lost_bytes;
         let opened = fs::File::options().read(true).write(!path.is_dir()).open(&path);
         opened

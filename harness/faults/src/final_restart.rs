@@ -9,7 +9,7 @@ use splitbrain_record::Restart;
 use splitbrain_testbed::Testbed;
 
 use crate::process::kill::KillAction;
-use crate::support::power_failure::PowerCutAction;
+use crate::support::power_failure::PowerFailureAction;
 use crate::{Action as _, ResolvedFault};
 
 /// Crashes `nodes` at once, and restarts them.
@@ -28,7 +28,7 @@ pub async fn final_restart(
         Restart::Kill => ResolvedFault::new(nodes, KillAction::default()),
         Restart::PowerFailure => {
             // The load has ended, so stalling syncs first would catch nothing.
-            let mut action = PowerCutAction::new(Time::ZERO, None);
+            let mut action = PowerFailureAction::new(Time::ZERO, None);
             action.triggered(None);
             ResolvedFault::new(nodes, action)
         }

@@ -119,9 +119,11 @@ impl Counter {
         let among = match &awaited.node {
             Some(Selector::Named(name)) => Some(named(name)),
             Some(Selector::Within(service, inner)) => Some(match &**inner {
-                Selector::Node(own) => {
-                    Vec::from_iter(named(service).get(usize::from(own.0) - 1).copied())
-                }
+                Selector::Node(own) => named(service)
+                    .get(usize::from(own.0) - 1)
+                    .copied()
+                    .into_iter()
+                    .collect::<Vec<_>>(),
                 _ => named(service),
             }),
             Some(Selector::Node(node)) => Some(vec![*node]),

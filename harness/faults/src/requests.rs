@@ -51,19 +51,19 @@ enum Kind {
 
 impl Kind {
     fn of(request: &Request) -> Kind {
-        let own = Kind::of_bytes(&request.start, request.number);
+        let own = Kind::from_bytes(&request.start, request.number);
         let Kind::Words(words) = &own else { return own };
         if words.len() > 1 || request.previous.is_empty() {
             return own;
         }
 
-        match Kind::of_bytes(&request.previous, request.number - 1) {
+        match Kind::from_bytes(&request.previous, request.number - 1) {
             Kind::Words(earlier) if earlier.len() == 1 => own,
             previous => Kind::After(words[0].clone(), Box::new(previous)),
         }
     }
 
-    fn of_bytes(start: &[u8], number: u64) -> Kind {
+    fn from_bytes(start: &[u8], number: u64) -> Kind {
         // A TLS record begins with its type and the major version 3 (RFC 8446, section 5.1).
         if let [20..=23, 3, ..] = start {
             return Kind::Encrypted(number);

@@ -246,8 +246,8 @@ impl PlannedFault {
     /// Returns the instruments that the fault and its trigger need. Each comes with the name of the
     /// processes to instrument, or `None` for the target's nodes.
     pub fn instruments(&self) -> Vec<(Option<String>, Instrument)> {
-        let mut needed =
-            Vec::from_iter(self.fault.needs().instrument().map(|own| (self.named(), own)));
+        let mut needed: Vec<_> =
+            self.fault.needs().instrument().map(|own| (self.named(), own)).into_iter().collect();
         for awaited in self.start_trigger().into_iter().flat_map(Trigger::sequence) {
             let name = match &awaited.node {
                 None | Some(Selector::Source) => self.named(),

@@ -24,7 +24,7 @@ pub(super) fn build(
     embedded::unpack("drivers", &sources)
         .with_context(|| format!("cannot write to {}", sources.display()))?;
 
-    let features = Vec::from_iter(stores.iter().map(String::as_str)).join(",");
+    let features = stores.iter().map(String::as_str).collect::<Vec<_>>().join(",");
     let build = Invocation::new("cargo", &sources).env("CARGO_INCREMENTAL", "0");
     runner.run(build.args([
         "build",

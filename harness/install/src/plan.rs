@@ -47,7 +47,7 @@ impl fmt::Display for Step {
         match self {
             Step::Tool(tool) => write!(f, "install {tool} from conda-forge"),
             Step::Drivers(names) => {
-                let names = Vec::from_iter(names.iter().map(String::as_str));
+                let names: Vec<_> = names.iter().map(String::as_str).collect();
                 let noun = if names.len() == 1 { "driver" } else { "drivers" };
                 write!(f, "build the {noun} for {} with Cargo", names.join(", "))
             }
@@ -175,7 +175,7 @@ impl Planner<'_> {
 
         let recipes = recipe::all();
         let Some(recipe) = recipes.get(&package.name) else {
-            let names = Vec::from_iter(recipes.keys().map(String::as_str)).join(", ");
+            let names = recipes.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             let message = format!("there is no package `{}`", package.name);
             return Err(usage(Diagnostic::new(message, format!("expected one of {names}"))));
         };

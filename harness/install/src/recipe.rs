@@ -42,10 +42,10 @@ pub(super) fn all() -> BTreeMap<String, Recipe> {
     let mut recipes = BTreeMap::new();
     for (path, text) in embedded::below("stores") {
         let Some(store) = path.strip_suffix("/install.yaml") else { continue };
-        let (of_store, _) = splitbrain_config::parse::<BTreeMap<String, Recipe>>(path, text)
+        let (store_recipes, _) = splitbrain_config::parse::<BTreeMap<String, Recipe>>(path, text)
             .unwrap_or_else(|error| panic!("{error}"));
 
-        for (name, recipe) in of_store {
+        for (name, recipe) in store_recipes {
             recipes.insert(name, Recipe { store, ..recipe });
         }
     }

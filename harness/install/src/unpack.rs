@@ -194,9 +194,9 @@ fn fill(
 
 /// Returns the installation's directories that belong in each search path.
 fn search_paths(recipe: &Recipe, directory: &Path, data: &Path) -> BTreeMap<String, Vec<PathBuf>> {
-    let of_recipe: Vec<String> =
+    let recipe_packages: Vec<String> =
         recipe.debian_path.iter().map(|path| format!("debian/{path}")).collect();
-    let mut programs = matching(directory, &of_recipe);
+    let mut programs = matching(directory, &recipe_packages);
     programs.extend(matching(
         directory,
         &["bin", "conda/bin", "debian/usr/sbin", "debian/usr/bin", "debian/sbin", "debian/bin"],

@@ -54,7 +54,7 @@ impl Indexer {
         let logs = nodes.iter().flat_map(|node| {
             LOGS.map(|log| (format!("{node} {log}"), run.node(*node).join(log), 0))
         });
-        let mut logs = Vec::from_iter(logs);
+        let mut logs: Vec<_> = logs.into_iter().collect();
 
         let (stop, stopped) = mpsc::channel();
         let thread = thread::Builder::new().name("log-index".into()).spawn(move || {
@@ -73,7 +73,7 @@ impl Indexer {
                 }
                 grown.sort();
                 index.write_all(
-                    String::from_iter(grown.into_iter().map(|(_, entry)| entry)).as_bytes(),
+                    grown.into_iter().map(|(_, entry)| entry).collect::<String>().as_bytes(),
                 )?;
 
                 if is_last {
@@ -142,7 +142,7 @@ pub fn merge(
 }
 
 fn parse_entry(entry: &str) -> Option<(Micros, NodeId, &'static str, u64)> {
-    let [at, node, log, length] = Vec::from_iter(entry.split(' '))[..] else { return None };
+    let [at, node, log, length] = entry.split(' ').collect::<Vec<_>>()[..] else { return None };
     let log = LOGS.into_iter().find(|known| *known == log)?;
     Some((Micros(at.parse().ok()?), node.parse().ok()?, log, length.parse().ok()?))
 }
@@ -201,7 +201,7 @@ mod tests {
 
         let between = |from, to| {
             let mut lines = Vec::new();
-            let nodes = Vec::from_iter(NodeId::first(3));
+            let nodes: Vec<_> = NodeId::first(3).collect();
             merge(&run, &nodes, Micros(from)..=Micros(to), |at, node, line| {
                 lines.push(format!("{} {node} {}", at.0, String::from_utf8_lossy(line)));
                 Ok(())

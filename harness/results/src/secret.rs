@@ -193,10 +193,9 @@ fn match_escaped(text: &[u8], wanted: &str) -> Option<usize> {
 
 /// Strips a URL or JSON escape for `character`, such as `%2F`, `\u002f` or `\/`.
 fn strip_escape(text: &[u8], character: char) -> Option<&[u8]> {
-    let url = String::from_iter(character.to_string().bytes().map(|byte| format!("%{byte:02x}")));
-    let json = String::from_iter(
-        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
-    );
+    let url: String = character.to_string().bytes().map(|byte| format!("%{byte:02x}")).collect();
+    let json: String =
+        character.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect();
 
     [url, json, format!("\\{character}")].iter().find_map(|escape| {
         let (start, rest) = text.split_at_checked(escape.len())?;

@@ -122,7 +122,8 @@ mod tests {
             AnyFault::read(kind, serde_json::json!({ "node": node })).unwrap().unwrap()
         };
         let faults: Vec<AnyFault> = faults.iter().map(read).collect();
-        check(&[Exception::new(exception, "why").unwrap()], &Vec::from_iter(&faults), 3).is_ok()
+        check(&[Exception::new(exception, "why").unwrap()], &faults.iter().collect::<Vec<_>>(), 3)
+            .is_ok()
     }
 
     #[test]

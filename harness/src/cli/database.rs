@@ -133,7 +133,7 @@ fn measure(
 fn host_in(url: &str) -> String {
     let Some((_, rest)) = url.split_once("://") else {
         let value = |key| url.split_whitespace().find_map(|pair| pair.strip_prefix(key));
-        return Vec::from_iter(["host=", "port="].into_iter().filter_map(value)).join(":");
+        return ["host=", "port="].into_iter().filter_map(value).collect::<Vec<_>>().join(":");
     };
 
     // A password may contain any of the separators, whether it is in the login or in a parameter.

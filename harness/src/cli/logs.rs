@@ -90,7 +90,8 @@ fn selected(
     if let Some(unknown) =
         filters.iter().find(|filter| !names.iter().any(|(node, name)| matches(filter, node, name)))
     {
-        let help = format!("expected one of {}", Vec::from_iter(names.into_values()).join(", "));
+        let help =
+            format!("expected one of {}", names.into_values().collect::<Vec<_>>().join(", "));
         return Err(Failure::usage(Diagnostic::new(
             format!("this run has no node \"{unknown}\""),
             help,
@@ -132,7 +133,7 @@ impl Listing {
         writeln!(out, ">>> {}", self.title)?;
 
         let width = self.names.values().map(String::len).max().unwrap_or(0);
-        let nodes = Vec::from_iter(self.names.keys().copied());
+        let nodes: Vec<_> = self.names.keys().copied().collect();
         let mut milestones = self.milestones.iter().peekable();
         // Cache the prefix. Thousands of lines can share a time and a node, and formatting the
         // prefix is the most expensive part.

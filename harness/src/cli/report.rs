@@ -132,7 +132,7 @@ fn key_report(
         );
     }
 
-    let help = match &Vec::from_iter(examples)[..] {
+    let help = match &examples.into_iter().collect::<Vec<_>>()[..] {
         [] => "this run recorded no operations".to_string(),
         keys => format!("its keys include {}", keys.join(", ")),
     };

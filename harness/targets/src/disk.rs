@@ -104,7 +104,7 @@ pub struct DiskControl {
     /// The format version, 1.
     pub version: u32,
     /// A power failure: unsynced changes are undone at the next start.
-    pub power_failure: Option<PowerCut>,
+    pub power_failure: Option<PowerFailure>,
     /// The writes that fail with `ENOSPC`.
     pub full: Option<FullDiskMode>,
     /// The calls that fail with `EIO`.
@@ -121,8 +121,8 @@ pub struct DiskControl {
 /// An order to simulate a power failure.
 #[skip_serializing_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct PowerCut {
-    /// This power failure's sequence number: [`DiskReport::power_cuts`] plus one.
+pub struct PowerFailure {
+    /// This power failure's sequence number: [`DiskReport::power_failures`] plus one.
     pub number: u64,
     /// For a torn write, the seed that selects which unsynced sectors survive.
     pub torn: Option<u64>,
@@ -172,7 +172,7 @@ impl Default for DiskControl {
 #[serde(default, rename_all = "kebab-case")]
 pub struct DiskReport {
     /// Power failures that were simulated.
-    pub power_cuts: u64,
+    pub power_failures: u64,
     /// Bytes that power failures reverted.
     pub lost_bytes: u64,
     /// The files that lost bytes or their name in the last power failure, relative to the data

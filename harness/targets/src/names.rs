@@ -80,7 +80,7 @@ impl Names<'_> {
 
         // Only the service's own nodes may use its peer port, so `dial` means the client port here.
         let words = rest.split('.').map(|word| if word == "dial" { "client" } else { word });
-        let rest = Vec::from_iter(words).join(".");
+        let rest = words.into_iter().collect::<Vec<_>>().join(".");
         let has_host_names = self.is_inside && self.topology.hosts_file.is_some();
 
         match (rest.as_str(), topology.common_client_port()) {
@@ -188,7 +188,7 @@ impl Names<'_> {
         let (group, property) = name.split_once('.')?;
         if let Some(service) = self.topology.services.get(group) {
             let property = property.strip_prefix("all.")?;
-            let mut nodes = Vec::from_iter(service.nodes.keys().copied());
+            let mut nodes: Vec<_> = service.nodes.keys().copied().collect();
             nodes.retain(|node| !service.sidecars.contains_key(node));
             let item = |node| format!("{group}.{}.{property}", service.own_name(node));
             return Some(nodes.into_iter().map(item).collect());

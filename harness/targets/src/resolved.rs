@@ -277,8 +277,9 @@ impl Target {
 
     /// Returns the total number of processes: members, spares, services and sidecars.
     pub fn processes(&self) -> u16 {
-        let of_services: u16 = self.services.values().map(|service| service.processes()).sum();
-        self.own_processes().count() as u16 + of_services
+        let service_processes: u16 =
+            self.services.values().map(|service| service.processes()).sum();
+        self.own_processes().count() as u16 + service_processes
     }
 
     /// Returns the sidecars, and the dependencies in Compose or Kubernetes. They are numbered after the members and spares.

@@ -274,10 +274,10 @@ impl Topology {
         let Endpoints { client, peer, advertised, ports, .. } = &self.nodes[&node];
         let own = [*client, *peer].into_iter().chain(*advertised);
         let dialled = self.nodes.values().filter_map(move |other| other.dial.get(&node).copied());
-        let of_ports = ports.values().flat_map(|port| {
+        let port_addresses = ports.values().flat_map(|port| {
             [port.listen, port.advertised].into_iter().chain(port.dialled_by.values().copied())
         });
-        own.chain(dialled).chain(of_ports)
+        own.chain(dialled).chain(port_addresses)
     }
 }
 

@@ -26,6 +26,8 @@ use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program, Testbed,
 };
 
+use crate::program;
+
 const NODE: NodeId = NodeId(1);
 
 /// How many keys we cycle through when writing.
@@ -51,7 +53,7 @@ struct StoreNode {
 
 impl StoreNode {
     async fn start(applies_changes: bool, layered: bool) -> Arc<StoreNode> {
-        let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+        let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
         let address = RunAddress::take().unwrap();
         // reqwest needs a TLS provider even for plain HTTP.
         #[expect(deprecated, reason = "ring needs only a C compiler to build")]
@@ -94,7 +96,7 @@ impl StoreNode {
         }
         let spec = ProcessSpec {
             purpose: Purpose::Node(NODE),
-            program: env!("CARGO_BIN_EXE_splitbrain").into(),
+            program: program::PATH.into(),
             args,
             env: BTreeMap::new(),
             cwd: self.files.0.node(NODE),

@@ -21,15 +21,21 @@ use splitbrain_history::seed::Seed;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
 
+use indoc::formatdoc;
 use sleep_cluster::{SleepCluster, start_traffic};
 
 /// Plans `faults` for the built-in store, which supports all of them.
 fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
     static TARGETS: LazyLock<KnownTargets> = LazyLock::new(crate::suites::kinds);
-    let text = format!(
-        "suite: faults\ntarget: {{ store: {{ {settings} }} }}\ntests:\n  - name: test\n    \
-         workload: set\n    duration: 5s\n    faults: [{faults}]\n"
-    );
+    let text = formatdoc! {"
+        suite: faults
+        target: {{ store: {{ {settings} }} }}
+        tests:
+          - name: test
+            workload: set
+            duration: 5s
+            faults: [{faults}]
+    "};
     let suite = splitbrain_runner::suite::parse("faults.yaml", &text, &TARGETS).unwrap();
     plan::expand(&suite, &TARGETS, Seed(1), None).unwrap().remove(0)
 }

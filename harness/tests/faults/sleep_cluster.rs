@@ -30,6 +30,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::program;
+
 /// A testbed of three `sleep` processes. It can ignore all changes, which turns faults into no-ops.
 pub(crate) struct SleepCluster {
     pub(crate) processes: Processes,
@@ -46,7 +48,7 @@ pub(crate) struct SleepCluster {
 
 impl SleepCluster {
     pub(crate) async fn start(applies_changes: bool) -> Arc<SleepCluster> {
-        let reaper = Reaper::start_program(Path::new(env!("CARGO_BIN_EXE_splitbrain"))).unwrap();
+        let reaper = Reaper::start_program(Path::new(program::PATH)).unwrap();
         let processes = reaper.into_async().unwrap();
         let (network, _unknown_peers) = Proxies::new(Arc::new(RunAddress::take().unwrap()));
         let cluster = SleepCluster {

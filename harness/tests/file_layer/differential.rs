@@ -17,6 +17,7 @@ use proptest::test_runner::TestRunner;
 
 use super::operations::{FileOperation, Operation, Program, sequences};
 use super::script;
+use crate::program;
 
 const ON_THE_LAYER: &str = "SPLITBRAIN_TEST_ON_THE_LAYER";
 
@@ -33,15 +34,7 @@ fn runner() -> TestRunner {
 fn run_on_the_layer(directory: &Path) {
     let mut command = Command::new("unshare");
     command.args((!nix::unistd::geteuid().is_root()).then_some("--map-root-user"));
-    command.args([
-        env!("CARGO_BIN_EXE_splitbrain"),
-        "disk",
-        "--data",
-        "data",
-        "--orders",
-        "orders",
-        "--",
-    ]);
+    command.args([program::PATH, "disk", "--data", "data", "--orders", "orders", "--"]);
     command
         .arg(env::current_exe().unwrap())
         .args(["--exact", std::thread::current().name().unwrap()]);

@@ -5,6 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::broken_stores::{ENVIRONMENT, FAIL, Toy, UNDECIDED};
+use crate::program;
 
 /// Returns a store that never syncs, and so loses data in a power failure. Each start first runs
 /// the shell command `line`.
@@ -31,7 +32,7 @@ fn an_error_of_the_layer_goes_to_its_own_log() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("orders"), "not JSON").unwrap();
 
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(["disk", "--data", "data", "--orders", ".", "--", "true"]);
     let output = command.current_dir(&directory).output().unwrap();
 
@@ -53,7 +54,7 @@ fn a_failure_after_an_unsupported_call_names_the_call() {
 }
 
 #[test]
-fn a_power_cut_does_not_count_if_the_data_is_behind_a_link() {
+fn a_power_failure_does_not_count_if_the_data_is_behind_a_link() {
     needs!(Fuse);
     // The store works in `volume`, while something else keeps changing the real data directory.
     let line = "mkdir -p volume; ln -sfn ../volume data/volume; while date >>data/log; do sleep 0.1; done & cd volume";
@@ -67,15 +68,7 @@ fn a_store_may_have_more_files_than_the_layer_has_descriptors() {
     let script = "cd data; exec 3>held; seq 500 | xargs touch; echo kept >&3; cat * && rm *";
 
     let mut command = Command::new("prlimit");
-    command.args([
-        "--nofile=100",
-        env!("CARGO_BIN_EXE_splitbrain"),
-        "disk",
-        "--data",
-        "data",
-        "--orders",
-        "orders",
-    ]);
+    command.args(["--nofile=100", program::PATH, "disk", "--data", "data", "--orders", "orders"]);
     let output =
         command.args(["--", "sh", "-ec", script]).current_dir(&directory).output().unwrap();
 

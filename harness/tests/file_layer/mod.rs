@@ -12,11 +12,13 @@ mod power_cut;
 mod real_file_systems;
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
+
+use crate::program;
 
 /// Runs a shell script in a data directory under the file layer.
 fn script(directory: &Path, text: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(["disk", "--data", "data", "--orders", "orders", "--", "sh", "-ec"]);
     let output = command.arg(format!("cd data\n{text}")).current_dir(directory).output().unwrap();
     assert!(output.status.success(), "{text}\n{output:?}");

@@ -239,8 +239,8 @@ impl View {
         self.add(format!("{name:?} {:?}", fs::read_link(&path).ok()), &path, &metadata);
 
         if metadata.is_dir() {
-            let mut names =
-                Vec::from_iter(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().file_name()));
+            let mut names: Vec<_> =
+                fs::read_dir(path).unwrap().map(|entry| entry.unwrap().file_name()).collect();
             names.sort();
             names.iter().for_each(|child| self.add_tree(root, &name.join(child)));
         }

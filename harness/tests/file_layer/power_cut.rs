@@ -4,12 +4,12 @@ use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, thread};
 
 use super::script;
 use crate::broken_stores::{FAIL, Toy, UNDECIDED};
+use crate::program;
 
 #[test]
 fn a_power_failure_loses_unsynced_changes() {
@@ -65,7 +65,7 @@ fn a_sync_before_the_load_keeps_the_files_of_the_first_start_but_not_those_of_th
 
 #[test]
 #[ignore = "long"]
-fn a_power_cut_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
+fn a_power_failure_that_begins_during_a_restart_does_not_cancel_the_previous_one() {
     needs!(Fuse);
     let first = "{ power-failure: { node: n1, at: 1s, for: 200ms } }";
     let second = "{ power-failure: { node: n1, at: 1100ms, for: 3s } }";
@@ -109,7 +109,7 @@ fn a_write_is_visible_while_other_threads_open_the_file() {
     }
     let temporary = tempfile::tempdir().unwrap();
     fs::create_dir(temporary.path().join("orders")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut command = program::command();
     command.args(["disk", "--data", "data", "--orders", "orders", "--"]);
     command.arg(std::env::current_exe().unwrap());
     command.args(["--include-ignored", "a_write_is_visible_while_other_threads_open_the_file"]);

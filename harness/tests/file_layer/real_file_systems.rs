@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use splitbrain_file_layer::recording::Replay;
 
+use crate::program;
+
 const SETUP: &str =
     "mkdir sub; echo old >value; echo x >other; fallocate -l 9 log; sync value other log sub .
     replace() { echo new >draft; sync draft; mv draft value; }";
@@ -48,7 +50,7 @@ fn output(mut command: Command, script: &str, directory: &Path) -> String {
 fn on_the_model(steps: &str) -> (String, Vec<String>) {
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
-    let mut layer = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
+    let mut layer = program::command();
     layer.args(["disk", "--data", "data", "--orders", "orders", "--record", "recording", "--"]);
     output(layer, &format!("cd data; {SETUP}; {steps}"), directory);
 

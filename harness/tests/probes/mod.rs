@@ -9,8 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::hosts::on_hosts;
-
-const SPLITBRAIN: &str = env!("CARGO_BIN_EXE_splitbrain");
+use crate::program;
 
 /// Writes the probe programs into a directory, and makes it writable for nodes that run as any
 /// user.
@@ -48,13 +47,13 @@ fn the_table_is_that_of_a_real_bridge() {
 #[test]
 fn the_switch_behaves_like_a_bridge() {
     needs!(Namespaces);
-    succeeds(Command::new("python3").args(["compare.py", "switch", SPLITBRAIN]));
+    succeeds(Command::new("python3").args(["compare.py", "switch", program::PATH]));
 }
 
 #[test]
 #[ignore = "long"]
 fn the_proxies_behave_like_a_bridge_or_say_where_they_do_not() {
-    succeeds(Command::new("python3").args(["compare.py", "proxies", SPLITBRAIN]));
+    succeeds(Command::new("python3").args(["compare.py", "proxies", program::PATH]));
 }
 
 #[test]
@@ -63,7 +62,7 @@ fn a_host_without_power_is_as_silent_as_on_a_bridge() {
     needs!(Namespaces);
     needs!(Fuse);
     let mut compare = Command::new("python3");
-    succeeds(compare.args(["compare.py", "switch", SPLITBRAIN]).env("POWER_FAILURE", "1"));
+    succeeds(compare.args(["compare.py", "switch", program::PATH]).env("POWER_FAILURE", "1"));
 }
 
 #[test]
@@ -72,5 +71,5 @@ fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
     needs!(Ssh);
     let directory = tempfile::tempdir().unwrap();
     write_to(directory.path());
-    on_hosts(directory.path(), &["python3", "compare.py", "hosts", SPLITBRAIN]);
+    on_hosts(directory.path(), &["python3", "compare.py", "hosts", program::PATH]);
 }

@@ -126,7 +126,7 @@ impl Engine {
         if !self.is_replica(key) {
             let replicas = self.names(self.placement.replicas(key)).join(", ");
             let message =
-                format!("this node is no replica of the key; help: ask one of {replicas}");
+                format!("this node is not a replica of the key; help: ask one of {replicas}");
             return self.refuse(id, FailureKind::NoReplica, message);
         }
 

@@ -133,7 +133,7 @@ impl LockService {
         };
 
         let answer = self.send(method, url, &body).await?;
-        let done = answer[done_field].as_bool().context("expected an answer about a lock")?;
+        let done = answer[done_field].as_bool().context("expected a response about a lock")?;
         Ok(held_if(done, answer["token"].as_u64()))
     }
 

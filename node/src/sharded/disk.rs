@@ -26,7 +26,7 @@ const IMAGE_VERSION: u8 = 0xc2;
 /// We look for groups that hold back the log at least once per this many log bytes.
 const PERIOD_BYTES: usize = 256 << 20;
 
-const OTHER_GROUPS: &str = "the data belongs to other groups than those of this node; help: start \
+const OTHER_GROUPS: &str = "this data directory belongs to different shards; help: start \
                             the node with the members and settings that it had";
 
 pub(super) struct SharedDisk {

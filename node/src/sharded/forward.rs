@@ -160,7 +160,7 @@ impl Host {
                 continue;
             }
 
-            let why = format!("the request was forwarded to {node}, and its answer may be lost");
+            let why = format!("the request was forwarded to {node}, and its response may be lost");
             self.waits.on_reply(forward.call, unknown(&why));
         }
     }

@@ -89,7 +89,7 @@ impl Waits {
     pub(super) fn expire_calls(&mut self, now: Now) {
         let expired = self.calls.iter().filter(|(_, call)| call.deadline <= now);
         for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.on_reply(id, unknown("a group did not answer in time"));
+            self.on_reply(id, unknown("a group did not respond in time"));
         }
     }
 

@@ -146,7 +146,7 @@ impl Clients {
         match to_reply(op, answer) {
             Ok(reply) => Outcome::Ok(reply),
             Err(_) if self.expects_damage => Outcome::Info(Reason::new("damaged")),
-            Err(answer) => panic!("{answer:?} is no answer to {op}"),
+            Err(answer) => panic!("{answer:?} is not a response to {op}"),
         }
     }
 

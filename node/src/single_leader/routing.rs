@@ -141,7 +141,7 @@ impl Core {
         let Core { cx, requests, .. } = self;
         if requests.forwards.len() >= WAITING_MAX {
             let message =
-                "too many requests wait for an answer of the leader; help: try again later";
+                "too many requests are waiting for the leader's response; help: try again later";
             return cx.refuse(caller, FailureKind::Overloaded, message);
         }
 
@@ -175,7 +175,7 @@ impl Core {
         let forwards = &mut self.requests.forwards;
         let lost = forwards.extract_if(.., |_, forward| to.is_none_or(|to| forward.to == to));
         for (_, Forward { caller, is_write, .. }) in lost {
-            let message = "the request was forwarded to the leader, and its answer may be lost";
+            let message = "the request was forwarded to the leader, and its response may be lost";
             let failure = Failure::definite(FailureKind::ForwardLost, message);
             self.cx.fail(caller, Failure { definite: !is_write, ..failure });
         }

@@ -249,7 +249,7 @@ impl<'a> Facts<'a> {
     /// Returns the fault classes that were injected.
     pub(crate) fn fault_classes(&self) -> BTreeSet<FaultClass> {
         let injected = self.faults.iter().filter(|fault| fault.requested.is_some());
-        let mut classes = BTreeSet::from_iter(injected.flat_map(|fault| &fault.classes).copied());
+        let mut classes: BTreeSet<_> = injected.flat_map(|fault| &fault.classes).copied().collect();
 
         // A disk error counts as a restart if it makes the store exit. The audit's restart only
         // counts if it failed, since nearly every run has one.
@@ -339,7 +339,7 @@ impl<'a> Facts<'a> {
         let down = self.tolerably_down();
         let must_work = self.setup.guarantees_progress && down == self.retired();
         if !down.is_empty() && !must_work {
-            let nodes = Vec::from_iter(down.iter().map(NodeId::to_string)).join(", ");
+            let nodes = down.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
             let why = format!("{what}, but the store does not guarantee to work without {nodes}");
             return Outcome::Unknown(Cause::NoResponse, why);
         }

@@ -105,7 +105,7 @@ fn why_missing(symptom: &Symptom, record: &RunRecord) -> String {
 }
 
 fn why_passed(record: &RunRecord) -> String {
-    let known = Vec::from_iter(record.known_bugs_seen());
+    let known: Vec<_> = record.known_bugs_seen().into_iter().collect();
     match record.expectation.must_break.first() {
         None if !known.is_empty() => format!("only known bugs: {}", known.join(", ")),
         None if !record.commands.is_empty() => "every assertion and every gate held".to_string(),
@@ -116,5 +116,5 @@ fn why_passed(record: &RunRecord) -> String {
 }
 
 fn list<'a>(symptoms: impl IntoIterator<Item = &'a Symptom>) -> String {
-    super::wording::row(&Vec::from_iter(symptoms.into_iter().map(Symptom::to_string)))
+    super::wording::row(&symptoms.into_iter().map(Symptom::to_string).collect::<Vec<_>>())
 }

@@ -186,11 +186,11 @@ fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<
         return Vec::new();
     }
 
-    let of_plan = evidence::plan_checks(run, hits);
+    let plan_checks = evidence::plan_checks(run, hits);
     if run.has_history() {
-        [evidence::load_checks(run), of_plan, audit::evidence(run, judgements)].concat()
+        [evidence::load_checks(run), plan_checks, audit::evidence(run, judgements)].concat()
     } else {
-        [command_evidence::checks(run), of_plan].concat()
+        [command_evidence::checks(run), plan_checks].concat()
     }
 }
 
@@ -201,7 +201,7 @@ fn measured_faults(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<FaultRecord
         effect: effect::assess(fault, run, has_anomaly),
         ..fault.clone()
     };
-    let faults = &Vec::from_iter(run.faults.iter().map(with_effect));
+    let faults = &run.faults.iter().map(with_effect).collect::<Vec<_>>();
 
     if !run.has_history() {
         return faults.clone();

@@ -86,7 +86,7 @@ fn writes_in_isolation(fault: &FaultRecord, run: &Facts<'_>) -> Option<String> {
         let is_acknowledged = write.op.is_acknowledged_write(&write.outcome);
         (is_during_cut && is_acknowledged && write.node == Some(leader)).then_some(at)
     };
-    let times = Vec::from_iter(run.history.operations.iter().filter_map(acknowledged_at));
+    let times: Vec<_> = run.history.operations.iter().filter_map(acknowledged_at).collect();
     let last = times.iter().max()?;
 
     Some(format!(

@@ -145,7 +145,7 @@ fn unmet_goals(plan: &SuitePlan, runs: &[RunOutcome]) -> Vec<Objection> {
         return vec![Objection { result: RunResult::Undecided, why }];
     }
 
-    let by_name = BTreeMap::from_iter(runs.iter().map(|run| (&run.name, run)));
+    let by_name: BTreeMap<_, _> = runs.iter().map(|run| (&run.name, run)).collect();
     let mut objections = Vec::new();
     for goal in &plan.goals {
         let own = goal.runs.iter().filter_map(|name| by_name.get(name));

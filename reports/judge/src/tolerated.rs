@@ -116,8 +116,8 @@ fn has_refused_damage(node: NodeId, fault: &FaultRecord, run: &Facts<'_>) -> boo
     };
 
     // A crash that only the log shows has no timestamp, so we go by the node's exits.
-    let own = Vec::from_iter(run.crashes.iter().filter(|crash| crash.node == node));
-    let times = Vec::from_iter(own.iter().filter_map(|crash| crash.at));
+    let own: Vec<_> = run.crashes.iter().filter(|crash| crash.node == node).collect();
+    let times: Vec<_> = own.iter().filter_map(|crash| crash.at).collect();
     let is_explained = match times[..] {
         [] => noticed_by == END,
         _ => times.iter().all(|at| (damaged..=noticed_by).contains(at)),

@@ -448,7 +448,8 @@ fn missed_by_final_reads<'h>(
 }
 
 fn in_order(history: &History, ids: Vec<OperationId>) -> Vec<&Operation> {
-    BTreeSet::from_iter(ids)
+    ids.into_iter()
+        .collect::<BTreeSet<_>>()
         .into_iter()
         .filter_map(|id| history.operations.get(id.0 as usize))
         .collect()
@@ -476,13 +477,14 @@ impl<'h> Resurrection<'h> {
         let reads = in_order(history, anomaly.operations.clone());
         reads.into_iter().filter(|read| read.is_final()).find_map(|read| {
             let Reply::Read(Some(value)) = *read.reply()? else { return None };
-            let of_key =
+            let on_same_key =
                 || history.operations.iter().filter(|other| other.op.key() == read.op.key());
-            let write = of_key().find(|write| write.op.written_value() == Some(Some(value)))?;
+            let write =
+                on_same_key().find(|write| write.op.written_value() == Some(Some(value)))?;
 
             // If the key was written again, the missing write is more informative than the delete.
             let acknowledged =
-                of_key().filter(|other| other.op.is_acknowledged_write(&other.outcome));
+                on_same_key().filter(|other| other.op.is_acknowledged_write(&other.outcome));
             let delete = acknowledged.rev().find(|other| precedes(other, read))?;
             (matches!(delete.op, Op::Delete { .. }) && precedes(write, delete))
                 .then_some(Resurrection { value, delete, read })
@@ -496,9 +498,8 @@ fn unreplicated_writes<'h>(history: &'h History, judgements: &[Judgement]) -> Ve
     let mut differing: BTreeSet<Value> = BTreeSet::new();
     let anomalies = judgements.iter().flat_map(|judgement| &judgement.anomalies);
     for anomaly in anomalies.filter(|anomaly| anomaly.kind == AnomalyKind::Divergence) {
-        let sides = Vec::from_iter(
-            anomaly.operations.iter().filter_map(|read| values_read(history, *read)),
-        );
+        let sides: Vec<_> =
+            anomaly.operations.iter().filter_map(|read| values_read(history, *read)).collect();
         if let Some(resurrection) = Resurrection::behind(anomaly, history) {
             ids.push(resurrection.delete.id);
         } else if let [left, right] = &sides[..] {

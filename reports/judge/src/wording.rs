@@ -105,7 +105,7 @@ pub fn found(judgements: &[Judgement]) -> BTreeMap<AnomalyKind, u64> {
 pub fn distinct(judgements: &[Judgement]) -> Vec<(AnomalyKind, u64)> {
     let lost =
         judgements.iter().filter_map(|judgement| judgement.culprits.get(&AnomalyKind::LostWrite));
-    let lost = BTreeSet::from_iter(lost.flatten());
+    let lost: BTreeSet<_> = lost.flatten().collect();
 
     // If there are many anomalies, checkers only list some. If the loss explains all the listed
     // stale reads, we have no proof of any others.
@@ -128,7 +128,7 @@ pub fn distinct(judgements: &[Judgement]) -> Vec<(AnomalyKind, u64)> {
             .and_modify(|lost| *lost = lost.saturating_sub(deleted.count() as u64));
     }
 
-    let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
+    let mut counts: Vec<_> = counts.into_iter().filter(|(_, count)| *count > 0).collect();
     let main = main_anomaly(judgements, None).map(|main| main.anomaly.kind);
     counts.sort_by_key(|(kind, count)| (Some(*kind) != main, rank(*kind), Reverse(*count)));
     counts
@@ -163,9 +163,10 @@ pub(crate) fn fault_with_victims(fault: &FaultRecord) -> String {
 pub fn victims(fault: &FaultRecord) -> String {
     match &fault.victims[..] {
         [only] => victim(fault, *only),
-        several => {
-            row(&Vec::from_iter(several.iter().map(|node| process_name(&fault.sidecars, *node))))
-        }
+        several => row(&several
+            .iter()
+            .map(|node| process_name(&fault.sidecars, *node))
+            .collect::<Vec<_>>()),
     }
 }
 
@@ -179,7 +180,7 @@ pub fn faults_at(at: Micros, faults: &[FaultRecord]) -> String {
     let begun = || faults.iter().filter(|fault| fault.began().is_some_and(|began| began <= at));
 
     let active = begun().filter(|fault| fault.healed.is_none_or(|healed| healed > at));
-    let active = Vec::from_iter(active.map(fault));
+    let active: Vec<_> = active.map(fault).collect();
     if !active.is_empty() {
         return format!("during {}", row(&active));
     }
@@ -197,8 +198,8 @@ pub fn faults_at(at: Micros, faults: &[FaultRecord]) -> String {
 pub fn messages(messages: &[String]) -> String {
     const QUOTED_MAX: usize = 10;
 
-    let mut items =
-        Vec::from_iter(messages.iter().take(QUOTED_MAX).map(|message| format!("\"{message}\"")));
+    let mut items: Vec<_> =
+        messages.iter().take(QUOTED_MAX).map(|message| format!("\"{message}\"")).collect();
     if messages.len() > QUOTED_MAX {
         items.push(format!("{} more", messages.len() - QUOTED_MAX));
     }

@@ -16,9 +16,8 @@ use splitbrain_record::{RunRecord, json};
 #[test]
 fn every_recorded_run_gets_the_exit_code_that_its_cluster_test_asserts() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    let mut cases = Vec::from_iter(
-        fs::read_dir(tests.join("toy-runs")).unwrap().map(|case| case.unwrap().path()),
-    );
+    let mut cases: Vec<_> =
+        fs::read_dir(tests.join("toy-runs")).unwrap().map(|case| case.unwrap().path()).collect();
     cases.sort();
     assert!(!cases.is_empty());
 

@@ -118,7 +118,7 @@ impl AssertionCoverage {
     /// reported at all.
     pub fn missing(&self) -> Vec<String> {
         if self.awaited.is_empty() && self.held.is_empty() {
-            return Vec::from_iter(self.required.iter().cloned());
+            return self.required.iter().cloned().collect::<Vec<_>>();
         }
 
         let mut missing = self.never_held();

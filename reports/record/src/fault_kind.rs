@@ -4,15 +4,30 @@
 //! registry entry and its parameters in the matrix. Reports refer to the fault by its noun, unless
 //! you give it a better phrase.
 
-use std::fmt;
+#![expect(missing_docs, reason = "strum generates `into_str` without documentation")]
+
 use std::str::FromStr;
 
 use serde::de::IntoDeserializer as _;
 use serde::{Deserialize, Serialize};
 
 /// A kind of fault. Suites and reports call it by its [name](FaultKind::name).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum FaultKind {
     /// Kill nodes with SIGKILL; restart them on the same data.
     Kill,
@@ -92,76 +107,78 @@ pub enum FaultEnding {
 }
 
 /// What a fault does to its victims' ability to work.
+#[derive(PartialEq)]
 enum Impact {
     Blocks,
     Degrades,
 }
 
+/// What the judge and the reports know about a kind of fault.
+struct Properties {
+    noun: &'static str,
+    ending: FaultEnding,
+    impact: Impact,
+}
+
 impl FaultKind {
-    /// Returns the fault's name in suites, its noun in reports, how it ends, and its impact.
-    const fn about(self) -> (&'static str, &'static str, FaultEnding, Impact) {
+    fn properties(self) -> Properties {
         use FaultEnding::{ByItself, Heal, Lasting, Restart, RestartIfExited};
         use Impact::{Blocks, Degrades};
 
-        match self {
-            Self::Kill => ("kill", "kill", Restart, Blocks),
-            Self::Stop => ("stop", "stop", Restart, Blocks),
-            Self::Restart => ("restart", "restart", Lasting, Blocks),
-            Self::Restore => ("restore", "restore", Lasting, Blocks),
-            Self::Wipe => ("wipe", "wipe", Restart, Blocks),
-            Self::Pause => ("pause", "pause", Heal, Blocks),
-            Self::Slow => ("slow", "slow CPU", Heal, Degrades),
-            Self::Stall => ("stall", "stall", Heal, Blocks),
-            Self::Promote => ("promote", "promotion", ByItself, Blocks),
-            Self::Membership => ("membership", "membership change", Lasting, Blocks),
-            Self::Partition => ("partition", "partition", Heal, Blocks),
-            Self::Delay => ("delay", "network delay", Heal, Degrades),
-            Self::Bandwidth => ("bandwidth", "bandwidth", Heal, Degrades),
-            Self::Reset => ("reset", "connection reset", Heal, Blocks),
-            Self::HalfOpen => ("half-open", "silent disconnect", Heal, Blocks),
-            Self::Packet => ("packet", "unreliable network", Heal, Degrades),
-            Self::PowerFailure => ("power-failure", "power failure", Restart, Blocks),
-            Self::DiskTorn => ("disk-torn", "power failure with torn writes", Restart, Blocks),
-            Self::DiskFull => ("disk-full", "disk full", RestartIfExited, Blocks),
-            Self::DiskError => ("disk-error", "disk error", RestartIfExited, Blocks),
-            Self::DiskSlow => ("disk-slow", "slow disk", Heal, Degrades),
-            Self::DiskFlip => ("disk-flip", "disk flip", Restart, Blocks),
-            Self::DiskTruncate => ("disk-truncate", "disk truncate", Restart, Blocks),
-            Self::DiskRollback => ("disk-rollback", "disk rollback", Restart, Blocks),
-            Self::Syscall => ("syscall", "syscall", ByItself, Blocks),
-            Self::ClockDrift => ("clock-drift", "clock drift", Heal, Degrades),
-            Self::ClockJump => ("clock-jump", "clock jump", Heal, Degrades),
-            Self::ClockStrobe => ("clock-strobe", "clock strobe", Heal, Degrades),
-            Self::Task => ("task", "task", ByItself, Blocks),
-            Self::Command => ("command", "command", Heal, Blocks),
-        }
+        let (noun, ending, impact) = match self {
+            Self::Kill => ("kill", Restart, Blocks),
+            Self::Stop => ("stop", Restart, Blocks),
+            Self::Restart => ("restart", Lasting, Blocks),
+            Self::Restore => ("restore", Lasting, Blocks),
+            Self::Wipe => ("wipe", Restart, Blocks),
+            Self::Pause => ("pause", Heal, Blocks),
+            Self::Slow => ("slow CPU", Heal, Degrades),
+            Self::Stall => ("stall", Heal, Blocks),
+            Self::Promote => ("promotion", ByItself, Blocks),
+            Self::Membership => ("membership change", Lasting, Blocks),
+            Self::Partition => ("partition", Heal, Blocks),
+            Self::Delay => ("network delay", Heal, Degrades),
+            Self::Bandwidth => ("bandwidth", Heal, Degrades),
+            Self::Reset => ("connection reset", Heal, Blocks),
+            Self::HalfOpen => ("silent disconnect", Heal, Blocks),
+            Self::Packet => ("unreliable network", Heal, Degrades),
+            Self::PowerFailure => ("power failure", Restart, Blocks),
+            Self::DiskTorn => ("power failure with torn writes", Restart, Blocks),
+            Self::DiskFull => ("disk full", RestartIfExited, Blocks),
+            Self::DiskError => ("disk error", RestartIfExited, Blocks),
+            Self::DiskSlow => ("slow disk", Heal, Degrades),
+            Self::DiskFlip => ("disk flip", Restart, Blocks),
+            Self::DiskTruncate => ("disk truncate", Restart, Blocks),
+            Self::DiskRollback => ("disk rollback", Restart, Blocks),
+            Self::Syscall => ("syscall", ByItself, Blocks),
+            Self::ClockDrift => ("clock drift", Heal, Degrades),
+            Self::ClockJump => ("clock jump", Heal, Degrades),
+            Self::ClockStrobe => ("clock strobe", Heal, Degrades),
+            Self::Task => ("task", ByItself, Blocks),
+            Self::Command => ("command", Heal, Blocks),
+        };
+        Properties { noun, ending, impact }
     }
 
     /// Returns the name in suites, such as `disk-slow`.
     pub const fn name(self) -> &'static str {
-        self.about().0
+        self.into_str()
     }
 
     /// Returns what an operator would call the fault, such as "slow disk".
     pub fn noun(self) -> &'static str {
-        self.about().1
+        self.properties().noun
     }
 
     /// Returns how the fault ends.
     pub fn ending(self) -> FaultEnding {
-        self.about().2
+        self.properties().ending
     }
 
     /// Returns whether the fault takes something away, like a kill does. A wrong clock or a slow
     /// disk may be harmless.
     pub fn blocks(self) -> bool {
-        matches!(self.about().3, Impact::Blocks)
-    }
-}
-
-impl fmt::Display for FaultKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
+        self.properties().impact == Impact::Blocks
     }
 }
 

@@ -96,7 +96,7 @@ fn built_in_symptoms() -> impl Iterator<Item = Symptom> {
 }
 
 fn symptoms_schema(_: &mut SchemaGenerator) -> Schema {
-    let names = Vec::from_iter(built_in_symptoms().map(|symptom| symptom.to_string()));
+    let names: Vec<_> = built_in_symptoms().map(|symptom| symptom.to_string()).collect();
     let user_defined = json_schema!({ "type": "string", "pattern": "^(assert|command|check):" });
     let one = json_schema!({ "anyOf": [{ "type": "string", "enum": names }, user_defined] });
     json_schema!({ "anyOf": [one, { "type": "array", "items": one }] })

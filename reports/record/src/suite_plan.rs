@@ -80,7 +80,7 @@ impl SuitePlan {
     /// missing part becomes a gap.
     pub fn join<'a>(parts: impl IntoIterator<Item = (u64, &'a SuitePlan)>, of: u64) -> SuitePlan {
         let mut whole = SuitePlan::default();
-        let mut missing = Vec::from_iter(1..=of);
+        let mut missing: Vec<_> = (1..=of).collect();
         for (number, part) in parts {
             missing.retain(|other| *other != number);
             part.goals.iter().for_each(|goal| whole.add_goal(goal.clone()));
@@ -88,7 +88,8 @@ impl SuitePlan {
         }
 
         if !missing.is_empty() {
-            let names = Vec::from_iter(missing.iter().map(|number| format!("part {number}/{of}")));
+            let names: Vec<_> =
+                missing.iter().map(|number| format!("part {number}/{of}")).collect();
             whole.add_gap(Cause::Interrupted, format!("missing: {}", names.join(", ")));
             whole.is_part = true;
         }

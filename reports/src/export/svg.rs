@@ -103,7 +103,7 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
 
 fn points(detail: &RunDetail, violation: Option<&Violation<'_>>) -> Vec<Point> {
     let anomalous = violation.into_iter().flat_map(|violation| &violation.operations);
-    let anomalous = BTreeSet::from_iter(anomalous.map(|operation| operation.id));
+    let anomalous: BTreeSet<_> = anomalous.map(|operation| operation.id).collect();
 
     let mut points = Vec::new();
     for operation in detail.history.operations.iter() {
@@ -220,7 +220,7 @@ impl Picture<'_> {
             Circle::new(*position, 2, self.style(*class).1.filled())
         }))?;
 
-        let classes = BTreeSet::from_iter(self.points.iter().map(|point| point.class));
+        let classes: BTreeSet<_> = self.points.iter().map(|point| point.class).collect();
         let fault = self.run.faults.first().map(|_| ("fault", RGBColor(222, 224, 227)));
         legend(area, classes.into_iter().map(|class| self.style(class)).chain(fault))
     }
@@ -292,7 +292,7 @@ impl Picture<'_> {
             }
         }
 
-        let states = BTreeSet::from_iter(nodes.iter().flat_map(|(_, states)| states).copied());
+        let states: BTreeSet<_> = nodes.iter().flat_map(|(_, states)| states).copied().collect();
         let known = states.into_iter().rev().filter(|state| *state != NodeState::Unknown);
         legend(area, known.map(|state| (theme::node(state).1, color(state))))
     }

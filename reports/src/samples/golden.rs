@@ -19,7 +19,7 @@ fn render((suite, details): &Sample, style: &Style) -> String {
 }
 
 fn unwrapped(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Compares a report with its file, and checks the layout rules that every report must follow.
@@ -66,7 +66,7 @@ pub(super) fn on_screen((suite, details): &Sample, columns: usize, style: &Style
     let width = text::name_width(suite.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
     text::with_width(Some(columns), || {
         let tests = suite.runs.iter().filter(|_| suite.database.is_none());
-        String::from_iter(tests.map(|run| text::test_line(run, width, style)))
+        tests.map(|run| text::test_line(run, width, style)).collect::<String>()
             + &text::brief(suite, &detail, style)
     })
 }
@@ -92,8 +92,8 @@ fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
         short(&format!("screen-pass-{columns}.txt"), &text, columns);
         short(&format!("screen-fail-{columns}.txt"), &on_screen(&red, columns, &PLAIN), columns);
     }
-    let of_red = |columns| on_screen(&red, columns, &PLAIN);
-    assert_eq!(of_red(200), of_red(120), "longer lines are hard to read");
+    let red_screen = |columns| on_screen(&red, columns, &PLAIN);
+    assert_eq!(red_screen(200), red_screen(120), "longer lines are hard to read");
 }
 
 #[test]

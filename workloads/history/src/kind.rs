@@ -1,68 +1,68 @@
 //! A history's kind, which determines its checkers.
 
+#![expect(missing_docs, reason = "the variants are workloads, and strum generates `into_str`")]
+
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator as _;
 
-macro_rules! kinds {
-    ($($kind:ident $name:literal,)*) => {
-        /// The workload that produced a history, or an imported history's model.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(from = "String", into = "String")]
-        pub enum Kind {
-            $(#[doc = concat!("`", $name, "`")] $kind,)*
-            /// A name that this version doesn't know. We can read these histories, but have no
-            /// checkers for them.
-            Unknown(String),
-        }
-
-        impl Kind {
-            /// Returns the name used in suites and history headers.
-            pub const fn name(&self) -> &str {
-                match self {
-                    $(Kind::$kind => $name,)*
-                    Kind::Unknown(name) => name.as_str(),
-                }
-            }
-
-            /// The names of all known kinds.
-            pub const NAMES: &[&str] = &[$($name,)*];
-        }
-
-        impl From<&str> for Kind {
-            fn from(name: &str) -> Kind {
-                match name {
-                    $($name => Kind::$kind,)*
-                    _ => Kind::Unknown(name.to_string()),
-                }
-            }
-        }
-    };
+/// The workload that produced a history, or an imported history's model.
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::EnumIter,
+    strum::EnumString,
+    strum::IntoStaticStr,
+)]
+#[serde(from = "String", into = "String")]
+#[strum(serialize_all = "kebab-case", const_into_str)]
+pub enum Kind {
+    Register,
+    Set,
+    Append,
+    Counter,
+    Bank,
+    UniqueIds,
+    Sessions,
+    BoundedReads,
+    Deletes,
+    IdempotentRetry,
+    Queue,
+    Lock,
+    Siblings,
+    CounterWithoutSums,
+    Watch,
+    Log,
+    LogWithDuplicates,
+    Jobs,
+    Commands,
+    // Only importers produce the following kinds.
+    SolventBank,
+    RwRegister,
+    /// A name that this version doesn't know. We can read these histories, but have no checkers for
+    /// them.
+    #[strum(default)]
+    Unknown(String),
 }
 
-kinds! {
-    Register "register",
-    Set "set",
-    Append "append",
-    Counter "counter",
-    Bank "bank",
-    UniqueIds "unique-ids",
-    Sessions "sessions",
-    BoundedReads "bounded-reads",
-    Deletes "deletes",
-    IdempotentRetry "idempotent-retry",
-    Queue "queue",
-    Lock "lock",
-    Siblings "siblings",
-    CounterWithoutSums "counter-without-sums",
-    Watch "watch",
-    Log "log",
-    LogWithDuplicates "log-with-duplicates",
-    Jobs "jobs",
-    Commands "commands",
-    // Only importers produce the following kinds.
-    SolventBank "solvent-bank",
-    RwRegister "rw-register",
+impl Kind {
+    /// Returns the name used in suites and history headers.
+    pub const fn name(&self) -> &str {
+        match self {
+            Kind::Unknown(name) => name.as_str(),
+            known => known.into_str(),
+        }
+    }
+
+    /// Returns the names of all known kinds.
+    pub fn names() -> Vec<String> {
+        Kind::iter().filter(|kind| !matches!(kind, Kind::Unknown(_))).map(String::from).collect()
+    }
 }
 
 impl From<String> for Kind {

@@ -41,6 +41,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strum::{IntoEnumIterator as _, VariantNames as _};
 
 use crate::{InvalidValue, Micros};
 
@@ -105,21 +106,28 @@ pub enum Guarantee {
     ReadYourWrites,
 }
 
-named_enum! {
-    /// Which of several writes to one key a store may keep, under `eventual` and `regular`.
-    #[derive(Serialize, Deserialize)]
-    #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
-    #[serde(rename_all = "kebab-case")]
-    pub enum Conflicts {
-        /// A write that no acknowledged write follows in real time. A clock that runs ahead
-        /// violates this.
-        LastWriterWins "last-writer-wins",
-        /// A write that no acknowledged write had seen. Hybrid logical clocks guarantee this
-        /// despite skew.
-        AnyConcurrent "any-concurrent",
-        /// All writes that no acknowledged write had seen. A plain read returns any of them, and a
-        /// write wins over a concurrent delete.
-        Siblings "siblings",
+/// Which of several writes to one key a store may keep, under `eventual` and `regular`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[derive(strum::Display, strum::EnumIter, strum::IntoStaticStr, strum::VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Conflicts {
+    /// A write that no acknowledged write follows in real time. A clock that runs ahead
+    /// violates this.
+    LastWriterWins,
+    /// A write that no acknowledged write had seen. Hybrid logical clocks guarantee this
+    /// despite skew.
+    AnyConcurrent,
+    /// All writes that no acknowledged write had seen. A plain read returns any of them, and a
+    /// write wins over a concurrent delete.
+    Siblings,
+}
+
+impl Conflicts {
+    /// Returns the name used on the command line and in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -127,8 +135,8 @@ impl FromStr for Conflicts {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        Conflicts::ALL.into_iter().find(|rule| rule.name() == text).ok_or_else(|| {
-            let names = Conflicts::ALL.map(Conflicts::name).join(", ");
+        Conflicts::iter().find(|rule| rule.name() == text).ok_or_else(|| {
+            let names = Conflicts::VARIANTS.join(", ");
             InvalidValue::new(format!("one of the conflict rules {names}"), text)
         })
     }

@@ -27,9 +27,6 @@
 //! Start with [`History`] and [`operation::Op`]. [`level`] defines the consistency levels,
 //! [`verdict`] has the checkers' results, and `seed` has reproducible random streams.
 
-#[macro_use]
-pub mod names;
-
 mod error;
 mod invalid_value;
 #[cfg(feature = "full")]
@@ -37,6 +34,7 @@ pub mod jsonl;
 mod kind;
 pub mod level;
 mod lines;
+pub mod names;
 pub mod operation;
 mod operations;
 #[cfg(feature = "full")]

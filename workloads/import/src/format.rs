@@ -5,23 +5,40 @@ use splitbrain_history::HistoryError;
 
 use super::{jepsen_log, plume};
 
-splitbrain_history::named_enum! {
-    /// A history file format, as given with `--format`.
-    pub enum Format {
-        /// Splitbrain's own JSON lines; see [`splitbrain_history::jsonl`].
-        Jsonl "jsonl",
-        /// A Jepsen run's text log.
-        JepsenLog "jepsen-log",
-        /// Jepsen's events as a sequence of EDN maps.
-        JepsenEdn "jepsen-edn",
-        /// Jepsen's events as JSON objects, in an array or in sequence, as `elle-cli` reads them.
-        JepsenJson "jepsen-json",
-        /// Jepsen's events in one EDN vector or list, as Knossos reads them.
-        Knossos "knossos",
-        /// The key-value events in Porcupine's examples.
-        PorcupineKv "porcupine-kv",
-        /// One transactional read or write per line, as Plume, PolySI and AWDIT read them.
-        Plume "plume",
+/// A history file format, as given with `--format`.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    strum::Display,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Format {
+    /// Splitbrain's own JSON lines; see [`splitbrain_history::jsonl`].
+    Jsonl,
+    /// A Jepsen run's text log.
+    JepsenLog,
+    /// Jepsen's events as a sequence of EDN maps.
+    JepsenEdn,
+    /// Jepsen's events as JSON objects, in an array or in sequence, as `elle-cli` reads them.
+    JepsenJson,
+    /// Jepsen's events in one EDN vector or list, as Knossos reads them.
+    Knossos,
+    /// The key-value events in Porcupine's examples.
+    PorcupineKv,
+    /// One transactional read or write per line, as Plume, PolySI and AWDIT read them.
+    Plume,
+}
+
+impl Format {
+    /// Returns the name used on the command line and in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 

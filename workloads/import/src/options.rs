@@ -6,10 +6,10 @@
 
 use std::cell::OnceCell;
 use std::fmt;
-use std::str::FromStr;
 
 use splitbrain_history::level::Level;
 use splitbrain_history::{HistoryError, InvalidValue};
+use strum::{Display, EnumString, VariantArray};
 
 use crate::{Format, ModelName};
 
@@ -41,107 +41,139 @@ pub struct ReadOptions {
     pub level: Option<Level>,
 }
 
-/// The values of one flag.
-pub(crate) trait Choice: Copy + fmt::Display + 'static {
+/// The values of one flag. The first is the default, and error messages suggest the first two.
+pub(crate) trait Choice: Copy + fmt::Display + VariantArray {
     const FLAG: &str;
     /// Describes a line that needs the flag.
     const WHAT: &str;
-    /// All values. The first is the default, and error messages suggest the first two.
-    const ALL: &[Self];
 
     fn given(options: &ReadOptions) -> Option<Self>;
 }
 
-macro_rules! choices {
-    ($(
-        $(#[$doc:meta])* $name:ident, $field:ident, $flag:literal, $what:literal
-        { $($(#[$meaning:meta])* $variant:ident $word:literal,)* }
-    )*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum $name { $($(#[$meaning])* $variant,)* }
-
-        impl Choice for $name {
-            const FLAG: &str = $flag;
-            const WHAT: &str = $what;
-            const ALL: &[Self] = &[$($name::$variant,)*];
-
-            fn given(options: &ReadOptions) -> Option<Self> {
-                options.$field
-            }
-
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(match self { $($name::$variant => $word,)* })
-            }
-        }
-
-        impl FromStr for $name {
-            type Err = InvalidValue;
-
-            fn from_str(text: &str) -> Result<Self, InvalidValue> {
-                match text {
-                    $($word => Ok($name::$variant),)*
-                    _ => Err(InvalidValue::new([$($word,)*].join(" or "), text)),
-                }
-            }
-        }
-    )*};
+/// Returns the error for a text that is none of the flag's values.
+fn invalid<C: Choice>(text: &str) -> InvalidValue {
+    let values: Vec<_> = C::VARIANTS.iter().map(ToString::to_string).collect();
+    InvalidValue::new(values.join(" or "), text)
 }
 
-choices! {
-    /// What it means when a successful read returns `nil`.
-    NilRead, nil_read, "--nil-read", "a read returns nil" {
-        /// The key was absent, the set empty, or the counter 0.
-        Absent "absent",
-        /// The result is unknown, as in Knossos.
-        Unknown "unknown",
+/// What it means when a successful read returns `nil`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum NilRead {
+    /// The key was absent, the set empty, or the counter 0.
+    Absent,
+    /// The result is unknown, as in Knossos.
+    Unknown,
+}
+
+impl Choice for NilRead {
+    const FLAG: &str = "--nil-read";
+    const WHAT: &str = "a read returns nil";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.nil_read
     }
-    /// What determines the event order.
-    EventOrder, order, "--order", ":time contradicts the order of the lines" {
-        /// The line order.
-        Lines "lines",
-        /// `:time`. If one operation ends exactly when another process starts one, they overlap.
-        Time "time",
+}
+
+/// What determines the event order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum EventOrder {
+    /// The line order.
+    Lines,
+    /// `:time`. If one operation ends exactly when another process starts one, they overlap.
+    Time,
+}
+
+impl Choice for EventOrder {
+    const FLAG: &str = "--order";
+    const WHAT: &str = ":time contradicts the order of the lines";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.order
     }
-    /// How operations are grouped into sessions.
-    Sessions, sessions, "--sessions",
-    "an operation has no invocation, so it may or may not overlap the one before it" {
-        /// One session per process. Without invocations, an operation begins when its process's
-        /// previous one ends.
-        Process "process",
-        /// One session per process. Without invocations, an operation begins when the previous
-        /// line's operation ends.
-        Serial "serial",
-        /// No sessions: each operation has its own client.
-        None "none",
-        /// A process starts a new session after each indeterminate operation, as if it reconnected.
-        UntilInfo "until-info",
+}
+
+/// How operations are grouped into sessions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum Sessions {
+    /// One session per process. Without invocations, an operation begins when its process's
+    /// previous one ends.
+    Process,
+    /// One session per process. Without invocations, an operation begins when the previous
+    /// line's operation ends.
+    Serial,
+    /// No sessions: each operation has its own client.
+    None,
+    /// A process starts a new session after each indeterminate operation, as if it reconnected.
+    UntilInfo,
+}
+
+impl Choice for Sessions {
+    const FLAG: &str = "--sessions";
+    const WHAT: &str =
+        "an operation has no invocation, so it may or may not overlap the one before it";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.sessions
     }
-    /// What it means when a compare-and-set or an acquire is `:ok` with the value `false`.
-    OkFalse, ok_false, "--ok-false", "an acquire returns false" {
-        /// The store rejected the request because the value differed or the lock was held.
-        Refused "refused",
-        /// The request had no effect, for any reason, as with `:fail`.
-        Failed "failed",
+}
+
+/// What it means when a compare-and-set or an acquire is `:ok` with the value `false`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum OkFalse {
+    /// The store rejected the request because the value differed or the lock was held.
+    Refused,
+    /// The request had no effect, for any reason, as with `:fail`.
+    Failed,
+}
+
+impl Choice for OkFalse {
+    const FLAG: &str = "--ok-false";
+    const WHAT: &str = "an acquire returns false";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.ok_false
     }
-    /// Which event has the written value, if the invocation and the completion differ.
-    Written, written, "--written",
-    "a write completes with a different value than it was invoked with" {
-        /// The invocation. The completion holds something else, such as a revision.
-        Invocation "invocation",
-        /// The completion.
-        Completion "completion",
+}
+
+/// Which event has the written value, if the invocation and the completion differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum Written {
+    /// The invocation. The completion holds something else, such as a revision.
+    Invocation,
+    /// The completion.
+    Completion,
+}
+
+impl Choice for Written {
+    const FLAG: &str = "--written";
+    const WHAT: &str = "a write completes with a different value than it was invoked with";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.written
     }
-    /// What `[a b]` means as a register operation's value.
-    Pairs, pairs, "--pairs",
-    "a read names no key and returns a pair" {
-        /// A key and a value, as with Jepsen's `independent`.
-        Keys "keys",
-        /// A single value, in a file with only one register.
-        Values "values",
+}
+
+/// What `[a b]` means as a register operation's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "kebab-case", parse_err_ty = InvalidValue, parse_err_fn = invalid::<Self>)]
+pub enum Pairs {
+    /// A key and a value, as with Jepsen's `independent`.
+    Keys,
+    /// A single value, in a file with only one register.
+    Values,
+}
+
+impl Choice for Pairs {
+    const FLAG: &str = "--pairs";
+    const WHAT: &str = "a read names no key and returns a pair";
+
+    fn given(options: &ReadOptions) -> Option<Self> {
+        options.pairs
     }
 }
 
@@ -158,14 +190,14 @@ impl<'r> Choices<'r> {
 
     /// Returns the given or default value.
     pub(crate) fn get<C: Choice>(&self) -> C {
-        C::given(self.options).unwrap_or(C::ALL[0])
+        C::given(self.options).unwrap_or(C::VARIANTS[0])
     }
 
     /// Like [`Choices::get`], for a line whose meaning depends on the value. If the flag is
     /// missing, we'll reject the file.
     pub(crate) fn ask<C: Choice>(&self, line: u64) -> C {
         if C::given(self.options).is_none() {
-            self.refuse(line, C::WHAT, C::FLAG, [C::ALL[0], C::ALL[1]]);
+            self.refuse(line, C::WHAT, C::FLAG, [C::VARIANTS[0], C::VARIANTS[1]]);
         }
         self.get()
     }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use consistency_checker::check::{AnyHistory, ModelHistory};
 use consistency_checker::search::model::Calls;
 use splitbrain_history::{History, InvalidValue, Kind};
+use strum::{IntoEnumIterator as _, VariantNames as _};
 
 use super::Format;
 
@@ -36,35 +37,52 @@ pub enum Remark {
     NoTimes,
 }
 
-splitbrain_history::named_enum! {
-    /// The data type that an imported history describes, as given with `--model`.
-    pub enum ModelName {
-        /// Registers with reads, writes and compare-and-sets.
-        Register "register",
-        /// A map of strings with get, put and append.
-        KeyValue "key-value",
-        /// Transactions over registers.
-        MultiRegister "multi-register",
-        /// Locks without leases.
-        Mutex "mutex",
-        /// Grow-only sets.
-        Set "set",
-        /// Transactions over append-only lists.
-        ListAppend "list-append",
-        /// Bank accounts that must not be overdrawn.
-        Bank "bank",
-        /// Bank accounts that may be overdrawn.
-        BankWithDebts "bank-with-debts",
-        /// Counters.
-        Counter "counter",
-        /// A first-in, first-out queue.
-        FifoQueue "fifo-queue",
-        /// A queue without ordering guarantees.
-        UnorderedQueue "unordered-queue",
-        /// A generator of unique IDs.
-        UniqueIds "unique-ids",
-        /// Logs with offsets, as in Kafka.
-        Log "log",
+/// The data type that an imported history describes, as given with `--model`.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    strum::Display,
+    strum::EnumIter,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[strum(serialize_all = "kebab-case")]
+pub enum ModelName {
+    /// Registers with reads, writes and compare-and-sets.
+    Register,
+    /// A map of strings with get, put and append.
+    KeyValue,
+    /// Transactions over registers.
+    MultiRegister,
+    /// Locks without leases.
+    Mutex,
+    /// Grow-only sets.
+    Set,
+    /// Transactions over append-only lists.
+    ListAppend,
+    /// Bank accounts that must not be overdrawn.
+    Bank,
+    /// Bank accounts that may be overdrawn.
+    BankWithDebts,
+    /// Counters.
+    Counter,
+    /// A first-in, first-out queue.
+    FifoQueue,
+    /// A queue without ordering guarantees.
+    UnorderedQueue,
+    /// A generator of unique IDs.
+    UniqueIds,
+    /// Logs with offsets, as in Kafka.
+    Log,
+}
+
+impl ModelName {
+    /// Returns the name used on the command line and in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -85,10 +103,10 @@ impl FromStr for ModelName {
     type Err = InvalidValue;
 
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
-        let own = ModelName::ALL.into_iter().map(|model| (model.name(), model));
+        let own = ModelName::iter().map(|model| (model.name(), model));
         let mut known = own.chain(ModelName::ALIASES);
         known.find(|(name, _)| *name == text).map(|(_, model)| model).ok_or_else(|| {
-            let names = ModelName::ALL.map(ModelName::name).join(", ");
+            let names = ModelName::VARIANTS.join(", ");
             InvalidValue::new(format!("one of {names}"), text)
         })
     }

@@ -28,9 +28,9 @@ pub(crate) fn expect_known(history: &History, remarks: &[Remark]) -> Result<(), 
 }
 
 fn is_implausibly_fast(history: &History, bound: Micros) -> bool {
-    let of_clients = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
+    let client_operations = history.operations.iter().filter(|op| op.client != ClientId::INITIAL);
     let times: Vec<_> =
-        of_clients.filter_map(|op| Some((op.invoked.at, op.completed?.at))).collect();
+        client_operations.filter_map(|op| Some((op.invoked.at, op.completed?.at))).collect();
     let first = times.iter().map(|(began, _)| *began).min().unwrap_or_default();
 
     let too_fast = times.iter().filter(|(began, ended)| *ended < *began + FASTEST).count();

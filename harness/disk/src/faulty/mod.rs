@@ -23,7 +23,7 @@ use tracing::warn;
 use super::file_id::FileId;
 use super::journal::{Journal, SIZE_MAX};
 use super::loss::Loss;
-use super::orders::{DiskControl, Fail, NoSpaceMode, PowerCut};
+use super::orders::{DiskControl, Fail, NoSpaceMode, PowerFailure};
 use super::pending::{Event, SyncCall};
 use super::report::Report;
 use super::undo::undo;
@@ -65,9 +65,9 @@ impl FaultyDisk {
         let cut = disk.read_orders().context("cannot read the orders")?.power_failure;
         let state = disk.state.get_mut();
         if let Some(cut) = cut
-            && cut.number > state.report.power_cuts
+            && cut.number > state.report.power_failures
         {
-            state.simulate_power_cut(cut, &data)?;
+            state.simulate_power_failure(cut, &data)?;
         }
         Ok(disk)
     }
@@ -233,12 +233,12 @@ impl DiskState {
     }
 
     /// Undoes the changes that are not durable, and adds the loss to the report.
-    fn simulate_power_cut(&mut self, cut: PowerCut, data: &Path) -> Result<()> {
+    fn simulate_power_failure(&mut self, cut: PowerFailure, data: &Path) -> Result<()> {
         let torn = cut.torn.map(|seed| Loss::Torn { seed, only_contents: cut.only_contents });
         let loss = undo(&mut self.journal, data, torn.unwrap_or(Loss::Everything))?;
 
         let report = &mut self.report;
-        report.power_cuts = cut.number;
+        report.power_failures = cut.number;
         report.lost_bytes += loss.bytes;
         let files = loss.files.iter().flat_map(|file| file.strip_prefix(data));
         report.lost_files = files.map(|file| file.display().to_string()).collect();

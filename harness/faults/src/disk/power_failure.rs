@@ -6,7 +6,7 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::OnData;
 
-use crate::support::power_failure::{self, PowerCutAction};
+use crate::support::power_failure::{self, PowerFailureAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
 /// Simulates a power failure, in which nodes lose all unsynced data.
@@ -46,6 +46,6 @@ impl Fault for PowerFailure {
     }
 
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
-        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PowerCutAction::new(self.down, None)))
+        Ok(ResolvedFault::new(self.node.pick(view, rng)?, PowerFailureAction::new(self.down, None)))
     }
 }

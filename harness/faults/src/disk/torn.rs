@@ -9,7 +9,7 @@ use splitbrain_config::units::Time;
 use splitbrain_history::seed::Stream;
 use splitbrain_record::OnData;
 
-use crate::support::power_failure::{self, PowerCutAction};
+use crate::support::power_failure::{self, PowerFailureAction};
 use crate::{ClusterView, Fault, Feature, Needs, Problem, ResolvedFault, Resource, Selector, Skip};
 
 /// Simulates a power failure in the middle of writes, so that only some unsynced sectors survive.
@@ -61,7 +61,7 @@ impl Fault for DiskTorn {
     fn resolve(&self, view: &ClusterView, rng: &mut Stream) -> Result<ResolvedFault, Skip> {
         let victims = self.node.pick(view, rng)?;
         let seed = self.seed.unwrap_or_else(|| rng.random_range(0..u32::MAX));
-        let mut action = PowerCutAction::new(self.down, Some(seed.into()));
+        let mut action = PowerFailureAction::new(self.down, Some(seed.into()));
         action.only_contents = self.only_contents;
         Ok(ResolvedFault::new(victims, action))
     }

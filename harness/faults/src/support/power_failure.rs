@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use splitbrain_config::units::Time;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Link, units};
-use splitbrain_targets::disk::{DiskControl, PowerCut};
+use splitbrain_targets::disk::{DiskControl, PowerFailure};
 use splitbrain_testbed::network::CutAction;
 use splitbrain_testbed::{HeldCall, LinkChange, NodeChange};
 
@@ -57,7 +57,7 @@ pub(crate) fn problems(down: Time) -> Vec<Problem> {
     problems
 }
 
-pub(crate) struct PowerCutAction {
+pub(crate) struct PowerFailureAction {
     down: Duration,
     /// The seed that chooses the unsynced sectors that survive. With `None`, none survives.
     torn: Option<u64>,
@@ -72,9 +72,9 @@ pub(crate) struct PowerCutAction {
     silenced: Vec<Link>,
 }
 
-impl PowerCutAction {
-    pub(crate) fn new(down: Time, torn: Option<u64>) -> PowerCutAction {
-        PowerCutAction {
+impl PowerFailureAction {
+    pub(crate) fn new(down: Time, torn: Option<u64>) -> PowerFailureAction {
+        PowerFailureAction {
             down: down.duration(),
             torn,
             only_contents: false,
@@ -96,8 +96,8 @@ impl PowerCutAction {
         ctx.links().change(&self.silenced, LinkChange::HalfOpen).await?;
 
         for node in ctx.victims {
-            let done = ctx.disk_report(*node).await.unwrap_or_default().power_cuts;
-            let cut = PowerCut {
+            let done = ctx.disk_report(*node).await.unwrap_or_default().power_failures;
+            let cut = PowerFailure {
                 number: done + 1,
                 // Give each node its own seed.
                 torn: self.torn.map(|seed| seed.wrapping_add(u64::from(node.0))),
@@ -148,7 +148,7 @@ impl PowerCutAction {
 }
 
 #[async_trait]
-impl Action for PowerCutAction {
+impl Action for PowerFailureAction {
     fn triggered(&mut self, call: Option<HeldCall>) {
         self.is_triggered = true;
         self.call = call;
@@ -187,7 +187,7 @@ impl Action for PowerCutAction {
 
     async fn evidence(&self, ctx: &FaultContext<'_>) -> Evidence {
         let replaced = self.before.replacements(ctx).await;
-        if let Err(node) = self.counters.growth_of_each(ctx, |now| now.power_cuts).await {
+        if let Err(node) = self.counters.growth_of_each(ctx, |now| now.power_failures).await {
             // The power failure is simulated at the next start, so a failed restart is the better
             // explanation.
             replaced?;

@@ -36,7 +36,7 @@ pub(super) enum Change {
 
 impl Row {
     fn from_value(value: Option<Value>) -> Row {
-        Row { values: Vec::from_iter(value), ..Row::default() }
+        Row { values: value.into_iter().collect::<Vec<_>>(), ..Row::default() }
     }
 
     pub(super) fn value(&self) -> Option<Value> {
@@ -240,7 +240,7 @@ fn effect_of(write: &Op, row: &Row) -> (Option<Change>, Reply) {
             Some(Change::Put(Row { token: token.0, ..Row::from_value(Some(value)) })),
             Reply::Written,
         ),
-        _ => unreachable!("`{write}` is no write of one key"),
+        _ => unreachable!("`{write}` is not a write of one key"),
     }
 }
 

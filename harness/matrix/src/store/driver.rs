@@ -110,7 +110,7 @@ fn fields(reply: Reply) -> Json {
         Reply::Sent { offset } => json!({ "offset": offset }),
         Reply::Polled(messages) => json!({ "messages": messages }),
         Reply::Transacted { succeeded, results } => {
-            json!({ "done": succeeded, "results": Vec::from_iter(results.iter().map(step_result)) })
+            json!({ "done": succeeded, "results": results.iter().map(step_result).collect::<Vec<_>>() })
         }
         _ => json!({}),
     }

@@ -292,6 +292,8 @@ fn without_part_option(command: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use indoc::indoc;
+
     use splitbrain_history::Micros;
     use splitbrain_targets::KnownTargets;
 
@@ -315,8 +317,11 @@ mod tests {
             hosts: Vec::new(),
         };
         // Opening the built-in store would execute the test program, so use a stand-in.
-        let yaml = "suite: s\ntarget: { name: kv, run: sleep 1, driver: cat, can: [atomic-list] }\n\
-                    tests: [{ name: a, workload: set }]\n";
+        let yaml = indoc! {"
+            suite: s
+            target: { name: kv, run: sleep 1, driver: cat, can: [atomic-list] }
+            tests: [{ name: a, workload: set }]
+        "};
         let suite = crate::suite::parse("s.yaml", yaml, &KnownTargets::default()).unwrap();
         let stand_in = plans(&suite).remove(0).target;
         let setup = setup(plan, &splitbrain_targets::open(&stand_in).unwrap(), target);

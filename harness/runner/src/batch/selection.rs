@@ -162,7 +162,7 @@ pub(super) mod tests {
         let whole = builtin();
         for of in 1..=whole.tests.len() {
             let parts = (1..=of).map(|number| Part { number, of }.select(&whole));
-            let runs = Vec::from_iter(parts.flat_map(|part| plans(&part)).map(without_sharing));
+            let runs: Vec<_> = parts.flat_map(|part| plans(&part)).map(without_sharing).collect();
             for run in plans(&whole).into_iter().map(without_sharing) {
                 assert!(runs.contains(&run), "{} of {of}", run.name);
             }

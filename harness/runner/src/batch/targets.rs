@@ -62,7 +62,7 @@ impl Targets {
 
     /// Checks the targets on Kubernetes, and lists their pods. Fails if a permission or a pod is missing.
     pub fn survey(&self) -> anyhow::Result<Vec<String>> {
-        let mut targets = Vec::from_iter(self.opened.iter().map(|(_, open)| &open.target));
+        let mut targets: Vec<_> = self.opened.iter().map(|(_, open)| &open.target).collect();
         targets.dedup_by_key(|target| target.description().external.kubernetes.clone());
         targets
             .into_iter()

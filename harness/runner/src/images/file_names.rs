@@ -18,7 +18,7 @@ fn words(file: &str) -> Vec<String> {
         }
     }
 
-    let characters = Vec::from_iter(file.chars());
+    let characters: Vec<_> = file.chars().collect();
     characters
         .chunk_by(|a, b| a.is_alphanumeric() == b.is_alphanumeric())
         .map(word_pattern)
@@ -35,7 +35,7 @@ fn word_pattern(word: &[char]) -> String {
         if part[0].is_ascii_digit() {
             "*".to_string()
         } else {
-            Pattern::escape(&String::from_iter(part))
+            Pattern::escape(&part.into_iter().collect::<String>())
         }
     };
     word.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()).map(part_pattern).collect()

@@ -83,6 +83,8 @@ fn select<'l>(
 mod tests {
     use splitbrain_history::operation::Capability;
 
+    use strum::{IntoEnumIterator as _, VariantNames as _};
+
     use super::*;
 
     fn runs(description: &str) -> anyhow::Result<Vec<Run>> {
@@ -95,14 +97,14 @@ mod tests {
     #[test]
     fn every_capability_of_a_driver_has_a_load() {
         use Capability::{AtomicList, IdempotencyKey, LocalRead};
-        let all = Capability::ALL.map(Capability::name).join(", ");
+        let all = Capability::VARIANTS.join(", ");
         let runs = runs(&format!("driver: d\ncan: [{all}]")).unwrap();
 
         // The first two are used whenever they're available, and the protocol doesn't have the
         // third.
         let mut covered = vec![AtomicList, LocalRead, IdempotencyKey];
         covered.extend(runs.iter().flat_map(|run| run.workload.needs()));
-        for capability in Capability::ALL {
+        for capability in Capability::iter() {
             assert!(covered.contains(&capability), "{capability:?}");
         }
     }

@@ -103,16 +103,20 @@ fn reads_node_files(command: &str, description: &Description) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use indoc::formatdoc;
+
     use splitbrain_history::seed::Seed;
     use splitbrain_targets::KnownTargets;
 
     use crate::suite::{self, plan};
 
     fn refusal(hosts: &str, target: &str, run: &str) -> Option<String> {
-        let text = format!(
-            "suite: s\nhosts: [{hosts}]\ntarget: {{ driver: cat, can: [atomic-list], {target} }}\n\
-             tests: [{{ name: r, workload: set, {run} }}]\n"
-        );
+        let text = formatdoc! {"
+            suite: s
+            hosts: [{hosts}]
+            target: {{ driver: cat, can: [atomic-list], {target} }}
+            tests: [{{ name: r, workload: set, {run} }}]
+        "};
         let kinds = KnownTargets::default();
         let suite = suite::parse("s.yaml", &text, &kinds).unwrap();
         let run = &plan::expand(&suite, &kinds, Seed(1), None).unwrap()[0];

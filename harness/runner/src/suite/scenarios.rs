@@ -9,8 +9,8 @@ use super::{Run, Suite, complete_targets};
 /// Returns the shipped scenarios for the store that `selected` tests, or none for a user's own
 /// store. `selected` only contains the runs that will be executed.
 pub fn list(selected: &Suite, kinds: &KnownTargets) -> Vec<Scenario> {
-    let of_runs = selected.tests.iter().flat_map(|run| &run.target);
-    let Some(target) = selected.target.iter().chain(of_runs).next() else { return Vec::new() };
+    let test_targets = selected.tests.iter().flat_map(|run| &run.target);
+    let Some(target) = selected.target.iter().chain(test_targets).next() else { return Vec::new() };
 
     let mut scenarios = Vec::new();
     for (file, text) in embedded::suites_beside(&target.kind) {

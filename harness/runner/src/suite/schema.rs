@@ -21,7 +21,7 @@ pub fn schema(kinds: &KnownTargets) -> Schema {
 
     let named = json!({
         "type": "object",
-        "properties": Json::from_iter(kinds.iter().map(|kind| (kind.name(), settings(kind)))),
+        "properties": kinds.iter().map(|kind| (kind.name(), settings(kind))).collect::<Json>(),
         "patternProperties": { "[.]yaml$": { "type": ["object", "null"] } },
         "additionalProperties": false,
     });
@@ -49,7 +49,7 @@ fn settings(kind: &Description) -> Json {
         keys["set"] = json!({
             "type": "object",
             "description": "Individual switches that differ from the profile.",
-            "properties": Json::from_iter(switches.iter().map(|name| (name, switch.clone()))),
+            "properties": switches.iter().map(|name| (name, switch.clone())).collect::<Json>(),
             "additionalProperties": false,
         });
     }

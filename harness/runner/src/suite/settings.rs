@@ -117,8 +117,8 @@ pub fn select_version(
         return Err(Diagnostic::new(message, "write only numbers, as in @3.6.5"));
     }
 
-    let of_runs = suite.tests.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
-    for target in of_runs.chain([&mut suite.target]).flatten() {
+    let test_targets = suite.tests.iter_mut().flat_map(|run| [&mut run.target, &mut run.control]);
+    for target in test_targets.chain([&mut suite.target]).flatten() {
         if !target.kind_in(kinds).is_some_and(|kind| kind.general.set.contains_key(VERSION)) {
             let message = format!("only one version of {} can be installed", target.kind);
             return Err(Diagnostic::new(message, format!("leave out @{version}")));
@@ -307,10 +307,10 @@ tests:
             );
             others.iter().map(|other| other.target.to_string()).collect()
         };
-        let of_suite = "kv, 3 nodes, reads leader, sync 1";
-        assert_eq!(tried("killed"), [of_suite]);
-        assert_eq!(tried("canary-killed"), ["kv, 3 nodes, reads any, sync 1", of_suite]);
-        assert_eq!(tried("idle"), ["kv, 3 nodes, reads leader, sync 0", of_suite]);
+        let suite_target = "kv, 3 nodes, reads leader, sync 1";
+        assert_eq!(tried("killed"), [suite_target]);
+        assert_eq!(tried("canary-killed"), ["kv, 3 nodes, reads any, sync 1", suite_target]);
+        assert_eq!(tried("idle"), ["kv, 3 nodes, reads leader, sync 0", suite_target]);
     }
 
     #[test]

@@ -82,7 +82,7 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
         parts.iter().map(|part| part.log.header.duplicate_images).sum();
     whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
-    let plans = Vec::from_iter(parts.iter().map(Results::plan_with_new_names));
+    let plans: Vec<_> = parts.iter().map(Results::plan_with_new_names).collect();
     let numbers = parts.iter().map(|part| part.log.header.part.0);
     whole.summary = judge::conclude(SuiteRecord {
         plan: SuitePlan::join(numbers.zip(&plans), parts[0].log.header.part.1),

@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn a_missed_state_is_retried_with_more_time_and_then_given_up() {
         let plan = |names: &str| {
-            Vec::from_iter(format!("composed {names} p l s").split(' ').map(String::from))
+            format!("composed {names} p l s").split(' ').map(String::from).collect::<Vec<_>>()
         };
         let run = |coverage: &mut Coverage, names, is_complete: bool| {
             let passed = Trial::new(String::new(), RunResult::Pass, String::new());

@@ -84,7 +84,7 @@ pub(super) fn has_open_goal(trial: &Trial, log: &Log) -> bool {
 
     let offer = &log.header.offer;
     let conclusive = log.trials.iter().filter(|other| other.is_conclusive());
-    let met = Vec::from_iter(conclusive.flat_map(|other| begun_by(other, offer)));
+    let met: Vec<_> = conclusive.flat_map(|other| begun_by(other, offer)).collect();
     begun_by(trial, offer).iter().any(|goal| !met.contains(goal))
 }
 

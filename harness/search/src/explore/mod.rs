@@ -209,8 +209,8 @@ impl<'a> Explorer<'a> {
         earlier: impl Iterator<Item = &'t Trial>,
         campaign: &Campaign<'_>,
     ) -> bool {
-        let mut durations =
-            Vec::from_iter(earlier.map(|trial| Duration::from_micros(trial.took.0)));
+        let mut durations: Vec<_> =
+            earlier.map(|trial| Duration::from_micros(trial.took.0)).collect();
         durations.sort_unstable();
         let percentile = |percent: usize| {
             durations.get(durations.len() * percent / 100).copied().unwrap_or_default()

@@ -85,7 +85,7 @@ fn report(log: &Log, summary: &SuiteRecord, directory: &SuiteDirectory) -> Explo
         known: count_each(first_runs.clone().flat_map(|trial| &trial.known)),
         remarks: measurements.flat_map(|trial| trial.remarks.clone()).collect(),
         never_held: assertions(log).never_held(),
-        undecided_runs: kept_runs(&Vec::from_iter(unfinished.filter(is_open)), directory),
+        undecided_runs: kept_runs(&unfinished.filter(is_open).collect::<Vec<_>>(), directory),
         command: log.header.command.clone(),
         directory: directory.path().display().to_string(),
         exit: (summary.exit_code, reason),

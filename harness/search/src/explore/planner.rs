@@ -141,7 +141,10 @@ impl Planner {
 
         let mut wanted = Vec::new();
         for (dimension, names) in &self.selected {
-            wanted.push(format!("the {dimension} {}", Vec::from_iter(names.clone()).join(" or ")));
+            wanted.push(format!(
+                "the {dimension} {}",
+                names.clone().into_iter().collect::<Vec<_>>().join(" or ")
+            ));
         }
         let message = format!("--focus: no plan has {}", wanted.join(" and "));
         let help = "parts of different dimensions must fit into one plan; search them separately";

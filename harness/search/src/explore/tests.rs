@@ -152,7 +152,7 @@ fn a_victim_runs_each_task_restarts_and_leads() {
     let shapes = ["fresh", "pause", "follow-up", "3-nodes"].map(String::from).into();
     let plan = Search::opened(full(), 1, Options { shapes, ..with_election(400) }).step().plan;
 
-    let kinds = Vec::from_iter(plan.faults.iter().map(|planned| planned.fault.kind().name()));
+    let kinds: Vec<_> = plan.faults.iter().map(|planned| planned.fault.kind().name()).collect();
     assert_eq!(kinds, ["pause", "task", "kill", "partition", "partition"]);
 }
 

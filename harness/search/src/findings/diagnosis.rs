@@ -40,8 +40,8 @@ pub(crate) fn diagnose(run: &mut FinishedRun, log: &Log, subject: &Subject) {
     }
 
     let observations = observations_of_all(run).into_iter();
-    let mut symptoms =
-        Vec::from_iter(observations.flat_map(|seen| split_crashes(seen, run, &usual)));
+    let mut symptoms: Vec<_> =
+        observations.flat_map(|seen| split_crashes(seen, run, &usual)).collect();
     if symptoms[0].log_excerpt.is_empty() {
         symptoms[0].log_excerpt = excerpts::around_symptom(run);
     }

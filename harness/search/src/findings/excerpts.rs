@@ -114,7 +114,7 @@ pub(super) fn around_crash(
     fatal_line: &str,
 ) -> (Option<Micros>, Vec<String>) {
     // A fatal line can be shortened, or joined from two lines.
-    let start = String::from_iter(fatal_line.chars().take(80));
+    let start: String = fatal_line.chars().take(80).collect();
     around(run, &[node], END, |_, line| {
         line.contains(&start) || (line.ends_with(':') && start.starts_with(line))
     })
@@ -126,7 +126,7 @@ pub(super) fn around_symptom(run: &FinishedRun) -> Vec<String> {
     let at = first_symptom(run).unwrap_or(run.record.load_began + run.record.load);
     around(
         run,
-        &Vec::from_iter(NodeId::first(run.plan.target.nodes)),
+        &NodeId::first(run.plan.target.nodes).collect::<Vec<_>>(),
         Micros(at.0 + AFTERMATH.0),
         |now, _| now >= at,
     )
@@ -180,8 +180,8 @@ fn shortened(word: &str) -> String {
 
     // We tell a file path from a URL or a JSON pointer by checking that its first two levels exist
     // on this machine.
-    let levels =
-        Vec::from_iter(path.trim_end_matches(|c: char| !c.is_alphanumeric()).split('/').take(3));
+    let levels: Vec<_> =
+        path.trim_end_matches(|c: char| !c.is_alphanumeric()).split('/').take(3).collect();
     let is_local = matches!(levels[..], ["", first, _] if !first.is_empty())
         && Path::new(&levels.join("/")).exists();
     match path.split_once("/nodes/").or(path.rsplit_once('/')) {

@@ -64,8 +64,8 @@ impl<'a> Case<'a> {
     /// Returns all symptoms in this case's run, most severe first.
     pub(super) fn symptoms(&self) -> Vec<Symptom> {
         let observations = self.failure.symptoms.iter();
-        let mut symptoms =
-            Vec::from_iter(observations.map(|observation| observation.symptom.clone()));
+        let mut symptoms: Vec<_> =
+            observations.map(|observation| observation.symptom.clone()).collect();
         symptoms.dedup();
         symptoms
     }

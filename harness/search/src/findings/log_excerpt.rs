@@ -79,7 +79,7 @@ mod tests {
             excerpt.add(Micros(at), NodeId(1), text, text == "fatal error");
         }
 
-        let quoted = Vec::from_iter(excerpt.lines().map(|line| line.text.as_str()));
+        let quoted: Vec<_> = excerpt.lines().map(|line| line.text.as_str()).collect();
         assert_eq!(
             quoted,
             [&["disk full", "opened session 1"][..], &crash, &["exiting now"]].concat()

@@ -137,7 +137,7 @@ pub(crate) fn write_pages(findings: &[Finding], records: &[RunRecord], directory
 }
 
 /// Reads the history and the events of a run's worst workload, unless they are missing.
-pub(crate) fn read_detail(run: &RunDirectory, record: &RunRecord) -> Option<RunDetail> {
+pub fn read_detail(run: &RunDirectory, record: &RunRecord) -> Option<RunDetail> {
     let directory = run.for_workload(record);
     let history = read_history(&directory.history()).ok()?;
     Some(RunDetail { history, events: read_events(&directory.events()).ok()? })
@@ -255,7 +255,7 @@ fn other_runs(kept: &[Case<'_>], shown: &Case<'_>) -> Vec<KeptRun> {
     let mut runs = Vec::new();
     for case in others {
         let symptoms =
-            Vec::from_iter(case.symptoms().iter().map(ToString::to_string)).join(" and ");
+            case.symptoms().iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         let why = match case.crash() {
             Some(crash) => format!("{symptoms} after a {crash}"),
             None => format!("{symptoms}; {}", case.trial.sentence),

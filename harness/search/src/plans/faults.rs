@@ -192,7 +192,7 @@ impl<'a> FaultContext<'a> {
     fn patience(&self, schedule: &Schedule) -> Time {
         // A wait for a labeled fault ends if that fault is skipped, so it needs no limit of its
         // own.
-        let events = Vec::from_iter(schedule.triggers().flat_map(|trigger| trigger.sequence()));
+        let events: Vec<_> = schedule.triggers().flat_map(|trigger| trigger.sequence()).collect();
         if events.is_empty() || events.iter().any(|event| event.label.is_some()) {
             return self.duration;
         }

@@ -141,10 +141,10 @@ impl Space {
         check_parts(parts, variant, calibration)?;
 
         // A variable's options come from the first scope that defines it.
-        let mut of_store = variables_of(variant, nodes, calibration);
-        of_store.insert("file-operation".to_string(), self.file_triggers());
-        let of_parts = parts.iter().map(|part| &part.choose);
-        let scopes = of_parts.chain([&self.catalog.defaults, &of_store]);
+        let mut store_variables = variables_of(variant, nodes, calibration);
+        store_variables.insert("file-operation".to_string(), self.file_triggers());
+        let part_variables = parts.iter().map(|part| &part.choose);
+        let scopes = part_variables.chain([&self.catalog.defaults, &store_variables]);
         let draw = &mut Draw::new(scopes.collect(), calibration.units(), rng);
 
         // We draw each value when it is first used, so reordering the steps below changes which

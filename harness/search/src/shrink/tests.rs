@@ -1,5 +1,6 @@
 //! Tests the minimizer against deterministic and random oracles.
 
+use indoc::formatdoc;
 use rand::RngExt;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
@@ -25,10 +26,13 @@ fn thirty() -> PlannedRun {
 }
 
 fn planned(rest: &str) -> PlannedRun {
-    let text = format!(
-        "suite: s\ntarget: store\ntests:\n- name: a\n  workload: {{ register: {{ keys: 16 }} }}\n\
-         {rest}"
-    );
+    let text = formatdoc! {"
+        suite: s
+        target: store
+        tests:
+        - name: a
+          workload: {{ register: {{ keys: 16 }} }}
+        {rest}"};
     let suite = suite::parse("s.yaml", &text, &kinds()).unwrap_or_else(|e| panic!("{e}"));
     plan::expand(&suite, &kinds(), Seed(1), None).unwrap().remove(0)
 }

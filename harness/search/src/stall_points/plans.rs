@@ -63,8 +63,8 @@ pub(super) struct Planner<'a> {
 impl<'a> Planner<'a> {
     /// Chooses the guarantee to test and the roles to stall. Fails if the store allows no role to be stalled.
     pub(super) fn new(subject: &'a Subject) -> anyhow::Result<Self> {
-        let of_cluster = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
-        let variant = of_cluster.unwrap_or(&subject.variants[0]);
+        let cluster_variant = subject.variants.iter().find(|variant| variant.base.target.nodes > 1);
+        let variant = cluster_variant.unwrap_or(&subject.variants[0]);
         let mut planner = Planner {
             subject,
             variant,
@@ -216,7 +216,7 @@ impl<'a> Planner<'a> {
         ]));
 
         match lasting {
-            Some(lasting) => (lasting, Vec::from_iter(registers)),
+            Some(lasting) => (lasting, registers.into_iter().collect::<Vec<_>>()),
             None => (registers.unwrap_or_else(|| variant.base.workload.clone()), Vec::new()),
         }
     }

@@ -114,7 +114,7 @@ pub(super) fn from_recording(
     }
 
     // The sort is stable, so points with the same rank stay in their random order.
-    let mut points = Vec::from_iter(distinct);
+    let mut points: Vec<_> = distinct.into_iter().collect();
     points.shuffle(&mut seed.stream("stall-points"));
     points.sort_by_cached_key(|point| (!point.is_about_replication(), point.victim));
     points

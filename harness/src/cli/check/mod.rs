@@ -33,6 +33,7 @@ use super::style::{self, StyleArgs};
 use super::{CommandResult, Failure, eprint, print};
 use ambiguity::AmbiguityArgs;
 use source::Source;
+use strum::IntoEnumIterator as _;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -73,12 +74,12 @@ pub(super) struct Args {
 const AUTO: &str = "auto";
 
 fn formats() -> PossibleValuesParser {
-    PossibleValuesParser::new([AUTO].into_iter().chain(Format::ALL.map(Format::name)))
+    PossibleValuesParser::new([AUTO].into_iter().chain(Format::iter().map(Format::name)))
 }
 
 /// Accepts our model names, and the aliases that other tools use.
 fn models() -> PossibleValuesParser {
-    let ours = ModelName::ALL.map(ModelName::name);
+    let ours = ModelName::iter().map(ModelName::name);
     let theirs = ModelName::ALIASES.map(|(name, _)| name);
     PossibleValuesParser::new([AUTO].into_iter().chain(ours).chain(theirs))
 }
@@ -170,7 +171,7 @@ fn level(args: &Args) -> Result<Option<Level>, Failure> {
 
 fn read_options(args: &Args, level: Option<Level>) -> ReadOptions {
     ReadOptions {
-        format: Format::ALL.into_iter().find(|format| format.name() == args.format),
+        format: Format::iter().find(|format| format.name() == args.format),
         model: args.model.parse().ok(),
         initial: args.initial.clone(),
         nil_read: args.ambiguity.nil_read,
@@ -207,7 +208,7 @@ fn report_model(path: &Path, args: &Args, judged: &JudgedFile) -> ExitCode {
         sentence: &decisive.summary,
         levels: assessment.levels.as_ref(),
         explanation: explanation.as_ref(),
-        remarks: &Vec::from_iter(file.remarks.iter().map(remark_row)),
+        remarks: &file.remarks.iter().map(remark_row).collect::<Vec<_>>(),
         exit_code: code as u8,
         exit_reason: reason(code),
     };
@@ -237,7 +238,7 @@ fn report_operations(path: &Path, args: &Args, history: &History, judged: &Judge
         _ => reason(code).to_string(),
     };
 
-    let mut rows = Vec::from_iter(judged.file.remarks.iter().map(remark_row));
+    let mut rows: Vec<_> = judged.file.remarks.iter().map(remark_row).collect();
     // If a read returns a value that nobody wrote, the store may simply not have started empty.
     if is_foreign && may_lack_initial_value(args, judgements, &judged.file.remarks) {
         let help =

@@ -35,8 +35,8 @@ fn rejudge(path: &Path, args: &Args) -> Result<Option<(RunRecord, RunDetail)>, F
 
     let run = judge::with_workloads(first, others);
     // If the result comes from an additional workload, the report needs that workload's files.
-    let of_other = run.subdirectory.as_ref().and_then(|name| details.remove(name));
-    Ok(Some((run, of_other.unwrap_or(detail))))
+    let other_detail = run.subdirectory.as_ref().and_then(|name| details.remove(name));
+    Ok(Some((run, other_detail.unwrap_or(detail))))
 }
 
 /// Returns the subdirectories for the additional workloads that a run's setup event lists.

@@ -293,7 +293,7 @@ fn compose_target(file: &str, args: &Args) -> Result<Json, Failure> {
     let inheritable = kinds
         .iter()
         .filter(|kind| splitbrain_targets::description::to_json(kind)["kinds"].is_null());
-    let mut names = Vec::from_iter(inheritable.map(|kind| kind.name()));
+    let mut names: Vec<_> = inheritable.map(|kind| kind.name()).collect();
     names.retain(|name| name != splitbrain_targets::loading::BUILTIN);
     let known = args.like.as_ref().or(guess::target_for_image(project.image(&nodes[0]), &names));
     let known_kind = kinds.iter().find(|kind| Some(&kind.name()) == known);

@@ -207,8 +207,8 @@ impl Description {
 
     /// Returns the members' command lines: the top-level `run`, and each kind's `run`.
     pub fn node_commands(&self) -> impl Iterator<Item = &str> {
-        let of_kinds = self.launch.kinds.iter().filter_map(|kind| kind.run.as_deref());
-        self.launch.run.as_deref().into_iter().chain(of_kinds)
+        let kind_commands = self.launch.kinds.iter().filter_map(|kind| kind.run.as_deref());
+        self.launch.run.as_deref().into_iter().chain(kind_commands)
     }
 
     /// Returns whether `key` is a valid top-level key in a target description.
@@ -308,8 +308,9 @@ impl Description {
 
     /// Returns the names of the services that Compose or Kubernetes runs beside the nodes.
     pub fn dependency_names(&self) -> impl Iterator<Item = &String> {
-        let of_pods = self.external.kubernetes.iter().flat_map(Kubernetes::dependency_names);
-        self.containers.dependencies.iter().chain(of_pods)
+        let pod_dependencies =
+            self.external.kubernetes.iter().flat_map(Kubernetes::dependency_names);
+        self.containers.dependencies.iter().chain(pod_dependencies)
     }
 
     /// Returns whether the nodes are processes that splitbrain itself starts.

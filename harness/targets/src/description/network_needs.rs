@@ -80,9 +80,10 @@ impl Description {
 
     /// Returns the placeholders in the nodes' command lines that expand to peers' real addresses.
     pub(crate) fn real_addresses(&self) -> Vec<RealAddress<'_>> {
-        let of_kinds = self.launch.kinds.iter().map(|kind| ("kinds", &kind.run));
-        let lines =
-            [("run", &self.launch.run), ("spare", &self.launch.spare)].into_iter().chain(of_kinds);
+        let kind_commands = self.launch.kinds.iter().map(|kind| ("kinds", &kind.run));
+        let lines = [("run", &self.launch.run), ("spare", &self.launch.spare)]
+            .into_iter()
+            .chain(kind_commands);
 
         let mut found = Vec::new();
         for (key, line) in lines {

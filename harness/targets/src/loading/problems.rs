@@ -46,15 +46,15 @@ pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String
         for value in patches.keys() {
             let mut settings = spec.all_settings();
             settings.insert(name.clone(), value.clone());
-            let mut of_patch = problems_with(&settings);
-            of_patch.retain(|problem| !all.contains(problem));
+            let mut patch_problems = problems_with(&settings);
+            patch_problems.retain(|problem| !all.contains(problem));
             if let Some(why) = why_never_applied(description, switches, name, value) {
-                of_patch.push(problem(&[], format!("this never applies: {why}")));
+                patch_problems.push(problem(&[], format!("this never applies: {why}")));
             }
 
             // Report the new problems inside the patch that causes them.
             let patch_path = splitbrain_config::Path::from_keys(&["when", name, value]);
-            for new in of_patch {
+            for new in patch_problems {
                 all.push(Problem { path: patch_path.join(&new.path), ..new });
             }
         }

@@ -234,7 +234,7 @@ mod tests {
             ("c\nd", true, "c\nd"),
         ] {
             std::fs::write(&tail.path, contents).unwrap();
-            assert_eq!(Vec::from_iter(tail.chunks(is_complete)).concat(), expected.as_bytes());
+            assert_eq!(tail.chunks(is_complete).collect::<Vec<_>>().concat(), expected.as_bytes());
         }
     }
 }

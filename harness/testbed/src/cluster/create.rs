@@ -141,7 +141,7 @@ async fn assign_addresses(
     spec: &ClusterSpec,
     mut site: Site<'_>,
 ) -> anyhow::Result<(Topology, Vec<Service>)> {
-    let mut targets = Vec::from_iter(target.services().clone());
+    let mut targets: Vec<_> = target.services().clone().into_iter().collect();
     if spec.has_commands && !target.spec().runs_commands() {
         let commands = catalog::open_after(&TargetSpec::commands(), target.processes())?;
         targets.push((COMMANDS.to_string(), commands));

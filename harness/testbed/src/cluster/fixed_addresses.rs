@@ -135,8 +135,8 @@ impl Cluster {
 
     /// Lets the target's processes reach each service on its usual port at `localhost`.
     pub(super) fn forward_service_ports(&self) -> anyhow::Result<()> {
-        let mut ports =
-            BTreeMap::from_iter(self.servers().filter_map(|(_, service)| service.usual_port()));
+        let mut ports: BTreeMap<_, _> =
+            self.servers().filter_map(|(_, service)| service.usual_port()).collect();
         if let Some((own, _)) = self.usual_port() {
             ports.remove(&own);
         }
@@ -166,11 +166,11 @@ impl Cluster {
             }
         }
 
-        let mut ports =
-            BTreeMap::from_iter(self.servers().filter_map(|(_, service)| service.usual_port()));
+        let mut ports: BTreeMap<_, _> =
+            self.servers().filter_map(|(_, service)| service.usual_port()).collect();
         ports.extend(self.usual_port().filter(|_| self.target.nodes() == 1));
         for (port, processes) in listeners {
-            let [(process, ips)] = Vec::from_iter(&processes)[..] else { continue };
+            let [(process, ips)] = processes.iter().collect::<Vec<_>>()[..] else { continue };
             if ports.contains_key(&port) {
                 continue;
             }

@@ -267,7 +267,7 @@ impl Cluster {
                 }
             })
         });
-        select_all(Vec::from_iter(failures)).await.0
+        select_all(failures.into_iter().collect::<Vec<_>>()).await.0
     }
 
     /// Fails if the driver or the network has failed. The host checks its own instruments.
@@ -302,7 +302,7 @@ impl Cluster {
         // We run every step even after an error, and return the first error. The services stop
         // last, so that no node complains that they are gone.
         let mut result = Ok(());
-        for cluster in Vec::from_iter(self.with_services()) {
+        for cluster in self.with_services().into_iter().collect::<Vec<_>>() {
             result = result.and(cluster.stop_processes().await);
         }
         self.reaper.on_exit(|_| {});
@@ -357,7 +357,8 @@ impl Cluster {
     /// Reads every member's function names in advance, so that a stall doesn't have to wait for
     /// them.
     pub async fn read_functions(&self) -> anyhow::Result<()> {
-        for cluster in Vec::from_iter(self.with_services().filter(|cluster| cluster.is_traced)) {
+        for cluster in self.with_services().filter(|cluster| cluster.is_traced).collect::<Vec<_>>()
+        {
             for node in cluster.current_members() {
                 cluster.trace::<()>(node, TraceCall::ReadFunctions).await?;
             }

@@ -121,7 +121,7 @@ fn describe_step(
 /// Joins a command's words, quoted for a shell.
 pub(super) fn shell_line(words: &[String]) -> anyhow::Result<String> {
     // Mask first: quoting can split a secret, and we would no longer recognize it.
-    let words = Vec::from_iter(words.iter().map(|word| secret::masked(word)));
+    let words: Vec<_> = words.iter().map(|word| secret::masked(word)).collect();
     Ok(shlex::try_join(words.iter().map(String::as_str))?)
 }
 

@@ -104,8 +104,8 @@ pub(super) fn connect(
     }
 
     let servers = services.iter().filter(|service| !service.runs_commands());
-    let mut ports = Vec::from_iter(servers.flat_map(|service| all_ports(&service.topology)));
-    for caller in Vec::from_iter(main.nodes.keys().copied()) {
+    let mut ports: Vec<_> = servers.flat_map(|service| all_ports(&service.topology)).collect();
+    for caller in main.nodes.keys().copied().collect::<Vec<_>>() {
         let dialler = main.parent(caller);
         let routes = route(&ports, |node, port| site.proxies.port_to(dialler, node, port))?;
         main.nodes.entry(caller).and_modify(|endpoints| endpoints.routes = routes);

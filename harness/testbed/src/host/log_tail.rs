@@ -60,7 +60,7 @@ pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option
         let text = LOGS.map(|log| output_since(&directory.join(log), 0)).join("\n");
         let errors =
             text.lines().filter(|line| is_shown(line) && is_error(line) && !is_routine(line));
-        let errors = Vec::from_iter(errors.map(String::from));
+        let errors: Vec<_> = errors.map(String::from).collect();
         most_telling(&errors[errors.len().saturating_sub(LINES)..]).cloned()
     };
     LOGS.iter().rev().find_map(fatal).or_else(last_error)

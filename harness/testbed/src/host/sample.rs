@@ -29,7 +29,7 @@ mod tests {
     fn each_seed_chooses_its_own_share_of_the_processes() {
         let chosen = |seed| {
             let sample = ProcessSample { probability: "20%".parse().unwrap(), seed: Seed(seed) };
-            Vec::from_iter((1..=1_000).filter(|pid| sample.contains(*pid)))
+            (1..=1_000).filter(|pid| sample.contains(*pid)).collect::<Vec<_>>()
         };
 
         assert!((150..250).contains(&chosen(1).len()));

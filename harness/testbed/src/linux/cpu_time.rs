@@ -35,12 +35,12 @@ impl CpuTime {
     /// of our `processors`, whichever is higher. `elapsed` is the time since `earlier`.
     pub fn busy_share_since(&self, earlier: CpuTime, elapsed: Duration, processors: u32) -> f64 {
         let busy = self.busy.saturating_sub(earlier.busy);
-        let of_machine =
+        let machine_time =
             busy as f64 / (busy + self.idle.saturating_sub(earlier.idle)).max(1) as f64;
 
         let ours = self.ours.saturating_sub(earlier.ours).min(busy) as f64
             / procfs::ticks_per_second() as f64;
-        of_machine.max(ours / elapsed.as_secs_f64() / f64::from(processors)).min(1.0)
+        machine_time.max(ours / elapsed.as_secs_f64() / f64::from(processors)).min(1.0)
     }
 
     /// Returns the share of CPU time that other programs have used since `earlier`, from 0 to 1.

@@ -289,18 +289,18 @@ fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
 
     gain_namespace_privileges()?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
-    let of_node = File::open("/proc/self/ns/net")?;
+    let node_namespace = File::open("/proc/self/ns/net")?;
 
     // The node must not see the far end, so we put it in a second namespace. Our packet socket
     // keeps that namespace alive.
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     SWITCH_END
-        .add_veth(NODE_END, mac_of(address), of_node.as_fd())
+        .add_veth(NODE_END, mac_of(address), node_namespace.as_fd())
         .context("cannot create a veth pair")?;
     SWITCH_END.set_up()?;
     let port = packet_socket::open(SWITCH_END.name).context("cannot open a packet socket")?;
 
-    setns(of_node, CloneFlags::CLONE_NEWNET)?;
+    setns(node_namespace, CloneFlags::CLONE_NEWNET)?;
     configure(address).context("cannot configure a network namespace")?;
     Ok(port)
 }

@@ -121,7 +121,7 @@ impl Links for AllLinks {
             let links = self.with_callers(index, links);
             async move { part.change(&links, change).await }
         });
-        join_all(Vec::from_iter(changes)).await.into_iter().collect()
+        join_all(changes.into_iter().collect::<Vec<_>>()).await.into_iter().collect()
     }
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {

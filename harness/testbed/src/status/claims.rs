@@ -65,16 +65,17 @@ mod tests {
         let roles = [(2, Some(Leader)), (2, None), (1, Some(Leader)), (2, Some(Leader))];
 
         assert_eq!(
-            ClusterStatus::from_iter(answers(roles)).leader(GroupId::DEFAULT),
+            answers(roles).into_iter().collect::<ClusterStatus>().leader(GroupId::DEFAULT),
             Some(NodeId(1))
         );
     }
 
     #[test]
     fn a_deposed_leader_counts_only_when_it_is_elected_again() {
-        let before = ClusterStatus::from_iter(answers([(2, Some(Leader)), (1, Some(Leader))]));
+        let before: ClusterStatus =
+            answers([(2, Some(Leader)), (1, Some(Leader))]).into_iter().collect();
         let leaders = |now: &ClusterStatus| {
-            Vec::from_iter(now.leaders_not_deposed(GroupId::DEFAULT, &before))
+            now.leaders_not_deposed(GroupId::DEFAULT, &before).into_iter().collect::<Vec<_>>()
         };
 
         let mut now = before.clone();

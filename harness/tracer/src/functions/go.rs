@@ -39,8 +39,8 @@ fn read(elf: &Elf<'_>) -> anyhow::Result<Vec<Function>> {
     ensure!(is_known, "its function table has an unknown format; expected Go 1.18 or later");
 
     // From Go 1.26 on, the header no longer has the code's start address.
-    let of_module = || u64_at(section(elf, ".go.module")?, MODULE_TEXT);
-    let text = u64_at(table, TEXT_START).filter(|start| *start != 0).or_else(of_module);
+    let from_module_data = || u64_at(section(elf, ".go.module")?, MODULE_TEXT);
+    let text = u64_at(table, TEXT_START).filter(|start| *start != 0).or_else(from_module_data);
 
     // Verify the addresses: a breakpoint in the middle of an instruction would crash the node, and
     // look like a store bug.

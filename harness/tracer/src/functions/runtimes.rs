@@ -106,16 +106,16 @@ mod tests {
 
     #[test]
     fn a_go_module_is_not_taken_for_the_standard_library() {
-        let of_go = [
+        let runtime_functions = [
             "runtime.gopark",
             "net/http.(*conn).serve",
             "type:.eq.a.b/c.T",
             "slices.Sort[a.b/c.T]",
         ];
-        let of_store = ["main.main", "go.example.org/kv.(*Log).Append", "kv/log.Append"];
+        let store_functions = ["main.main", "go.example.org/kv.(*Log).Append", "kv/log.Append"];
 
-        assert!(of_go.into_iter().all(is_of_go));
-        assert!(!of_store.into_iter().any(is_of_go));
+        assert!(runtime_functions.into_iter().all(is_of_go));
+        assert!(!store_functions.into_iter().any(is_of_go));
     }
 
     #[test]

@@ -61,7 +61,7 @@ impl ReadParameters {
 fn parse_after(after: Option<&str>) -> Result<EntryId, ApiError> {
     let Some(text) = after else {
         let message =
-            "consistency=session: expected after, the GTID in the answer to a write, got nothing";
+            "consistency=session: expected after, the GTID in a write's response, got nothing";
         return Err(ApiError::bad_request(message));
     };
 

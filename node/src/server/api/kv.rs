@@ -152,7 +152,7 @@ pub(super) fn respond(
         None => serde_json::to_vec(&PlainBody::new(answer, shared.me)?),
     };
 
-    let charged = shared.budget.charge(json.expect("an answer is JSON"));
+    let charged = shared.budget.charge(json.expect("a response is JSON"));
     let body = charged.map_err(|error| error.after_execution(is_write))?;
     Ok(([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response())
 }

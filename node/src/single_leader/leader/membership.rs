@@ -89,7 +89,7 @@ impl Leader {
         if heard < needed {
             return Err(refused(format!(
                 "without {removed} the majority is {needed} nodes, but only {heard} of the \
-                 remaining nodes answer; help: bring one back first"
+                 remaining nodes respond; help: bring one back first"
             )));
         }
         Ok(())

@@ -24,7 +24,7 @@ enum Step {
     Purge,
     Kill,
     /// With a seed, a random part of the unsynced data survives.
-    PowerCut(Option<u64>),
+    PowerFailure(Option<u64>),
     /// A sync fails, and the process restarts.
     FailedSync,
     /// A write fails or finds the disk full, and the process restarts.
@@ -38,7 +38,7 @@ fn step() -> impl Strategy<Value = Step> {
         3 => Just(Step::Sync),
         1 => Just(Step::Purge),
         1 => Just(Step::Kill),
-        1 => prop::option::of(any::<u64>()).prop_map(Step::PowerCut),
+        1 => prop::option::of(any::<u64>()).prop_map(Step::PowerFailure),
         1 => Just(Step::FailedSync),
         1 => any::<bool>().prop_map(Step::FailedWrite),
     ]
@@ -101,7 +101,7 @@ impl Run {
                 let accounted_for = purged + self.appended.len();
                 assert_eq!(accounted_for, all, "a kill loses nothing that was written");
             }
-            Step::PowerCut(torn) => {
+            Step::PowerFailure(torn) => {
                 self.log = None;
                 self.machine.cut_power(*torn);
                 self.restart();
@@ -162,8 +162,8 @@ proptest! {
         for step in &steps {
             run.perform(step);
         }
-        run.perform(&Step::PowerCut(None));
-        run.perform(&Step::PowerCut(Some(1)));
+        run.perform(&Step::PowerFailure(None));
+        run.perform(&Step::PowerFailure(Some(1)));
     }
 }
 
@@ -174,7 +174,7 @@ fn records_recovered_after_a_failed_sync_survive_the_next_power_failure() {
     run.perform(&Step::Sync);
     run.perform(&Step::FailedSync);
     assert_eq!(run.promised, 3, "the page cache still has the record, so the start hands it out");
-    run.perform(&Step::PowerCut(None));
+    run.perform(&Step::PowerFailure(None));
     assert_eq!(run.promised, 3);
 }
 
@@ -186,12 +186,12 @@ fn a_frame_torn_by_sectors_is_cut_and_the_log_goes_on() {
         run.append(&[300]).expect("a healthy disk");
         run.perform(&Step::Sync);
         run.append(&[700, 800, 900]).expect("a healthy disk");
-        run.perform(&Step::PowerCut(Some(seed)));
+        run.perform(&Step::PowerFailure(Some(seed)));
         assert!([1, 4].contains(&run.promised), "a frame is there whole or not at all");
         kept += u64::from(run.machine.report("kept-sectors") > 0);
         run.append(&[10]).expect("a healthy disk");
         run.perform(&Step::Sync);
-        run.perform(&Step::PowerCut(None));
+        run.perform(&Step::PowerFailure(None));
     }
     assert!(kept >= cases(30), "only {kept} frames were torn");
 }
@@ -264,10 +264,10 @@ fn an_unsynced_segment_or_purge_is_undone_by_a_power_failure() {
         run.perform(&Step::Sync);
         run.log().purge(4).expect("a healthy disk");
         // The segments are deleted, but the directory is not synced again.
-        run.perform(&Step::PowerCut(torn));
+        run.perform(&Step::PowerFailure(torn));
         run.append(&[2000]).expect("a healthy disk");
         run.perform(&Step::Sync);
-        run.perform(&Step::PowerCut(torn));
+        run.perform(&Step::PowerFailure(torn));
     }
 }
 

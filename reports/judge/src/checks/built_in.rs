@@ -108,7 +108,7 @@ pub(crate) fn no_crash(run: &Facts<'_>) -> Vec<Check> {
 
 fn crash_proof(crashes: &[&Crash]) -> Outcome {
     Outcome::Broken(Proof {
-        summary: Vec::from_iter(crashes.iter().map(|crash| crash.what.as_str())).join(", "),
+        summary: crashes.iter().map(|crash| crash.what.as_str()).collect::<Vec<_>>().join(", "),
         crashed: crashes.iter().map(|crash| crash.node).collect(),
         ..Proof::default()
     })

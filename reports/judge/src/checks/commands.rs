@@ -21,7 +21,7 @@ pub(super) fn could_not_run(code: u16) -> bool {
 pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     let mut checks = Vec::new();
     for CommandStats { name, executions, ok, .. } in stats(run) {
-        let mut outcomes = Vec::from_iter(problems(&name, run).map(|(_, outcome)| outcome));
+        let mut outcomes: Vec<_> = problems(&name, run).map(|(_, outcome)| outcome).collect();
         if outcomes.is_empty() && ok > 0 {
             let all = units::counted(executions, "execution");
             outcomes.push(Outcome::Held(format!("in {ok} of {all}")));
@@ -201,7 +201,7 @@ pub(crate) fn stats(run: &Facts<'_>) -> Vec<CommandStats> {
 }
 
 fn names<'a>(run: &Facts<'a>) -> Vec<&'a str> {
-    let mut names = Vec::from_iter(run.commands.iter().map(|(name, _)| name.as_str()));
+    let mut names: Vec<_> = run.commands.iter().map(|(name, _)| name.as_str()).collect();
     // A repeated command line is both a driver and a final command.
     names.dedup();
     names

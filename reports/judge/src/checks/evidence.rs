@@ -80,7 +80,10 @@ pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     if run.has_history() {
         // A fault that was healed before the load began cannot overlap with any request.
         let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
-        checks.extend(traffic(history, &Vec::from_iter(faults.iter().filter(is_in_load).cloned())));
+        checks.extend(traffic(
+            history,
+            &faults.iter().filter(is_in_load).cloned().collect::<Vec<_>>(),
+        ));
         checks.extend(served(run));
     }
     checks.extend(setup.require.iter().map(|required| covered(required, hits, faults)));
@@ -345,8 +348,8 @@ fn covered(required: &Requirement, hits: &[Hit], faults: &[FaultRecord]) -> Chec
     let count = hits.iter().filter(matches).count() as u64;
     let is_met = count >= required.at_least;
 
-    let mut of_kind = faults.iter().filter(|fault| fault.kind == required.fault);
-    let observed = match of_kind.find_map(schedule::why_untested) {
+    let mut same_kind = faults.iter().filter(|fault| fault.kind == required.fault);
+    let observed = match same_kind.find_map(schedule::why_untested) {
         Some(why) if !is_met => format!("{count}; {why}"),
         _ => count.to_string(),
     };

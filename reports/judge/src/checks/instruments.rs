@@ -26,7 +26,7 @@ pub(crate) fn before_failure(
         record.us <= end
             || matches!(record.event, Event::Setup(_) | Event::FaultEnded(_) | Event::Panicked(_))
     };
-    let mut events = Vec::from_iter(events.iter().filter(is_kept).cloned());
+    let mut events: Vec<_> = events.iter().filter(is_kept).cloned().collect();
     let why = format!("{why}\n  = note: the checks ignore everything after {}", units::moment(end));
     events.push(EventRecord { us: noticed, event: Event::Aborted(why) });
     Some((events, truncated(history, end)))
@@ -34,7 +34,7 @@ pub(crate) fn before_failure(
 
 fn truncated(history: &History, end: Micros) -> History {
     let earlier = history.operations.iter().take_while(|operation| operation.invoked.at <= end);
-    let mut operations = Vec::from_iter(earlier.cloned());
+    let mut operations: Vec<_> = earlier.cloned().collect();
     for operation in &mut operations {
         if operation.completed.take_if(|completed| completed.at > end).is_some() {
             operation.outcome = Outcome::Info(Reason::new("open"));

@@ -81,7 +81,7 @@ impl<'a> Network<'a> {
 
     /// Describes traffic that bypassed a fault on these links.
     pub(crate) fn evading(&self, links: &[Link]) -> Option<String> {
-        list(&Vec::from_iter(self.bypasses.iter().filter(|bypass| bypass.evades(links))))
+        list(&self.bypasses.iter().filter(|bypass| bypass.evades(links)).collect::<Vec<_>>())
     }
 
     /// Describes a port or an address at which peers could have reached a node despite a fault.

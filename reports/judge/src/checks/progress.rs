@@ -63,8 +63,8 @@ fn longest_wait(run: &Facts<'_>, bound: Micros) -> Option<Reading> {
     // TCP backoff and non-blocking faults may be harmless, so waits during them count toward the
     // upper bound.
     let blocking = run.faults.iter().filter(|fault| fault.is_blocking());
-    let blocking =
-        Vec::from_iter(blocking.map(|fault| FaultRecord { backoff: None, ..fault.clone() }));
+    let blocking: Vec<_> =
+        blocking.map(|fault| FaultRecord { backoff: None, ..fault.clone() }).collect();
     let possible = demanded(run, &blocking);
     let waits = progress::waits(run.history, &run.groups, &possible);
     let is_tested = waits.iter().any(|(_, demand)| demand.window.length() > bound);
@@ -103,7 +103,7 @@ fn demanded(run: &Facts<'_>, faults: &[FaultRecord]) -> Vec<MajorityWindow> {
 }
 
 fn describe_stall(wait: Window, demand: &MajorityWindow) -> String {
-    let nodes = Vec::from_iter(demand.nodes.iter().map(NodeId::to_string)).join(", ");
+    let nodes = demand.nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     let when = units::stretch(wait.from, wait.to);
     format!(
         "no write succeeded{} at {nodes} in {when}; `liveness` sets the limit",

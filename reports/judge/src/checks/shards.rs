@@ -28,7 +28,7 @@ pub(crate) fn by_group<'h>(
             by_group.entry(group).or_default().push(*operation);
         }
     }
-    let mut by_group = Vec::from_iter(by_group);
+    let mut by_group: Vec<_> = by_group.into_iter().collect();
     by_group.sort_by_key(|(_, operations)| Reverse(operations.len()));
     by_group
 }

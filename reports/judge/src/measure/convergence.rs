@@ -107,7 +107,7 @@ mod tests {
                 ended: Micros(index * 500_000 + 100_000),
                 compared: 8,
                 differing: "dD".contains(sign).into(),
-                silent: Vec::from_iter((sign == '?').then_some(NodeId(2))),
+                silent: (sign == '?').then_some(NodeId(2)).into_iter().collect(),
                 changed: "D!".contains(sign),
             })
         };

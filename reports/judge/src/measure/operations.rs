@@ -14,8 +14,8 @@ use super::latency::{Latencies, latency};
 /// Counts a history's operations, with one entry for each kind that occurred.
 pub fn count(history: &History) -> Vec<OperationStats> {
     let mut kinds: BTreeMap<OpKind, Tally> = BTreeMap::new();
-    let of_clients = |op: &&Operation| op.is_load() && op.client != ClientId::INITIAL;
-    for operation in history.operations.iter().filter(of_clients) {
+    let is_from_client = |op: &&Operation| op.is_load() && op.client != ClientId::INITIAL;
+    for operation in history.operations.iter().filter(is_from_client) {
         kinds.entry(operation.op.kind()).or_default().add(operation);
     }
     kinds.into_iter().map(|(kind, tally)| tally.record(kind)).collect()

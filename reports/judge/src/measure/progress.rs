@@ -440,9 +440,9 @@ mod tests {
 
     #[test]
     fn progress_is_not_required_if_clients_cannot_reach_the_majority() {
-        let of_clients = ["client->n1", "client->n2", "client->n3"];
+        let client_links = ["client->n1", "client->n2", "client->n3"];
         let around = [(vec![1, 2, 3], 0, 2), (vec![1, 2, 3], 8, 10)];
-        assert_eq!(stalls(&started(), &[cut(&of_clients)]), around);
+        assert_eq!(stalls(&started(), &[cut(&client_links)]), around);
         let demanded = demanded(3, LOAD, &started().records(), &[]);
         let idle = HistoryBuilder::new("register", 3).history();
         assert!(waits(&idle, &Groups::NONE, &demanded).is_empty());

@@ -44,8 +44,8 @@ pub fn shows(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
 /// Returns whether the checkers or the gate saw the symptom, regardless of how little the run
 /// tested. Returns `None` if they reached no result.
 pub fn was_observed(symptom: &Symptom, run: &RunRecord) -> Option<bool> {
-    let answers =
-        Vec::from_iter(run.workloads().map(|record| was_observed_by_workload(symptom, record)));
+    let answers: Vec<_> =
+        run.workloads().map(|record| was_observed_by_workload(symptom, record)).collect();
     if answers.contains(&Some(true)) {
         return Some(true);
     }

@@ -682,7 +682,7 @@ mod tests {
         now.runs[3].recovery = None;
 
         let uncompared = compare(&now, &[baseline], LEAST).uncompared;
-        assert_eq!(Vec::from_iter(uncompared.iter().map(|(name, _)| name)), ["b", "c", "d"]);
+        assert_eq!(uncompared.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["b", "c", "d"]);
     }
 
     #[test]
@@ -693,7 +693,7 @@ mod tests {
             suite.runs[0].alongside = vec![RunRecord { subdirectory: Some("set".into()), ..other }];
             suite
         };
-        let baseline = Vec::from_iter((0..5).map(|seed| with_alongside(seed, 1.0)));
+        let baseline: Vec<_> = (0..5).map(|seed| with_alongside(seed, 1.0)).collect();
         assert_eq!(worse(&compare(&with_alongside(9, 50.0), &baseline, LEAST)), ["a/set recovery"]);
     }
 

@@ -38,7 +38,7 @@ pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<Str
         let lists = judgements.iter().filter_map(move |judgement| judgement.culprits.get(&kind));
         lists.flatten().copied()
     };
-    let mut culprits = Vec::from_iter(culprits_of(AnomalyKind::LostWrite));
+    let mut culprits: Vec<_> = culprits_of(AnomalyKind::LostWrite).into_iter().collect();
     culprits.extend(culprits_of(AnomalyKind::LostUpdate));
     if culprits.is_empty() {
         return None;
@@ -51,7 +51,7 @@ pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<Str
 /// Describes the repeated write that undid the most updates, provided that every culprit's key has
 /// a repeated write.
 fn find(history: &History, culprits: &[OperationId]) -> Option<String> {
-    let keys = BTreeSet::from_iter(culprits.iter().map(|id| history.operation(*id).op.key()));
+    let keys: BTreeSet<_> = culprits.iter().map(|id| history.operation(*id).op.key()).collect();
     let reversals: Vec<Reversal<'_>> = keys
         .into_iter()
         .map(|key| reversal_on_key(history, key, culprits))
@@ -81,10 +81,10 @@ fn reversal_on_key<'h>(
     key: &Key,
     culprits: &[OperationId],
 ) -> Option<Reversal<'h>> {
-    let own =
-        Vec::from_iter(history.operations.iter().filter(|operation| operation.op.key() == key));
-    let stale =
-        Vec::from_iter(own.iter().filter(|read| read.op.is_read() && culprits.contains(&read.id)));
+    let own: Vec<_> =
+        history.operations.iter().filter(|operation| operation.op.key() == key).collect();
+    let stale: Vec<_> =
+        own.iter().filter(|read| read.op.is_read() && culprits.contains(&read.id)).collect();
     let updates = || own.iter().copied().filter(|update| is_acknowledged(update));
 
     own.iter().find_map(|witness| {
@@ -92,9 +92,9 @@ fn reversal_on_key<'h>(
         let write = updates().find(
             |write| matches!(write.op, Op::Write { value: written, .. } if written == value),
         )?;
-        let undone = Vec::from_iter(
-            updates().filter(|update| precedes(write, update) && precedes(update, witness)),
-        );
+        let undone: Vec<_> = updates()
+            .filter(|update| precedes(write, update) && precedes(update, witness))
+            .collect();
 
         // A repeated write only explains stale reads that return its own value, after the last
         // undone update.
@@ -106,8 +106,8 @@ fn reversal_on_key<'h>(
             return None;
         }
 
-        let survivors =
-            Vec::from_iter(undone.iter().filter_map(|update| survivor_after(history, update)));
+        let survivors: Vec<_> =
+            undone.iter().filter_map(|update| survivor_after(history, update)).collect();
         (!survivors.is_empty()).then_some(Reversal { write, undone, survivors })
     })
 }

@@ -152,12 +152,12 @@ fn a_problem_of_the_environment_prevents_a_pass_but_hides_no_violation_or_crash(
 
 #[test]
 fn a_fault_on_data_counts_only_if_it_met_the_data_of_the_load() {
-    let power_cut = (r#""kind":"kill""#, r#""kind":"power-failure","on_data":"unsynced-lost""#);
+    let power_failure = (r#""kind":"kill""#, r#""kind":"power-failure","on_data":"unsynced-lost""#);
     let changed = r#"{"data-changed":{"node":"n1"}}"#;
     let outside = r#"{"keys-outside-data":{"file":"nodes/n1/wal"}}"#;
-    assert_eq!(judge_case("pass", &[power_cut], &[changed]).result, RunResult::Pass);
-    assert!(decision("pass", &[power_cut], &[]).contains("changed no file"));
-    assert!(decision("pass", &[power_cut], &[changed, outside]).contains("to nodes/n1/wal"));
+    assert_eq!(judge_case("pass", &[power_failure], &[changed]).result, RunResult::Pass);
+    assert!(decision("pass", &[power_failure], &[]).contains("changed no file"));
+    assert!(decision("pass", &[power_failure], &[changed, outside]).contains("to nodes/n1/wal"));
 
     let task = (r#""kind":"kill""#, r#""kind":"task","on_data":"moved""#);
     assert!(decision("pass", &[task], &[]).contains("no key that the load had written"));

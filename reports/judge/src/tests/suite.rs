@@ -82,8 +82,9 @@ fn a_single_run_answers_for_the_assertions_that_its_suite_requires() {
 
 /// Draws a suite's tests from the recorded cases. A few of them never started.
 fn draw_tests(cases: &[RunRecord], random: &mut Stream) -> Vec<(String, Option<RunRecord>)> {
-    let passing = Vec::from_iter(cases.iter().filter(|run| run.result == Pass).cloned());
-    let required = BTreeSet::from_iter(random.random_bool(0.5).then(|| REQUIRED.to_string()));
+    let passing: Vec<_> = cases.iter().filter(|run| run.result == Pass).cloned().collect();
+    let required: BTreeSet<_> =
+        random.random_bool(0.5).then(|| REQUIRED.to_string()).into_iter().collect();
 
     let mut tests = Vec::new();
     for number in 0..random.random_range(1..6) {
@@ -117,22 +118,22 @@ fn merged(parts: &[(u64, SuiteRecord)], of: u64) -> SuiteRecord {
 
 #[test]
 fn run_check_and_merge_agree_over_any_split_into_parts() {
-    let cases = Vec::from_iter(case_names().iter().map(|case| judge_case(case, &[], &[])));
+    let cases: Vec<_> = case_names().iter().map(|case| judge_case(case, &[], &[])).collect();
     let empty = suite(SuitePlan::default(), Vec::new());
     let mut seen = BTreeSet::new();
 
     for seed in 0..200 {
         let mut random = Seed(seed).stream("suite");
         let tests = draw_tests(&cases, &mut random);
-        let whole = saved(&Vec::from_iter(&tests), false, &empty);
+        let whole = saved(&tests.iter().collect::<Vec<_>>(), false, &empty);
         assert_eq!(conclude(whole.clone()), whole, "check, seed {seed}");
         seen.insert(whole.result);
 
         let of = random.random_range(1..5);
         let mut shares = vec![Vec::new(); of as usize];
         tests.iter().for_each(|test| shares[random.random_range(0..of) as usize].push(test));
-        let mut parts =
-            Vec::from_iter((1..).zip(shares.iter().map(|share| saved(share, of > 1, &empty))));
+        let mut parts: Vec<_> =
+            (1..).zip(shares.iter().map(|share| saved(share, of > 1, &empty))).collect();
         parts.shuffle(&mut random);
 
         let merge = merged(&parts, of);

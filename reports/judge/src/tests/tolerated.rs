@@ -42,11 +42,12 @@ fn a_known_bug_need_not_appear_but_must_not_outlive_its_date() {
 
 #[test]
 fn a_known_bug_needs_its_fault_classes() {
-    let under_power_cut = known(r#""symptoms":"lost-write","under":["power-failure"]"#);
-    let power_cut = (r#""kind":"kill""#, r#""kind":"kill","classes":["restart","power-failure"]"#);
+    let under_power_failure = known(r#""symptoms":"lost-write","under":["power-failure"]"#);
+    let power_failure =
+        (r#""kind":"kill""#, r#""kind":"kill","classes":["restart","power-failure"]"#);
 
-    assert_eq!(judge_case("lost-write", &[under_power_cut], &[]).result, Fail);
-    assert_eq!(judge_case("lost-write", &[under_power_cut, power_cut], &[]).result, Pass);
+    assert_eq!(judge_case("lost-write", &[under_power_failure], &[]).result, Fail);
+    assert_eq!(judge_case("lost-write", &[under_power_failure, power_failure], &[]).result, Pass);
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn listing(
             response,
         ]
     };
-    let rows = Vec::from_iter(operations.iter().map(row));
+    let rows: Vec<_> = operations.iter().map(row).collect();
 
     let mut lines = table::wrapped(INDENT, &format!("For example, {}:", kind.meaning()));
     lines.extend(table::folded_within("  ", &HEADER, &rows));

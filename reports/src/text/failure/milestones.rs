@@ -67,8 +67,8 @@ pub fn milestones(run: &RunRecord, detail: &RunDetail) -> Vec<Milestone> {
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
     let violation = Violation::find(run, &detail.history, &detail.events);
 
-    let mut all =
-        Vec::from_iter(run.faults.iter().flat_map(|fault| fault_milestones(fault, detail)));
+    let mut all: Vec<_> =
+        run.faults.iter().flat_map(|fault| fault_milestones(fault, detail)).collect();
     all.extend(process_milestones(run, detail, &cluster));
     all.extend(member_changes(run, detail));
     all.extend(final_restart(detail));
@@ -141,7 +141,7 @@ pub(crate) fn parameters(fault: &FaultRecord) -> Option<String> {
     let is_schedule =
         |part: &&str| ["for ", "until ", "when ", "on "].iter().any(|word| part.starts_with(word));
     let parts = fault.description.split(", ").skip(usize::from(has_plain_selector));
-    let text = Vec::from_iter(parts.take_while(|part| !is_schedule(part))).join(", ");
+    let text = parts.take_while(|part| !is_schedule(part)).collect::<Vec<_>>().join(", ");
     (!text.is_empty()).then_some(text)
 }
 
@@ -291,9 +291,8 @@ fn leader_changes(cluster: &ClusterHistory, group: GroupId, since: Micros) -> Ve
             let mut text = format!("{node} {verb} leader{}", group.suffix());
             let split = roles.split_brains().iter().find(|split| split.from == term.from);
             if let Some(split) = split.filter(|split| split.length() >= NOTICEABLE) {
-                let others = Vec::from_iter(
-                    roles.leaders(term.from).into_iter().filter(|other| *other != node),
-                );
+                let others: Vec<_> =
+                    roles.leaders(term.from).into_iter().filter(|other| *other != node).collect();
                 // The split brain may continue between other nodes, so end it when these rivals
                 // stop leading.
                 let is_rival = |(other, rival): &(NodeId, Window)| {
@@ -368,7 +367,7 @@ fn anomaly_milestones(violation: &Violation<'_>) -> Vec<Milestone> {
 pub fn plan_sentence(run: &RunRecord) -> String {
     const NAMED_MAX: usize = 3;
 
-    let mut faults = Vec::from_iter(run.faults.iter().filter(|fault| fault.began().is_some()));
+    let mut faults: Vec<_> = run.faults.iter().filter(|fault| fault.began().is_some()).collect();
     faults.sort_by_key(|fault| fault.began());
     let mut steps = Vec::new();
     for fault in faults.iter().take(NAMED_MAX) {

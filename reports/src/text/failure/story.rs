@@ -93,14 +93,14 @@ fn events(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
 /// never show a heal without its fault.
 fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDetail, end: Micros) {
     let symptoms = events.iter().filter(|event| event.subject == Subject::Symptom);
-    let symptoms = Vec::from_iter(symptoms.take(2).map(|event| event.at));
+    let symptoms: Vec<_> = symptoms.take(2).map(|event| event.at).collect();
     let focus = symptoms.first().copied().unwrap_or(end);
 
     let nearest =
         violation::nearest_fault(run, &detail.history, &detail.events).map(|fault| fault.id);
     let earlier = events.iter().rev().filter(|event| event.at <= focus).map(|event| event.subject);
     let faults = earlier.filter(|subject| matches!(subject, Subject::Fault(_)));
-    let recent_faults = Vec::from_iter(faults.take(FAULTS_KEPT));
+    let recent_faults: Vec<_> = faults.take(FAULTS_KEPT).collect();
 
     events.sort_by_key(|event| {
         let rank = match event.subject {
@@ -137,7 +137,7 @@ fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Mi
 
 /// Says why a run is undecided or could not start.
 pub(crate) fn obstacle(run: &RunRecord) -> Vec<String> {
-    let mut lines = Vec::from_iter(run.why.lines().flat_map(|line| table::wrapped("  ", line)));
+    let mut lines: Vec<_> = run.why.lines().flat_map(|line| table::wrapped("  ", line)).collect();
     lines.extend(run.workloads().flat_map(assertions::incidents));
     lines.extend(gates::output_of_checks(run));
 

@@ -47,7 +47,7 @@ type Symptom = Vec<String>;
 
 /// Renders each symptom, marked with a `✗`.
 pub(crate) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
-    let mut symptoms = Vec::from_iter(run.workloads().flat_map(|own| user_failures(own, medium)));
+    let mut symptoms: Vec<_> = run.workloads().flat_map(|own| user_failures(own, medium)).collect();
     let crash = detail.and_then(|detail| crash_symptom(run, detail));
     let has_crashed = crash.is_some();
     symptoms.extend(crash);
@@ -99,8 +99,8 @@ fn user_failures(run: &RunRecord, medium: Medium) -> Vec<Symptom> {
     let is_unexpected = |name: &CheckName| unexpected(run).any(|check| check.name == *name);
 
     let incident = run.main_incident().filter(|incident| is_unexpected(&incident.check));
-    let mut symptoms =
-        Vec::from_iter(incident.map(|incident| incident_symptom(run, incident, medium)));
+    let mut symptoms: Vec<_> =
+        incident.map(|incident| incident_symptom(run, incident, medium)).into_iter().collect();
     for script in
         run.user_checks.iter().filter(|script| is_unexpected(&CheckName::User(script.name.clone())))
     {

@@ -76,7 +76,7 @@ pub(crate) fn folded_within(indent: &str, header: &[&str], rows: &[Vec<String>])
     let room = page::width().saturating_sub(indent.len());
     let cells = with_header(header, rows);
     let widths = column_widths(header, &cells, room);
-    let folded_rows = Vec::from_iter(cells.iter().flat_map(|row| fold_row(row, &widths)));
+    let folded_rows: Vec<_> = cells.iter().flat_map(|row| fold_row(row, &widths)).collect();
 
     let lines = layout(&folded_rows, &[]);
     if width(&lines) > room {
@@ -90,7 +90,7 @@ pub(crate) fn folded_within(indent: &str, header: &[&str], rows: &[Vec<String>])
 fn stacked(indent: &str, header: &[&str], rows: &[Vec<String>]) -> Vec<String> {
     let paragraph = |row: &Vec<String>| {
         let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
-        let values = Vec::from_iter(cells.map(|(label, cell)| format!("{label}: {cell}")));
+        let values: Vec<_> = cells.map(|(label, cell)| format!("{label}: {cell}")).collect();
         wrapped(&format!("{indent}  - "), &values.join("; "))
     };
     rows.iter().flat_map(paragraph).collect()

@@ -238,7 +238,7 @@ pub(crate) fn finding(run: &RunRecord) -> String {
 
 fn finding_without_anomaly(run: &RunRecord) -> String {
     let unexpected = run.gates().filter(|gate| !run.expectation.unexpected(gate).is_empty());
-    let gates = Vec::from_iter(unexpected.map(|gate| &gate.name));
+    let gates: Vec<_> = unexpected.map(|gate| &gate.name).collect();
     match gates.first() {
         _ if gates.contains(&&CheckName::NoCrash) => "a node crashed".to_string(),
         Some(gate) if run.result == RunResult::Fail => format!("gate {gate} failed"),

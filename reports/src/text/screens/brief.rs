@@ -77,7 +77,10 @@ fn effort(run: &RunRecord) -> String {
 
     let known = run.known_bugs_seen();
     if !known.is_empty() {
-        text.push_str(&format!(", known bug {}", Vec::from_iter(known).join(" and ")));
+        text.push_str(&format!(
+            ", known bug {}",
+            known.into_iter().collect::<Vec<_>>().join(" and ")
+        ));
     } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
         text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));
@@ -113,7 +116,7 @@ pub(crate) fn passed(
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
     let with_purpose =
-        |purpose| Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == purpose));
+        |purpose| suite.runs.iter().filter(|run| run.purpose == purpose).collect::<Vec<_>>();
     let tests = with_purpose(Purpose::Test);
 
     let mut lines = Vec::new();
@@ -156,7 +159,7 @@ fn stories(
     own: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let mut runs = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
+    let mut runs: Vec<_> = own.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
 
     // One flaw often fails most standard tests, so we skip a test that shows nothing new.
     let mut explained = BTreeSet::new();

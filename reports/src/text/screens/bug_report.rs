@@ -119,7 +119,7 @@ fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
         blocks.push(format!("In our run, {late} started once the others had a leader."));
     }
     if image.is_in_task {
-        let tasks = Vec::from_iter(finding.setup.tasks.keys().cloned());
+        let tasks: Vec<_> = finding.setup.tasks.keys().cloned().collect();
         blocks
             .push(format!("We then deleted some keys, and ran {} on {node}.", words::row(&tasks)));
     }
@@ -156,8 +156,8 @@ fn setup(setup: &StoreSetup) -> Vec<String> {
 
     let mut lines = Vec::new();
     for (name, text) in &setup.files {
-        let settings =
-            Vec::from_iter(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')));
+        let settings: Vec<_> =
+            text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
         if lines.len() + settings.len() < CONFIGURATION_LINES_MAX {
             lines.push(format!("# n1/{name}"));
             lines.extend(settings.into_iter().map(String::from));
@@ -174,15 +174,16 @@ fn setup(setup: &StoreSetup) -> Vec<String> {
 fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
     // Nothing after a crash is needed to reproduce it.
     let is_needed = |at| finding.crashed_at.is_none_or(|crash| at <= crash);
-    let mut faults =
-        Vec::from_iter(run.faults.iter().filter(|fault| fault.requested.is_some_and(is_needed)));
+    let mut faults: Vec<_> =
+        run.faults.iter().filter(|fault| fault.requested.is_some_and(is_needed)).collect();
     faults.sort_by_key(|fault| fault.requested);
     let omitted = faults.split_off(faults.len().min(FAULTS_MAX)).len();
 
     let has_load = run.load.0 > 0;
-    let mut timed = Vec::from_iter(
-        faults.into_iter().map(|fault| (fault.requested, fault_step(fault, &finding.setup))),
-    );
+    let mut timed: Vec<_> = faults
+        .into_iter()
+        .map(|fault| (fault.requested, fault_step(fault, &finding.setup)))
+        .collect();
     if has_load {
         timed.extend(
             run.workloads().map(|workload| (Some(workload.load_began), load_step(workload))),

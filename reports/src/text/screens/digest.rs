@@ -17,7 +17,8 @@ pub(crate) fn lines(
     let own = &*answer::without_alternatives(suite);
     let is_single = own.runs.len() == 1;
 
-    let mut problems = Vec::from_iter(own.runs.iter().filter(|run| run.result != RunResult::Pass));
+    let mut problems: Vec<_> =
+        own.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
     problems.sort_by_key(|run| std::cmp::Reverse(run.result));
     let mut lines = Vec::new();
     for run in &problems {

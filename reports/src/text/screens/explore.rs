@@ -186,7 +186,7 @@ pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
 
 fn effort(report: &ExploreReport) -> Vec<String> {
     let effort = format!("{} (seed {})", duration(report.seconds), report.seed);
-    let images = Vec::from_iter(report.crash_images.iter().flat_map(crash_images));
+    let images: Vec<_> = report.crash_images.iter().flat_map(crash_images).collect();
     if report.runs == 0 {
         return [table::paragraph("", &format!("Searched for {effort}.")), images].concat();
     }
@@ -210,14 +210,14 @@ fn effort(report: &ExploreReport) -> Vec<String> {
 
 /// Lists the faults that have been tested: `3 of 16 tested (kill, pause, partition)`.
 fn tested_faults(report: &ExploreReport) -> Vec<String> {
-    let mut possible = Vec::from_iter(&report.offer.parts);
+    let mut possible: Vec<_> = report.offer.parts.iter().collect();
     possible.retain(|part| part.dimension == Dimension::Fault && part.obstacle.is_none());
     if possible.is_empty() {
         return Vec::new();
     }
 
     let names = possible.iter().map(|part| part.name.as_str());
-    let tested = Vec::from_iter(names.filter(|name| report.coverage[*name].is_covered()));
+    let tested: Vec<_> = names.filter(|name| report.coverage[*name].is_covered()).collect();
     let mut text = format!("{} of {} tested", tested.len(), possible.len());
     if !tested.is_empty() {
         text += &format!(" ({})", tested.join(", "));
@@ -233,9 +233,13 @@ fn other_faults(report: &ExploreReport) -> Vec<String> {
         return Vec::new();
     }
 
-    let counts = Vec::from_iter(report.faults.iter().map(|(kind, plans)| {
-        format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
-    }));
+    let counts: Vec<_> = report
+        .faults
+        .iter()
+        .map(|(kind, plans)| {
+            format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
+        })
+        .collect();
     table::wrapped("Injected:  ", &format!("{}, as part of a fixed schedule", counts.join(", ")))
 }
 
@@ -274,7 +278,7 @@ fn crash_images(images: &ImageCoverage) -> Vec<String> {
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
-    let mut all = Vec::from_iter(report.remarks.iter().map(|remark| format!("{remark}.")));
+    let mut all: Vec<_> = report.remarks.iter().map(|remark| format!("{remark}.")).collect();
     all.extend(warnings::never_held(&report.never_held));
     let parts = || report.offer.parts.iter();
 
@@ -302,7 +306,7 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
         let coverage = report.coverage[&part.name];
         part.dimension == Dimension::Fault && coverage.plans > 0 && !coverage.is_covered()
     };
-    let open = Vec::from_iter(parts().filter(is_open).map(|part| format!("`{}`", part.name)));
+    let open: Vec<_> = parts().filter(is_open).map(|part| format!("`{}`", part.name)).collect();
     if !open.is_empty() && report.findings.is_empty() {
         all.push(format!(
             "no plan with {} has been conclusive yet. If that persists because the fault cannot affect \
@@ -419,7 +423,7 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
         for alike in parts.chunk_by(|part, next| part.dimension == next.dimension) {
             let listed = LISTED.iter().find(|(dimension, _)| *dimension == alike[0].dimension);
             let label = listed.map_or("plans", |(_, label)| label);
-            let names = Vec::from_iter(alike.iter().map(|part| part.name.as_str()));
+            let names: Vec<_> = alike.iter().map(|part| part.name.as_str()).collect();
             lines.extend(table::wrapped(&format!("    {label:12}"), &names.join(", ")));
         }
     }

@@ -236,7 +236,10 @@ fn details(finding: &Finding) -> Vec<String> {
         add("meaning", kind.meaning());
     }
     finding.remarks.iter().for_each(|remark| add("note", remark));
-    add("symptoms", &Vec::from_iter(finding.symptoms.iter().map(Symptom::to_string)).join(", "));
+    add(
+        "symptoms",
+        &finding.symptoms.iter().map(Symptom::to_string).collect::<Vec<_>>().join(", "),
+    );
     match &finding.image {
         Some(found) => {
             add("crash", &format!("{}. {}", finding.plan, found.needs()));

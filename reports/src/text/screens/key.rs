@@ -32,9 +32,8 @@ pub fn key_report(run: &RunRecord, history: &History, key: &str, style: &Style) 
     });
 
     let culprits = run.judgements.iter().flat_map(|judgement| &judgement.culprits);
-    let anomalies = BTreeMap::from_iter(
-        culprits.flat_map(|(kind, ids)| ids.iter().map(move |id| (*id, *kind))),
-    );
+    let anomalies: BTreeMap<_, _> =
+        culprits.flat_map(|(kind, ids)| ids.iter().map(move |id| (*id, *kind))).collect();
 
     let mut rows = Vec::new();
     for operation in operations {

@@ -44,7 +44,8 @@ pub(crate) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> 
     let mut own = Cow::Borrowed(suite);
     if suite.has_answer && suite.runs.iter().any(|run| run.purpose == Purpose::Test) {
         let SuiteRecord { runs, plan, .. } = own.to_mut();
-        let alternatives = Vec::from_iter(runs.extract_if(.., |run| run.purpose != Purpose::Test));
+        let alternatives: Vec<_> =
+            runs.extract_if(.., |run| run.purpose != Purpose::Test).into_iter().collect();
         plan.goals.retain(|goal| alternatives.iter().all(|run| run.name != goal.name));
     }
     own
@@ -106,13 +107,13 @@ fn row(run: &RunRecord, common: &TargetRecord) -> Vec<String> {
 /// little about the same fault at the leader.
 fn untested(kind: FaultKind, runs: &[&RunRecord]) -> Option<String> {
     let faults = runs.iter().flat_map(|run| &run.faults);
-    let of_kind: Vec<&FaultRecord> = faults.filter(|fault| fault.kind == kind).collect();
-    if of_kind.is_empty() {
+    let same_kind: Vec<&FaultRecord> = faults.filter(|fault| fault.kind == kind).collect();
+    if same_kind.is_empty() {
         return Some(kind.noun().to_string());
     }
 
     let has_leader = runs.iter().any(|run| run.leaders.is_one() && run.target.nodes > 1);
-    let spared_leader = of_kind.iter().all(|fault| fault.leaders.is_empty());
+    let spared_leader = same_kind.iter().all(|fault| fault.leaders.is_empty());
     (has_leader && spared_leader).then(|| format!("{} of leader", kind.noun()))
 }
 
@@ -350,7 +351,7 @@ pub(crate) fn is_clean(run: &RunRecord) -> bool {
 /// Renders all anomalies in a run, and the results from its *alternatives*: the runs that repeated
 /// it with other settings, under the same faults.
 fn prevention(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
-    let found = BTreeMap::from_iter(words::distinct(&run.judgements));
+    let found: BTreeMap<_, _> = words::distinct(&run.judgements).into_iter().collect();
     if found.is_empty() {
         return Vec::new();
     }

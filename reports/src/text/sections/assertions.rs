@@ -33,7 +33,7 @@ fn answers(run: &RunRecord, incident: &Incident) -> Vec<(&'static str, String)> 
 
 /// Renders the failed assertions, and the last output lines from each command that did not hold.
 pub(crate) fn incidents(run: &RunRecord) -> Vec<String> {
-    let mut shown = Vec::from_iter(&run.incidents);
+    let mut shown: Vec<_> = run.incidents.iter().collect();
     shown.sort_by_key(|incident| Some(*incident) != run.main_incident());
     shown.truncate(SHOWN_MAX);
 

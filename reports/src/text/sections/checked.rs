@@ -14,9 +14,9 @@ use crate::text::layout::table;
 
 /// Returns a phrase for each guarantee that held in these runs.
 pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
-    let runs: &[&RunRecord] = &Vec::from_iter(runs.iter().flat_map(|run| run.workloads()));
+    let runs: &[&RunRecord] = &runs.iter().flat_map(|run| run.workloads()).collect::<Vec<_>>();
 
-    let mut all = Vec::from_iter(consistent(runs));
+    let mut all: Vec<_> = consistent(runs).into_iter().collect();
     all.extend(durable(runs));
     all.extend(with_share("all replicas ended with the same data", runs, has_equal_replicas));
     let with_faults: Vec<&RunRecord> =
@@ -59,7 +59,7 @@ fn gates(runs: &[&RunRecord]) -> Option<String> {
 
 /// Renders the checks that did not apply, for the full report.
 pub(crate) fn limits(suite: &SuiteRecord) -> Vec<String> {
-    let runs = Vec::from_iter(suite.runs.iter().flat_map(RunRecord::workloads));
+    let runs: Vec<_> = suite.runs.iter().flat_map(RunRecord::workloads).collect();
     let mut lines = Vec::new();
     for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
         let text = with_share(&subject, &runs, |run| not_checked(run).contains(&subject));
@@ -71,7 +71,7 @@ pub(crate) fn limits(suite: &SuiteRecord) -> Vec<String> {
 /// Counts the distinct checks of one kind that held.
 fn held(runs: &[&RunRecord], noun: &str, is_wanted: fn(&CheckName) -> bool) -> Option<String> {
     let held = runs.iter().flat_map(|run| &run.checks).filter(|check| check.outcome.is_held());
-    let names = BTreeSet::from_iter(held.map(|check| &check.name).filter(|name| is_wanted(name)));
+    let names: BTreeSet<_> = held.map(|check| &check.name).filter(|name| is_wanted(name)).collect();
     (!names.is_empty()).then(|| units::counted(names.len() as u64, noun))
 }
 
@@ -97,7 +97,7 @@ fn consistent(runs: &[&RunRecord]) -> Option<String> {
 /// Describes the verified writes, or returns `None` if any run may have lost a write. A run can
 /// pass despite a loss, if the loss is a known bug.
 fn durable(runs: &[&RunRecord]) -> Option<String> {
-    let runs = Vec::from_iter(runs.iter().filter(|run| run.commands.is_empty()));
+    let runs: Vec<_> = runs.iter().filter(|run| run.commands.is_empty()).collect();
     if runs.is_empty() {
         return None;
     }

@@ -35,7 +35,7 @@ pub(crate) fn section(run: &RunRecord) -> Vec<String> {
 /// Returns the commands that none of these runs executed.
 pub(crate) fn never_run(runs: &[&RunRecord]) -> Vec<String> {
     let all = || runs.iter().flat_map(|run| &run.commands);
-    let mut names = BTreeSet::from_iter(all().map(|stats| stats.name.clone()));
+    let mut names: BTreeSet<_> = all().map(|stats| stats.name.clone()).collect();
     names.retain(|name| all().all(|stats| stats.name != *name || stats.executions == 0));
     names.into_iter().collect()
 }

@@ -400,7 +400,7 @@ fn step_result(result: &StepReply) -> Option<String> {
         StepReply::Listed(values) => {
             // Show the last elements. Appends go at the end, so that is where two lists differ.
             let (earlier, last) = values.split_at(values.len().saturating_sub(ELEMENTS_MAX));
-            let last = Vec::from_iter(last.iter().map(Value::to_string)).join(" ");
+            let last = last.iter().map(Value::to_string).collect::<Vec<_>>().join(" ");
             Some(if earlier.is_empty() { format!("[{last}]") } else { format!("[.. {last}]") })
         }
     }

@@ -81,7 +81,7 @@ pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         run.incidents.iter().filter(|incident| matches!(incident.check, CheckName::Assertion(_)));
     lines.extend(marks(
         "assertion",
-        &Vec::from_iter(failed.filter_map(|incident| timeline.column_of(incident.at))),
+        &failed.filter_map(|incident| timeline.column_of(incident.at)).collect::<Vec<_>>(),
     ));
     lines
 }
@@ -368,7 +368,7 @@ fn level(share: f64) -> char {
 
 /// Marks each column in which an anomalous operation was invoked. Lost writes get their own row.
 fn anomalies(run: &RunRecord, detail: &RunDetail, timeline: &Timeline) -> Vec<String> {
-    let mut found = BTreeMap::from_iter(words::distinct(&run.judgements));
+    let mut found: BTreeMap<_, _> = words::distinct(&run.judgements).into_iter().collect();
     let lost_count = found.remove(&AnomalyKind::LostWrite).map(units::count).unwrap_or_default();
     let mut lines = Vec::new();
 

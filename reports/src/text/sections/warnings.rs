@@ -17,7 +17,7 @@ pub(crate) fn lines(
     suite: &SuiteRecord,
     detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
 ) -> Vec<String> {
-    let runs = Vec::from_iter(suite.runs.iter().flat_map(RunRecord::workloads));
+    let runs: Vec<_> = suite.runs.iter().flat_map(RunRecord::workloads).collect();
     let mut warnings = Vec::new();
 
     if runs.iter().all(|run| words::faults_seen(run).0 == 0) {
@@ -64,7 +64,7 @@ fn unread_member(run: &RunRecord) -> Option<String> {
 fn remarks(suite: &SuiteRecord) -> Vec<String> {
     const TESTS_MAX: usize = 3;
 
-    let mut tests = Vec::from_iter(suite.runs.iter().filter(|run| run.purpose == Purpose::Test));
+    let mut tests: Vec<_> = suite.runs.iter().filter(|run| run.purpose == Purpose::Test).collect();
     // The remarks on a crash image only describe it.
     tests.retain(|test| test.crash_images.is_none());
     tests.retain(|test| test.workloads().any(|workload| !workload.remarks.is_empty()));
@@ -89,10 +89,10 @@ fn remarks(suite: &SuiteRecord) -> Vec<String> {
 
 /// Names the known bugs that didn't appear in any test.
 fn absent_bugs(runs: &[&RunRecord]) -> Option<String> {
-    let seen = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs_seen()));
-    let listed = BTreeSet::from_iter(runs.iter().flat_map(|run| run.known_bugs.keys()));
-    let absent =
-        Vec::from_iter(listed.into_iter().filter(|issue| !seen.contains(issue.as_str())).cloned());
+    let seen: BTreeSet<_> = runs.iter().flat_map(|run| run.known_bugs_seen()).collect();
+    let listed: BTreeSet<_> = runs.iter().flat_map(|run| run.known_bugs.keys()).collect();
+    let absent: Vec<_> =
+        listed.into_iter().filter(|issue| !seen.contains(issue.as_str())).cloned().collect();
     (!absent.is_empty()).then(|| {
         format!(
             "a known bug did not appear ({}). If it is fixed, remove it from `known`.",

@@ -129,7 +129,7 @@ impl<M: Model> NondeterministicModel for M {
         input: &M::Input,
         output: Option<&M::Output>,
     ) -> Vec<M::State> {
-        Vec::from_iter(Model::step(self, state, input, output))
+        Model::step(self, state, input, output).into_iter().collect::<Vec<_>>()
     }
 
     fn partition(&self, input: &M::Input) -> Option<String> {
@@ -205,7 +205,7 @@ impl<M: NondeterministicModel> crate::search::model::Model for StateSets<'_, M> 
     }
 
     fn show_state(&self, states: &Self::State) -> String {
-        Vec::from_iter(states.iter().map(|state| format!("{state:?}"))).join(" or ")
+        states.iter().map(|state| format!("{state:?}")).collect::<Vec<_>>().join(" or ")
     }
 }
 
@@ -303,10 +303,10 @@ fn judge_partition<M: NondeterministicModel>(
             PartitionResult::Undecided(search::adapter::gave_up(&reason))
         }
         Decision::Impossible(dead_end) => {
-            let of_part = name.map_or(String::new(), |part| format!(" on {part}"));
+            let on_partition = name.map_or(String::new(), |part| format!(" on {part}"));
             let calls_of_part = counted(calls.len() as u64, "call");
             let summary =
-                format!("not linearizable: no order explains the {calls_of_part}{of_part}");
+                format!("not linearizable: no order explains the {calls_of_part}{on_partition}");
             let counterexample = explain(&state_sets, recorded, &calls, &dead_end, budget);
             PartitionResult::Violation(Report::fail(summary, counterexample))
         }

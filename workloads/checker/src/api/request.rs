@@ -390,7 +390,7 @@ fn describe_steps(steps: &[Request], response: Option<&Response>) -> String {
     };
     let described =
         steps.iter().enumerate().map(|(index, step)| describe(step, responses.get(index)));
-    Vec::from_iter(described).join(", ")
+    described.into_iter().collect::<Vec<_>>().join(", ")
 }
 
 fn describe_value(value: Option<i64>) -> String {

@@ -221,7 +221,7 @@ fn a_model_may_be_nondeterministic_and_partitioned() {
 #[test]
 fn a_search_ends_when_the_caller_says_so() {
     let recorder = Recorder::new();
-    let open = Vec::from_iter((1..=40).map(|value| recorder.invoke(value, Input::Put(value))));
+    let open: Vec<_> = (1..=40).map(|value| recorder.invoke(value, Input::Put(value))).collect();
     for (value, invocation) in (1..).zip(open) {
         invocation.ok(value);
     }

@@ -113,8 +113,8 @@ pub fn keys_with_lost_writes(mut history: History) -> BTreeSet<Key> {
 fn failed_final_checks(history: &History) -> Vec<Judgement> {
     let checkers =
         table::checkers(&history.header.kind, history.header.consistency).unwrap_or_default();
-    let of_final_state = checkers.iter().filter(|checker| checker.role == Role::FinalState);
-    let judgements = of_final_state.map(|checker| run(checker, history, Budget::default()));
+    let final_state_checkers = checkers.iter().filter(|checker| checker.role == Role::FinalState);
+    let judgements = final_state_checkers.map(|checker| run(checker, history, Budget::default()));
     judgements.filter(|judgement| judgement.verdict == Verdict::Fail).collect()
 }
 

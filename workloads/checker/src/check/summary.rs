@@ -74,9 +74,10 @@ pub(super) fn summarize<'h>(
 ) -> Option<LevelSummary> {
     // The final reads count at every level.
     verdict_on_strongest_level(judgements)?;
-    let mut of_final_state =
+    let mut final_state_judgements =
         judgements.iter().filter(|judgement| table::needs_final_reads(&judgement.checker));
-    if of_final_state.any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite)) {
+    if final_state_judgements.any(|judgement| judgement.found.contains_key(&AnomalyKind::LostWrite))
+    {
         return Some(LevelSummary::without_any(
             "the final reads are missing an acknowledged write",
         ));
@@ -337,7 +338,7 @@ impl LevelSummary {
     /// Summarizes a history that violates `broken`, and is only known to satisfy `strongest`.
     fn below(broken: Level, strongest: Option<Level>, violation: AnomalyKind) -> LevelSummary {
         LevelSummary {
-            proven: Vec::from_iter(strongest.map(Level::name)),
+            proven: strongest.map(Level::name).into_iter().collect(),
             broken: vec![broken.name()],
             why: violation.meaning().to_string(),
             ..LevelSummary::default()

@@ -58,7 +58,7 @@ pub fn needs_final_reads(checker: &str) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsupported {
     /// The history names a workload that this version doesn't know.
-    #[error("unknown workload \"{0}\": expected one of {known}", known = Kind::NAMES.join(", "))]
+    #[error("unknown workload \"{0}\": expected one of {known}", known = Kind::names().join(", "))]
     DataType(String),
     /// The user's commands record no operations.
     #[error("the workload `commands` records no operations; check the run's directory instead")]
@@ -124,14 +124,14 @@ fn row(kind: &Kind, level: Level) -> Option<Vec<Checker>> {
 /// Returns a data type's checkers, with a checker for `level` replacing the strongest level's
 /// checkers.
 fn weakened(kind: &Kind, level: Level) -> Vec<Checker> {
-    let of_level = Checker {
+    let level_checker = Checker {
         name: level.name(),
         role: Role::Order,
         check: super::level::check,
         finds: FOUND_BY_LEVELS,
     };
     let others = for_kind(kind).iter().copied().filter(|checker| checker.role != Role::Order);
-    [of_level].into_iter().chain(others).collect()
+    [level_checker].into_iter().chain(others).collect()
 }
 
 /// A checker that is already bound to its history.

@@ -205,13 +205,13 @@ fn last_reads(history: &History, with_ordinary: bool) -> BTreeMap<ObjectId<'_>, 
 
 /// Returns `eventual` or `regular`, if the final state is judged at either level.
 fn convergent_level(history: &History) -> Option<Level> {
-    let of_kind = match history.header.kind {
+    let by_kind = match history.header.kind {
         // A linearizable counter is regular too, and need not offer local reads.
         Kind::CounterWithoutSums => Some(REGULAR.level()),
         Kind::Siblings => Some(EVENTUAL.level()),
         _ => None,
     };
-    history.header.consistency.filter(Level::is_convergent).or(of_kind)
+    history.header.consistency.filter(Level::is_convergent).or(by_kind)
 }
 
 impl<'h> LastReads<'h> {

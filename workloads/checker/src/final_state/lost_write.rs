@@ -101,7 +101,7 @@ pub fn check_lists(history: &History) -> Judgement {
         let appends = list.appends.iter().filter(|(_, append)| append.is_acknowledged());
         let elements = appends.map(|(value, append)| (*value, history.operation(append.time.by)));
         let object = ObjectId { key: list.key.as_str(), is_set: false };
-        audit.add_collection(object, &Vec::from_iter(elements));
+        audit.add_collection(object, &elements.into_iter().collect::<Vec<_>>());
     }
     audit.judge(|candidate| explain_element(history, candidate))
 }

@@ -40,7 +40,7 @@ pub(crate) fn check(history: &History) -> Judgement {
 
     for (key, writes) in writes_by_key(history) {
         let acknowledged = || writes.iter().filter(|write| write.by.reply().is_some());
-        let writers = Vec::from_iter(acknowledged().map(|write| write.by));
+        let writers: Vec<_> = acknowledged().map(|write| write.by).collect();
         let Some(&[.., read]) = tally.admit(&writers, finals.reads_of(key.as_str())) else {
             continue;
         };
@@ -49,8 +49,8 @@ pub(crate) fn check(history: &History) -> Judgement {
             continue;
         };
 
-        let sources =
-            Vec::from_iter(writes.iter().filter(|write| write.value == held).map(|write| write.by));
+        let sources: Vec<_> =
+            writes.iter().filter(|write| write.value == held).map(|write| write.by).collect();
         if sources.is_empty() && held.is_some() {
             tally.skip(writers.len(), format!("the final value of {key} was never committed"));
             continue;

@@ -15,8 +15,8 @@ use splitbrain_history::{History, Kind, Operation, OperationId, Operations};
 /// (concurrent values of one key) or in a counter without sums (its adds do not return the total).
 /// Returns `None` for other histories, and for a divergence, which two reads are enough to prove.
 pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
-    let of_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
-    let of_key: Vec<&Operation> = of_key.collect();
+    let on_key = history.operations.iter().filter(|operation| *operation.op.key() == anomaly.key);
+    let on_key: Vec<&Operation> = on_key.collect();
 
     let needs_final_state =
         [AnomalyKind::LostWrite, AnomalyKind::Resurrected].contains(&anomaly.kind);
@@ -30,9 +30,9 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
             // Every add can affect the total, so only reads are omitted.
             let is_kept =
                 |operation: &&Operation| !operation.op.is_read() || is_in_proof(operation);
-            of_key.into_iter().filter(is_kept).cloned().collect()
+            on_key.into_iter().filter(is_kept).cloned().collect()
         }
-        Kind::Siblings => select_siblings(&of_key, anomaly, is_in_proof),
+        Kind::Siblings => select_siblings(&on_key, anomaly, is_in_proof),
         _ => return None,
     };
 
@@ -50,7 +50,7 @@ pub(crate) fn excerpt(history: &History, anomaly: &Anomaly) -> Option<History> {
 /// We remove the omitted writes' values from what the selected operations saw. We also remove
 /// values that no client wrote, unless the anomaly is a phantom, where such a value is the proof.
 fn select_siblings(
-    of_key: &[&Operation],
+    on_key: &[&Operation],
     anomaly: &Anomaly,
     is_in_proof: impl Fn(&Operation) -> bool,
 ) -> Vec<Operation> {
@@ -58,7 +58,7 @@ fn select_siblings(
     let mut selected_values = BTreeSet::new();
     let mut written_values = BTreeSet::new();
 
-    for operation in of_key.iter().copied() {
+    for operation in on_key.iter().copied() {
         let mut is_needed = is_in_proof(operation);
         if let Op::WriteSiblings { value, seen, .. } = &operation.op {
             let has_seen_selected = !seen.values.is_disjoint(&selected_values);

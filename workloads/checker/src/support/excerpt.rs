@@ -279,7 +279,7 @@ pub(crate) fn disputed_elements(history: &History, anomaly: &Anomaly) -> Vec<Val
         AnomalyKind::Phantom => {
             let mut reads = anomaly.operations.iter().map(|id| history.operation(*id));
             let phantom = reads.find_map(|read| first_phantom(history, &read.op, read.reply()?));
-            Vec::from_iter(phantom)
+            phantom.into_iter().collect::<Vec<_>>()
         }
         _ => Vec::new(),
     }

@@ -615,16 +615,16 @@ impl<'a, 'h> CycleExplainer<'a, 'h> {
     /// Returns the version before `later` that the dependency's source wrote or read.
     fn earlier_version(&self, step: &Step, later: Version) -> Option<Version> {
         let txns = self.txns;
-        let of_source =
+        let source_text =
             if step.is_rw() { txns.reads.get(step.from) } else { txns.writes.get(step.from) };
 
         let is_used =
-            |order: &&ForcedOrder| order.later == later && of_source.contains(&order.earlier);
+            |order: &&ForcedOrder| order.later == later && source_text.contains(&order.earlier);
         if let Some(forced) = self.cycle.orders.iter().find(is_used) {
             return Some(forced.earlier);
         }
 
         let before = txns.object_of(later).order.iter().take_while(|version| **version != later);
-        before.filter(|version| of_source.contains(version)).last().copied()
+        before.filter(|version| source_text.contains(version)).last().copied()
     }
 }

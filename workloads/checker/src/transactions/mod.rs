@@ -252,11 +252,11 @@ impl<'h> Analysis<'h> {
     /// Checks strict serializability.
     fn judge_strictly(&mut self) -> Judgement {
         // The list checker already reports these kinds.
-        let of_list_checker =
+        let list_findings =
             [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
         let is_of_lists = self.is_of_lists();
         let is_reported =
-            |single: &Candidate<TxnEvidence>| is_of_lists && of_list_checker.contains(&single.kind);
+            |single: &Candidate<TxnEvidence>| is_of_lists && list_findings.contains(&single.kind);
 
         let cycles = self.counterexamples(&level::STRICT_SERIALIZABLE);
         self.judge(NAME, cycles, is_reported, "one order of {} explains every response")

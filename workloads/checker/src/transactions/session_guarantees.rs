@@ -446,7 +446,7 @@ impl SessionChecker<'_, '_> {
     /// older x. A list must also have each session's appends in order.
     fn monotonic_writes(&self) -> GuaranteeResult {
         let txns = self.txns;
-        let mut violations = Vec::from_iter(self.find_swapped_appends());
+        let mut violations: Vec<_> = self.find_swapped_appends().into_iter().collect();
         // With only one object, reading an old value after a newer one violates monotonic reads
         // instead.
         if txns.objects.len() == 1 {

@@ -8,6 +8,7 @@ use consistency_checker::check::{Assessment, Options, check};
 use splitbrain_history::level::Level;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_import::{self as import, Format, ParsedFile, ParsedHistory, ReadOptions};
+use strum::IntoEnumIterator as _;
 
 use crate::notation;
 
@@ -138,7 +139,7 @@ impl Case {
                 ["--ignore-field", name] => options.ignored_fields.push(name.to_string()),
                 ["--pairs", value] => options.pairs = Some(value.parse().unwrap()),
                 ["--format", name] => {
-                    let mut formats = Format::ALL.into_iter();
+                    let mut formats = Format::iter();
                     options.format = Some(formats.find(|format| format.name() == name).unwrap());
                 }
                 _ => panic!("{}: unknown flag {flag:?}", self.name),

@@ -475,38 +475,45 @@ impl fmt::Display for Op {
     }
 }
 
-named_enum! {
-    /// The kinds of [`Op`], in the order in which reports list them. Read-only transactions have
-    /// their own kind.
-    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
-    #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
-    #[serde(rename_all = "kebab-case")]
-    #[expect(missing_docs, reason = "named after the variants of `Op`")]
-    pub enum OpKind {
-        Read "read",
-        Write "write",
-        CompareAndSet "compare-and-set",
-        Delete "delete",
-        List "list",
-        Increment "increment",
-        Add "add",
-        ReadSiblings "read-siblings",
-        WriteSiblings "write-siblings",
-        Append "append",
-        ReadList "read-list",
-        Transaction "transaction",
-        ReadTransaction "read-transaction",
-        Enqueue "enqueue",
-        Dequeue "dequeue",
-        ReadQueue "read-queue",
-        Acquire "acquire",
-        Renew "renew",
-        Release "release",
-        WriteGuarded "write-guarded",
-        ReadGuarded "read-guarded",
-        Watch "watch",
-        Send "send",
-        Poll "poll",
+/// The kinds of [`Op`], in the order in which reports list them. Read-only transactions have
+/// their own kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[expect(missing_docs, reason = "named after the variants of `Op`")]
+#[derive(strum::Display, strum::EnumIter, strum::IntoStaticStr, strum::VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+pub enum OpKind {
+    Read,
+    Write,
+    CompareAndSet,
+    Delete,
+    List,
+    Increment,
+    Add,
+    ReadSiblings,
+    WriteSiblings,
+    Append,
+    ReadList,
+    Transaction,
+    ReadTransaction,
+    Enqueue,
+    Dequeue,
+    ReadQueue,
+    Acquire,
+    Renew,
+    Release,
+    WriteGuarded,
+    ReadGuarded,
+    Watch,
+    Send,
+    Poll,
+}
+
+impl OpKind {
+    /// Returns the name used on the command line and in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 
@@ -748,43 +755,50 @@ impl fmt::Display for Reason {
     }
 }
 
-named_enum! {
-    /// An optional target feature that a workload may need.
-    #[derive(PartialOrd, Ord, Hash, Serialize, Deserialize)]
-    #[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
-    #[serde(rename_all = "kebab-case")]
-    pub enum Capability {
-        /// [`Op::CompareAndSet`], returning the observed value.
-        CompareAndSet "compare-and-set",
-        /// [`Op::Delete`].
-        Delete "delete",
-        /// [`Op::List`] in one snapshot.
-        AtomicList "atomic-list",
-        /// [`Consistency::Local`] reads at a node of the client's choice.
-        LocalRead "local-read",
-        /// [`Consistency::Session`] reads.
-        SessionRead "session-read",
-        /// [`Consistency::Bounded`] reads.
-        BoundedRead "bounded-read",
-        /// [`Op::Increment`], returning the sum.
-        Increment "increment",
-        /// [`Op::Add`].
-        Add "add",
-        /// [`Op::ReadSiblings`] and [`Op::WriteSiblings`].
-        Siblings "siblings",
-        /// [`Op::Append`] and [`Op::ReadList`].
-        ListAppend "list-append",
-        /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
-        Transaction "transaction",
-        /// [`Op::Once`].
-        IdempotencyKey "idempotency-key",
-        /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
-        Lock "lock",
-        /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
-        FencingToken "fencing-token",
-        /// [`Op::Watch`].
-        Watch "watch",
-        /// [`Op::Send`] and [`Op::Poll`].
-        Log "log",
+/// An optional target feature that a workload may need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[derive(strum::Display, strum::EnumIter, strum::IntoStaticStr, strum::VariantNames)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Capability {
+    /// [`Op::CompareAndSet`], returning the observed value.
+    CompareAndSet,
+    /// [`Op::Delete`].
+    Delete,
+    /// [`Op::List`] in one snapshot.
+    AtomicList,
+    /// [`Consistency::Local`] reads at a node of the client's choice.
+    LocalRead,
+    /// [`Consistency::Session`] reads.
+    SessionRead,
+    /// [`Consistency::Bounded`] reads.
+    BoundedRead,
+    /// [`Op::Increment`], returning the sum.
+    Increment,
+    /// [`Op::Add`].
+    Add,
+    /// [`Op::ReadSiblings`] and [`Op::WriteSiblings`].
+    Siblings,
+    /// [`Op::Append`] and [`Op::ReadList`].
+    ListAppend,
+    /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
+    Transaction,
+    /// [`Op::Once`].
+    IdempotencyKey,
+    /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
+    Lock,
+    /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
+    FencingToken,
+    /// [`Op::Watch`].
+    Watch,
+    /// [`Op::Send`] and [`Op::Poll`].
+    Log,
+}
+
+impl Capability {
+    /// Returns the name used on the command line and in reports.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }

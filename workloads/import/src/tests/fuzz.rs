@@ -7,9 +7,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{anyhow, bail};
 use rand::RngExt;
+use rand::seq::IteratorRandom as _;
 use splitbrain_history::HistoryError;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_history::testing::{Model, file, random};
+use strum::IntoEnumIterator as _;
 
 use super::{FOREIGN, LOG};
 use crate::tests::jsonl::FILE;
@@ -23,7 +25,7 @@ fn parser_case(stream: &mut Stream, case: usize) -> anyhow::Result<bool> {
         damage(stream, &mut bytes);
     }
     let format = match stream.random_range(0..4) {
-        0 => Some(Format::ALL[stream.random_range(0..Format::ALL.len())]),
+        0 => Some(Format::iter().choose(stream).unwrap()),
         _ => None,
     };
     let text = || String::from_utf8_lossy(&bytes).into_owned();

@@ -7,6 +7,7 @@ use rand::RngExt;
 use splitbrain_history::jsonl;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::testing::long_tests;
+use strum::IntoEnumIterator as _;
 
 use crate::{Format, ReadOptions, open};
 
@@ -98,7 +99,7 @@ fn garbage() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 fn a_gigabyte_of_garbage_is_rejected_early_with_its_position() {
     for (what, head, unit) in garbage() {
         // Long tests try every reader; otherwise only the detected one.
-        let named = Format::ALL.map(Some).into_iter().filter(|_| long_tests::are_wanted());
+        let named = Format::iter().map(Some).filter(|_| long_tests::are_wanted());
         for format in [None].into_iter().chain(named) {
             // A log may contain empty lines, so the reader can't reject this until the input ends.
             if what == "line feeds" && format == Some(Format::JepsenLog) {

@@ -11,6 +11,7 @@ use consistency_checker::check::{Assessment, Options, check};
 use proptest::prelude::*;
 use splitbrain_history::operation::{Outcome, Reason};
 use splitbrain_history::verdict::Verdict;
+use strum::IntoEnumIterator as _;
 
 use super::*;
 
@@ -355,7 +356,7 @@ proptest! {
 
     #[test]
     fn no_bytes_make_the_reader_panic(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-        for format in Format::ALL.map(Some).into_iter().chain([None]) {
+        for format in Format::iter().map(Some).chain([None]) {
             let _ = open(&mut &bytes[..], &ReadOptions { format, ..ReadOptions::default() });
         }
     }

@@ -60,7 +60,9 @@ impl Layout {
     ) -> Vec<Link> {
         match self {
             // Validation ensures that a list comes without `direction` and `scope`.
-            Layout::Links(links) => BTreeSet::from_iter(links).into_iter().copied().collect(),
+            Layout::Links(links) => {
+                links.into_iter().collect::<BTreeSet<_>>().into_iter().copied().collect()
+            }
             _ => select_links(nodes, victims, direction, scope, &|from, to| {
                 self.cuts(victims, from, to)
             }),

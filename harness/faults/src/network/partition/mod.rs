@@ -398,13 +398,17 @@ impl PartitionForm {
 
     /// Returns the fewest nodes that this form can partition.
     fn nodes_needed(&self) -> u16 {
-        let of_clients = |link: &Link| [link.from, link.to].contains(&Party::Clients);
+        let is_client_link = |link: &Link| [link.from, link.to].contains(&Party::Clients);
         match self {
             PartitionForm::LeaderSide(_)
             | PartitionForm::MajoritiesRing(_)
             | PartitionForm::Bridge(_) => 3,
             // A cut between a node and its clients needs no other node.
-            PartitionForm::Links(ListOrRandom::Listed(links)) if links.iter().all(of_clients) => 1,
+            PartitionForm::Links(ListOrRandom::Listed(links))
+                if links.iter().all(is_client_link) =>
+            {
+                1
+            }
             _ => 2,
         }
     }

@@ -21,8 +21,8 @@ const LOG_LINE_MAX: usize = 2_000;
 pub(crate) async fn record_network(run: &Run<'_>) -> anyhow::Result<()> {
     if uses_links(run) {
         let bypasses = run.cluster.links().bypasses().await?;
-        let of_drivers = run.workloads().flat_map(|workload| workload.clients.bypasses());
-        for bypass in bypasses.into_iter().chain(of_drivers) {
+        let driver_bypasses = run.workloads().flat_map(|workload| workload.clients.bypasses());
+        for bypass in bypasses.into_iter().chain(driver_bypasses) {
             run.events.emit(Event::Bypass(bypass));
         }
     }

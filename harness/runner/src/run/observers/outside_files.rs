@@ -93,8 +93,8 @@ fn paths_in_use(pid: u32, run_began: SystemTime) -> Vec<PathBuf> {
     let Ok(process) = Process::new(pid as i32) else { return Vec::new() };
 
     let arguments = process.cmdline().unwrap_or_default();
-    let mut paths =
-        Vec::from_iter(arguments.iter().flat_map(|word| word.split('=')).map(PathBuf::from));
+    let mut paths: Vec<_> =
+        arguments.iter().flat_map(|word| word.split('=')).map(PathBuf::from).collect();
     paths.extend(process.environ().unwrap_or_default().into_values().map(PathBuf::from));
     paths.extend(process.cwd());
 
@@ -117,8 +117,8 @@ fn paths_in_use(pid: u32, run_began: SystemTime) -> Vec<PathBuf> {
 fn find(directory: &RunDirectory, nodes: u16, places: Places) -> Option<String> {
     let since = places.load_began?;
     let run = directory.path().canonicalize().ok()?;
-    let data =
-        Vec::from_iter(NodeId::first(nodes).flat_map(|node| directory.data(node).canonicalize()));
+    let data: Vec<_> =
+        NodeId::first(nodes).flat_map(|node| directory.data(node).canonicalize()).collect();
 
     let is_outside = |file: &PathBuf| {
         let is_ours = file.parent() == Some(&run) || LOGS.iter().any(|log| file.ends_with(log));
@@ -224,7 +224,7 @@ impl Tree {
     fn list(roots: impl IntoIterator<Item = PathBuf>) -> Tree {
         let mut tree = Tree::default();
         for root in roots {
-            let mut pending = Vec::from_iter(root.canonicalize());
+            let mut pending: Vec<_> = root.canonicalize().into_iter().collect();
             for _ in 0..ENTRIES_MAX {
                 let Some(path) = pending.pop() else { break };
                 match path.symlink_metadata() {

@@ -56,8 +56,8 @@ pub(crate) fn record_ended_faults(events: &EventLog, faults: Vec<FaultRecord>) {
 
 /// Returns pending records for the load's faults, for when the load never starts.
 pub(crate) fn pending_faults(plan: &PlannedRun) -> Vec<FaultRecord> {
-    let of_load = plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
-    of_load.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
+    let load_faults = plan.faults.iter().filter(|fault| !fault.start.is_in_first_start());
+    load_faults.map(|fault| FaultRecord::pending(fault.id, fault.fault.kind())).collect()
 }
 
 /// Ends the load and heals the faults, if the phases didn't get that far. Even after an error, the

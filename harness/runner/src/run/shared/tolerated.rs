@@ -21,7 +21,7 @@ pub(crate) async fn record_known_bugs(
     cluster: &Cluster,
     events: &EventLog,
 ) -> anyhow::Result<()> {
-    let texts = BTreeSet::from_iter(plan.known.iter().filter_map(|bug| bug.log.as_ref()));
+    let texts: BTreeSet<_> = plan.known.iter().filter_map(|bug| bug.log.as_ref()).collect();
     if texts.is_empty() {
         return Ok(());
     }

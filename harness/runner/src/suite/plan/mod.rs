@@ -192,8 +192,8 @@ impl PlannedRun {
             End::After(time) => format!("{} for {time}", planned.fault.kind()),
             End::Until { at_most, .. } => format!("{} for at most {at_most}", planned.fault.kind()),
         };
-        let mut faults =
-            Vec::from_iter(self.faults.iter().filter(|fault| !fault.drawn).map(describe));
+        let mut faults: Vec<_> =
+            self.faults.iter().filter(|fault| !fault.drawn).map(describe).collect();
         faults.sort();
         faults
     }
@@ -203,7 +203,7 @@ impl PlannedRun {
         let observes_clocks = self.observes == Some(Observation::ResourcesAndClocks);
         let tracer = (self.records_functions || observes_clocks).then_some(Instrument::Tracer);
         let recording = self.is_recorded().then_some(Instrument::Recording);
-        let mut instruments = BTreeSet::from_iter(tracer.into_iter().chain(recording));
+        let mut instruments: BTreeSet<_> = tracer.into_iter().chain(recording).collect();
 
         let mut named_instruments: BTreeMap<String, BTreeSet<Instrument>> = BTreeMap::new();
         for planned in &self.faults {

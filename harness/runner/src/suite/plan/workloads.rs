@@ -52,6 +52,6 @@ impl PlannedRun {
     /// Describes all workloads, as in `set and register, 8 keys`.
     pub fn describe_workloads(&self) -> String {
         let workloads = std::iter::once(&self.workload).chain(&self.alongside);
-        Vec::from_iter(workloads.map(|workload| workload.describe())).join(" and ")
+        workloads.map(|workload| workload.describe()).collect::<Vec<_>>().join(" and ")
     }
 }

@@ -8,6 +8,7 @@
 use std::path::Path;
 use std::{env, fs};
 
+use indoc::indoc;
 use rand::RngExt;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::testing::long_tests;
@@ -86,10 +87,11 @@ fn a_byte_order_mark_and_windows_line_ends_are_accepted() {
 
 #[test]
 fn a_string_field_takes_a_number_verbatim() {
-    let suite = parsed(
-        "suite: s\ntests: [{ name: a, workload: set }]\n\
-         target: { store: { set: { election: 1.10, fencing: &seed 0x10, fsync: *seed } } }\n",
-    );
+    let suite = parsed(indoc! {"
+            suite: s
+            tests: [{ name: a, workload: set }]
+            target: { store: { set: { election: 1.10, fencing: &seed 0x10, fsync: *seed } } }
+        "});
     let set = suite.target.unwrap().set.into_values().collect::<Vec<_>>();
     assert_eq!(set, ["1.10", "0x10", "0x10"]);
 }
@@ -109,7 +111,7 @@ fn no_text_makes_the_reader_panic() {
                 _ => chars.truncate(at.max(1)),
             }
         }
-        if let Err(error) = parse("suite.yaml", &String::from_iter(chars), &kinds) {
+        if let Err(error) = parse("suite.yaml", &chars.into_iter().collect::<String>(), &kinds) {
             assert!(!error.to_string().is_empty());
         }
     }

@@ -1,5 +1,6 @@
 //! Tests how suites describe faults, and which faults we reject.
 
+use indoc::formatdoc;
 use splitbrain_faults::{KINDS, Prerequisite};
 
 use crate::suite;
@@ -18,10 +19,13 @@ fn every_fault_has_a_section_with_its_keys_and_valid_examples() {
                  check: 'true', restore: { save: 'save {backup}', before: ['load {backup}'] } }"
             }
         };
-        let text = format!(
-            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: set\n  faults:{}",
-            examples.replace('\n', "\n  ")
-        );
+        let text = formatdoc! {"
+            suite: s
+            target: {target}
+            tests:
+            - name: a
+              workload: set
+              faults:{}", examples.replace('\n', "\n ")};
         let suite = suite::parse("suite.yaml", &text, &suite::testing::kinds())
             .unwrap_or_else(|error| panic!("{error}"));
 
@@ -57,10 +61,16 @@ fn an_invalid_membership_change_is_refused_by_validation() {
         ),
         ("{ change: remove, node: n4, at: 1s, for: 1s }", "store", "the cluster has no node `n4`"),
     ] {
-        let suite = format!(
-            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: set\n  faults:\n  - \
-             membership: {fault}\n"
-        );
+        let suite = formatdoc! {"
+            suite: s
+            target: {target}
+            tests:
+            - name: a
+              workload: set
+              faults:
+              - \
+                membership: {fault}
+        "};
         let kinds = suite::testing::kinds();
         let error = suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
         assert!(error.to_string().contains(expected), "{fault}: {error}");
@@ -70,10 +80,17 @@ fn an_invalid_membership_change_is_refused_by_validation() {
 #[test]
 fn a_fault_that_another_one_would_block_is_refused() {
     let parse = |second: &str| {
-        let suite = format!(
-            "suite: s\ntarget: store\ntests:\n- name: a\n  workload: set\n  duration: 20s\n  faults:\n  \
-             - pause: {{ node: n1, at: 1s, for: 10s }}\n  - {second}, at: 2s, for: 1s }}\n"
-        );
+        let suite = formatdoc! {"
+            suite: s
+            target: store
+            tests:
+            - name: a
+              workload: set
+              duration: 20s
+              faults:
+              - pause: {{ node: n1, at: 1s, for: 10s }}
+              - {second}, at: 2s, for: 1s }}
+        "};
         suite::parse("suite.yaml", &suite, &suite::testing::kinds())
     };
     for second in ["kill: { node: n1", "partition: { isolate: n1", "stop: { node: n2"] {
@@ -97,10 +114,16 @@ fn damage_needs_a_declared_file_role_and_a_rollback_must_fit_into_the_run() {
         ),
         ("store", "disk-rollback: { node: n1, age: 4s", "would restore it 4s later, after the end"),
     ] {
-        let suite = format!(
-            "suite: s\ntarget: {target}\ntests:\n- name: a\n  workload: register\n  duration: 5s\n  \
-             faults:\n  - {fault}, at: 1s, for: 1s }}\n"
-        );
+        let suite = formatdoc! {"
+            suite: s
+            target: {target}
+            tests:
+            - name: a
+              workload: register
+              duration: 5s
+              faults:
+              - {fault}, at: 1s, for: 1s }}
+        "};
         let kinds = suite::testing::kinds();
         let error = suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);
         assert!(error.to_string().contains(expected), "{fault}: {error}");

@@ -6,6 +6,7 @@ mod plans;
 
 use std::collections::BTreeMap;
 
+use indoc::indoc;
 use serde_json::json;
 use splitbrain_config::{Path, from_json};
 use splitbrain_targets::loading::TargetSpec;
@@ -20,9 +21,19 @@ pub(super) fn parsed(text: &str) -> Suite {
 
 #[test]
 fn a_bare_word_takes_every_default() {
-    let suite = parsed("suite: s\ntarget: store\ntests:\n- { name: a, workload: set }\n");
+    let suite = parsed(indoc! {"
+        suite: s
+        target: store
+        tests:
+        - { name: a, workload: set }
+    "});
     assert_eq!(suite.target, Some(TargetSpec::named("store")));
-    let text = "suite: s\ntarget: { store: {} }\ntests:\n- { name: a, workload: { set: {} } }\n";
+    let text = indoc! {"
+        suite: s
+        target: { store: {} }
+        tests:
+        - { name: a, workload: { set: {} } }
+    "};
     assert_eq!(suite, parsed(text));
 }
 

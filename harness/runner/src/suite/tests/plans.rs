@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use indoc::{formatdoc, indoc};
 use splitbrain_config::units::Time;
 use splitbrain_faults::AnyFault;
 use splitbrain_history::seed::Seed;
@@ -101,8 +102,14 @@ fn random_choices_are_resolved_and_roles_are_not() {
 
 #[test]
 fn every_node_is_drawn_by_some_seed() {
-    let text = "suite: s\ntarget: { store: { nodes: 5 } }\ntests:\n- name: a\n  workload: set\n  \
-                faults: [{ kill: { node: random, at: 1s, for: 1s } }]\n";
+    let text = indoc! {"
+        suite: s
+        target: { store: { nodes: 5 } }
+        tests:
+        - name: a
+          workload: set
+          faults: [{ kill: { node: random, at: 1s, for: 1s } }]
+    "};
     let mut drawn = [0; 5];
     for seed in 0..SEEDS {
         let AnyFault::Kill(kill) = &plan(&parsed(text), seed)[0].faults[0].fault else {
@@ -201,10 +208,15 @@ fn random_suites_survive_writing_reading_and_planning() {
     for _ in 0..long_tests::cases(SEEDS as usize) as u64 {
         let secs = rng.random_range(5..60_u32);
         let nodes = rng.random_range(3..=9_u16);
-        let mut text = format!(
-            "suite: s\ntarget: {{ store: {{ nodes: {nodes} }} }}\n\
-             defaults: {{ duration: {secs}s }}\ntests:\n- name: a\n  workload: register\n  faults:\n"
-        );
+        let mut text = formatdoc! {"
+            suite: s
+            target: {{ store: {{ nodes: {nodes} }} }}
+            defaults: {{ duration: {secs}s }}
+            tests:
+            - name: a
+              workload: register
+              faults:
+        "};
         for _ in 0..rng.random_range(1..8) {
             let who = ["leader", "follower", "random", "all", "n2"][rng.random_range(0..5)];
             let what = match rng.random_range(0..6) {
@@ -249,11 +261,21 @@ fn the_version_of_the_format_is_written_and_another_is_refused() {
 
 #[test]
 fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
-    let suite = parsed(
-        "suite: s\ntarget: store\ntests:\n- name: a\n  workload: register\n  duration: 60s\n  mix:\n    \
-         pause: 500ms\n    at-most: 20\n    quiet: { every: 10s, for: 3s }\n    faults:\n    \
-         - kill: { node: leader, for: 1s, weight: 9 }\n    - pause: { node: n2, for: 2s }\n",
-    );
+    let suite = parsed(indoc! {"
+            suite: s
+            target: store
+            tests:
+            - name: a
+              workload: register
+              duration: 60s
+              mix:
+                pause: 500ms
+                at-most: 20
+                quiet: { every: 10s, for: 3s }
+                faults:
+                - kill: { node: leader, for: 1s, weight: 9 }
+                - pause: { node: n2, for: 2s }
+        "});
     let (mut kills, mut all) = (0, 0);
     for seed in 0..SEEDS {
         let planned = plan(&suite, seed);

@@ -50,7 +50,7 @@ fn check_definition(
             .label("expected a program and its arguments, with every quote closed")
             .help("for example, write `python3 check.py {run} {all.client}`");
     }
-    problems.add_under(path, Vec::from_iter(operators::problem(&check.command)));
+    problems.add_under(path, operators::problem(&check.command).into_iter().collect::<Vec<_>>());
     for problem in known.unknown_in(&check.command, keys::CHECK) {
         problems.add(path.clone(), problem).help("docs/reference/targets.md lists the names");
     }

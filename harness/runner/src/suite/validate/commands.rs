@@ -60,7 +60,7 @@ fn check_containers(
     description: &Description,
 ) {
     let members = description.containers.nodes.iter().chain(&description.containers.dependencies);
-    let members = Vec::from_iter(members.map(String::as_str));
+    let members: Vec<_> = members.map(String::as_str).collect();
 
     match spec.service() {
         Some(service) if !members.contains(&service) => {
@@ -91,7 +91,7 @@ fn check_parameters(
     }
     problems.add_under(
         &path.key("run"),
-        Vec::from_iter(spec.run.as_deref().and_then(operators::problem)),
+        spec.run.as_deref().and_then(operators::problem).into_iter().collect::<Vec<_>>(),
     );
 
     if spec.repeat && spec.run.is_none() {
@@ -141,7 +141,7 @@ fn check_references(problems: &mut Problems, path: &Path, run: &Run, commands: &
         }
     };
 
-    let all = Vec::from_iter(commands.iter().map(|command| command.name.as_str()));
+    let all: Vec<_> = commands.iter().map(|command| command.name.as_str()).collect();
     if let Some(CheckName::Command(name)) = run.expect.check()
         && !all.contains(&name.as_str())
     {

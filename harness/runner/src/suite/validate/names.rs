@@ -65,12 +65,12 @@ impl Clusters {
     pub(super) fn check(&self, problems: &mut Problems, path: &Path, run: &Run) {
         for (path, spec) in target::all_faults(path, run) {
             let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
-            let of_events =
+            let trigger_names =
                 awaited.filter_map(|awaited| awaited.node).map(|node| ("trigger", node));
             let key = if spec.fault.kind() == FaultKind::Partition { "isolate" } else { "node" };
 
             for (key, selector) in
-                spec.fault.role().map(|role| (key, role)).into_iter().chain(of_events)
+                spec.fault.role().map(|role| (key, role)).into_iter().chain(trigger_names)
             {
                 if let Err((message, help)) = self.check_selector(&selector) {
                     problems.add(path.key(key), message).help(help);
@@ -107,14 +107,14 @@ impl Configured {
         name: &str,
         services: impl Iterator<Item = &'a String>,
     ) -> Result<(), (String, String)> {
-        let mut names = Vec::from_iter(services.cloned());
+        let mut names: Vec<_> = services.cloned().collect();
         names.extend(self.description.named_processes(&self.spec).into_keys());
         if names.iter().any(|known| known == name) {
             return Ok(());
         }
 
         names.retain(|known| !known.starts_with(&self.spec.kind));
-        let quoted = String::from_iter(names.iter().map(|name| format!(", `{name}`")));
+        let quoted: String = names.iter().map(|name| format!(", `{name}`")).collect();
         let fallback = format!("expected {KEYWORDS}{quoted} or a node such as `n2`");
         let candidates = KEYWORDS
             .split(['`', ',', ' '])

@@ -57,7 +57,7 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
         return true;
     }
 
-    let kinds = Vec::from_iter(kinds);
+    let kinds: Vec<_> = kinds.into_iter().collect();
     let label = if kinds.is_empty() { "it has no faults".to_string() } else { one_of(&kinds) };
     let message = format!("this test has no fault `{}`", required.fault);
     problems
@@ -71,13 +71,13 @@ fn check_kind(problems: &mut Problems, path: &Path, run: &Run, required: &Requir
 /// check passed.
 fn check_form(problems: &mut Problems, path: &Path, run: &Run, required: &Requirement) -> bool {
     let Some(form) = &required.form else { return true };
-    let of_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
-    let forms: BTreeSet<&str> = of_kind.filter_map(|spec| spec.fault.form()).collect();
+    let same_kind = run.possible_faults().filter(|spec| spec.fault.kind() == required.fault);
+    let forms: BTreeSet<&str> = same_kind.filter_map(|spec| spec.fault.form()).collect();
     if forms.contains(form.as_str()) {
         return true;
     }
 
-    let forms = Vec::from_iter(forms);
+    let forms: Vec<_> = forms.into_iter().collect();
     let label = if forms.is_empty() {
         "this fault has only one form, so remove `form`".to_string()
     } else {

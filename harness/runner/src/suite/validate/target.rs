@@ -263,7 +263,10 @@ pub(super) fn check_commands(
 ) {
     for (path, spec) in all_faults(path, run) {
         for (key, line) in &spec.fault.needs().commands {
-            problems.add_under(&path.key(key), Vec::from_iter(operators::problem(line)));
+            problems.add_under(
+                &path.key(key),
+                operators::problem(line).into_iter().collect::<Vec<_>>(),
+            );
             for problem in known.unknown_in(line, keys::FAULT) {
                 problems
                     .add(path.key(key), problem)

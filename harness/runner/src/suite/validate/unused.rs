@@ -57,9 +57,9 @@ fn is_used(name: &str, kind: &Description, suite: &Suite) -> bool {
     }
 
     suite.tests.iter().any(|run| {
-        let of_faults = run.possible_faults().flat_map(|spec| spec.fault.needs().commands);
-        let of_checks = run.load(suite).checks.into_values().map(|check| check.0.command);
-        let mut lines = of_faults.map(|(_, line)| line).chain(of_checks);
+        let fault_commands = run.possible_faults().flat_map(|spec| spec.fault.needs().commands);
+        let check_commands = run.load(suite).checks.into_values().map(|check| check.0.command);
+        let mut lines = fault_commands.map(|(_, line)| line).chain(check_commands);
         lines.any(|line| template::names(&line).contains(&name))
     })
 }

@@ -182,9 +182,11 @@ impl Agent {
         let entries = |directory: &Path| {
             let inside = root.join(directory.strip_prefix("/").unwrap_or(directory));
             let entries = inside.read_dir().into_iter().flatten().flatten();
-            Vec::from_iter(entries.filter_map(|entry| {
-                Some((directory.join(entry.file_name()), entry.metadata().ok()?))
-            }))
+            entries
+                .filter_map(|entry| {
+                    Some((directory.join(entry.file_name()), entry.metadata().ok()?))
+                })
+                .collect::<Vec<_>>()
         };
         let mut files = entries(directory);
         files.extend(files.clone().iter().flat_map(|(path, _)| entries(path)));

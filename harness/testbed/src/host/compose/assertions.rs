@@ -98,7 +98,7 @@ impl Copier {
 }
 
 async fn copy(agents: &Agents, directory: &RunDirectory) -> anyhow::Result<()> {
-    for (node, agent) in &agents.of_nodes {
+    for (node, agent) in &agents.nodes {
         while let Some((file, bytes)) =
             agent.call::<Option<Chunk>>(ComposeCall::ReadAssertions).await?
         {

@@ -26,7 +26,7 @@ pub fn nodes(project: &Project) -> Result<Vec<String>, Diagnostic> {
         by_image.entry(project.unversioned_image(service)).or_default().push(service.clone());
     }
 
-    let groups = Vec::from_iter(by_image.values().filter(|group| group.len() > 1));
+    let groups: Vec<_> = by_image.values().filter(|group| group.len() > 1).collect();
     let group = match groups[..] {
         [] if services.len() == 1 => return Ok(services),
         [] => {
@@ -73,14 +73,14 @@ pub fn nodes(project: &Project) -> Result<Vec<String>, Diagnostic> {
 /// Returns the largest subset of `services` that run the same program.
 fn largest_alike(project: &Project, services: &[String]) -> Vec<String> {
     let alike = |first| {
-        Vec::from_iter(services.iter().filter(|other| project.are_alike(first, other)).cloned())
+        services.iter().filter(|other| project.are_alike(first, other)).cloned().collect::<Vec<_>>()
     };
     services.iter().map(|first| alike(first)).max_by_key(Vec::len).unwrap_or_default()
 }
 
 fn ask_for_services(why: &str, project: &Project, candidates: &[&Vec<String>]) -> Diagnostic {
-    let examples =
-        Vec::from_iter(candidates.iter().map(|group| format!("--containers {}", group.join(","))));
+    let examples: Vec<_> =
+        candidates.iter().map(|group| format!("--containers {}", group.join(","))).collect();
     Diagnostic::new(
         format!(
             "cannot tell which services are the nodes: {why}\n  = note: the services are {}",
@@ -108,7 +108,7 @@ pub fn client_ports(
             (_, [only]) => Ok(*only),
             (_, []) => Err(format!("`{service}` publishes no port")),
             _ => {
-                let ports = Vec::from_iter(ports.iter().map(u16::to_string));
+                let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
                 Err(format!("`{service}` has the ports {}", ports.join(", ")))
             }
         }
@@ -153,8 +153,8 @@ mod tests {
     fn project(services: &[(&str, &str, &str, &[u16])]) -> Project {
         let mut model = json!({});
         for (name, image, command, ports) in services {
-            let ports = Vec::from_iter(ports.iter().map(|port| json!({ "target": port })));
-            let command = Vec::from_iter(command.split_whitespace());
+            let ports: Vec<_> = ports.iter().map(|port| json!({ "target": port })).collect();
+            let command: Vec<_> = command.split_whitespace().collect();
             model["services"][name] = json!({ "image": image, "command": command, "ports": ports });
         }
         Project(model)

@@ -197,7 +197,7 @@ impl ComposeHost {
     }
 
     async fn call(&self, node: NodeId, request: ProcessCall) -> anyhow::Result<NodeProcesses> {
-        let answer = self.agents.of_nodes[&node].call(ComposeCall::Processes(request)).await;
+        let answer = self.agents.nodes[&node].call(ComposeCall::Processes(request)).await;
         answer.inspect_err(|error| drop(self.lost.set(format!("{error:#}"))))
     }
 
@@ -256,7 +256,7 @@ impl ComposeHost {
         let finished = finished.with_context(|| format!("{node}'s container did not exit"))?;
 
         self.topology.nodes[&node].mark_log_start();
-        self.agents.of_nodes[&node].call::<()>(ComposeCall::RotateAssertions).await?;
+        self.agents.nodes[&node].call::<()>(ComposeCall::RotateAssertions).await?;
         self.docker(&["start", &self.container(node)], ENGINE_TIMEOUT).await?;
         Ok(finished)
     }
@@ -520,7 +520,7 @@ impl Host for ComposeHost {
 #[async_trait]
 impl Containers for ComposeHost {
     async fn programs(&self, process: NodeId, directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
-        self.agents.of_nodes[&process].call(ComposeCall::Programs(directory.into())).await
+        self.agents.nodes[&process].call(ComposeCall::Programs(directory.into())).await
     }
 
     fn wrap(&self, process: NodeId, number: u32, invocation: &mut Invocation) {

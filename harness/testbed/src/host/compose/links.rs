@@ -15,7 +15,7 @@ use crate::network::{LinkChange, LinkEvidence, Links};
 
 /// The agents for the nodes, the dependencies and the switch.
 pub(super) struct Agents {
-    pub(super) of_nodes: BTreeMap<NodeId, Connection>,
+    pub(super) nodes: BTreeMap<NodeId, Connection>,
     pub(super) switch: Connection,
 }
 
@@ -23,13 +23,13 @@ impl Agents {
     /// Connects all nodes to the switch. This must be called before any node starts.
     pub(super) async fn connect(&self) -> anyhow::Result<()> {
         let mut stations = Vec::new();
-        for (&node, agent) in &self.of_nodes {
+        for (&node, agent) in &self.nodes {
             let interfaces: Vec<Interface> = agent.call(ComposeCall::Interfaces).await?;
             stations.extend(interfaces.into_iter().map(|interface| (node, interface)));
         }
 
         let all: Vec<Interface> = stations.iter().map(|(_, interface)| interface.clone()).collect();
-        for agent in self.of_nodes.values() {
+        for agent in self.nodes.values() {
             agent.call::<()>(ComposeCall::Divert(all.clone())).await?;
         }
         self.switch.call(ComposeCall::StartSwitch(stations)).await
@@ -48,7 +48,7 @@ impl Links for Agents {
 
     fn backoff(&self) -> anyhow::Result<Duration> {
         let mut longest = Duration::ZERO;
-        for agent in self.of_nodes.values() {
+        for agent in self.nodes.values() {
             longest = longest.max(agent.call_blocking(ComposeCall::Backoff)?);
         }
         Ok(longest)
@@ -56,7 +56,7 @@ impl Links for Agents {
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut findings = self.switch.findings()?;
-        for (&node, agent) in &self.of_nodes {
+        for (&node, agent) in &self.nodes {
             let added: Vec<IpAddr> = agent.call_blocking(ComposeCall::AddedAddresses)?;
             findings.extend(added.into_iter().map(|ip| NetworkFinding::AddedAddress { node, ip }));
         }

@@ -152,8 +152,11 @@ impl Project {
     /// by naming a configuration file.
     pub(super) fn may_set_port(&self, name: &str) -> bool {
         let service = &self.0["services"][name];
-        let settings =
-            format!("{} {}", Vec::from_iter(self.command(name)).join(" "), service["environment"]);
+        let settings = format!(
+            "{} {}",
+            self.command(name).into_iter().collect::<Vec<_>>().join(" "),
+            service["environment"]
+        );
         ["port", "listen", "addr", ".conf", ".cnf"]
             .iter()
             .any(|hint| settings.to_lowercase().contains(hint))

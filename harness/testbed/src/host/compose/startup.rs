@@ -82,10 +82,10 @@ impl ProjectPlan {
         // Start the switch last, so that it can't take an address that the file assigns to a node.
         let switch = start_agents(&compose, &[derived.switch]).await?.remove(0);
 
-        let of_nodes = topology.nodes.keys().copied().zip(started).collect();
-        let agents = Agents { of_nodes, switch };
+        let nodes = topology.nodes.keys().copied().zip(started).collect();
+        let agents = Agents { nodes, switch };
         agents.connect().await?;
-        for agent in agents.of_nodes.values() {
+        for agent in agents.nodes.values() {
             agent.call::<()>(ComposeCall::RotateAssertions).await?;
         }
         Ok(StartedProject { agents, others: derived.others })

@@ -148,8 +148,8 @@ fn api_server() -> anyhow::Result<Vec<IpAddr>> {
 fn callers() -> anyhow::Result<BTreeSet<SocketAddr>> {
     let sockets = [procfs::net::tcp()?, procfs::net::tcp6().unwrap_or_default()].concat();
     let with_state = |state| sockets.iter().filter(move |socket| socket.state == state);
-    let ports =
-        BTreeSet::from_iter(with_state(TcpState::Listen).map(|socket| socket.local_address.port()));
+    let ports: BTreeSet<_> =
+        with_state(TcpState::Listen).map(|socket| socket.local_address.port()).collect();
 
     let accepted = with_state(TcpState::Established)
         .filter(|socket| ports.contains(&socket.local_address.port()));

@@ -73,8 +73,8 @@ pub(super) async fn attach(container: &Container) -> anyhow::Result<Agent> {
 
     let name = format!("{prefix}{:x}", chrono::Utc::now().timestamp_millis());
     add_container(container, &name).await?;
-    let copy = (session.kubectl.clone(), pod.clone(), name.clone());
-    spawn_blocking(move || upload(&copy.0, &copy.1, &copy.2)).await??;
+    let (kubectl, in_pod, container) = (session.kubectl.clone(), pod.clone(), name.clone());
+    spawn_blocking(move || upload(&kubectl, &in_pod, &container)).await??;
     greet(connect(session, pod, &name).await?).await
 }
 

@@ -97,7 +97,7 @@ impl Session {
                     .or_else(|error| if connection.is_gone() { Ok(()) } else { Err(error) })
             }
         });
-        try_join_all(Vec::from_iter(calls)).await.map(drop)
+        try_join_all(calls.into_iter().collect::<Vec<_>>()).await.map(drop)
     }
 
     fn rules(&self, agents: &BTreeMap<NodeId, Agent>) -> BTreeMap<NodeId, Vec<Rule>> {
@@ -168,12 +168,10 @@ impl Session {
         }
 
         self.members.send_modify(|members| members.had_fault = true);
-        let cuts = Vec::from_iter(links.into_iter().map(|ends| Cut {
-            ends,
-            action,
-            pods: self.pods_of(ends),
-            has_leaked: false,
-        }));
+        let cuts: Vec<_> = links
+            .into_iter()
+            .map(|ends| Cut { ends, action, pods: self.pods_of(ends), has_leaked: false })
+            .collect();
         self.filters.state.lock().cuts.extend(cuts);
         self.apply_cuts().await?;
 
@@ -211,7 +209,7 @@ impl Session {
 impl Links for Session {
     async fn change(&self, links: &[Link], change: LinkChange) -> anyhow::Result<()> {
         // The proxies carry the clients' links.
-        let links = Vec::from_iter(links.iter().filter_map(ends));
+        let links: Vec<_> = links.iter().filter_map(ends).collect();
         match change {
             _ if links.is_empty() => Ok(()),
             LinkChange::Cut(action) if action != CutAction::Stall => self.cut(links, action).await,
@@ -222,15 +220,15 @@ impl Links for Session {
 
     fn traffic(&self, link: Link) -> Option<LinkEvidence> {
         let Some(ends) = ends(&link) else { return Some(LinkEvidence::default()) };
-        let leaks = Vec::from_iter(
-            self.filters
-                .state
-                .lock()
-                .cuts
-                .iter()
-                .filter(|cut| cut.ends == ends)
-                .map(|cut| cut.has_leaked),
-        );
+        let leaks: Vec<_> = self
+            .filters
+            .state
+            .lock()
+            .cuts
+            .iter()
+            .filter(|cut| cut.ends == ends)
+            .map(|cut| cut.has_leaked)
+            .collect();
         if leaks.contains(&true) {
             return None;
         }

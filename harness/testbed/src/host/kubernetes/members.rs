@@ -64,7 +64,7 @@ impl Members {
     /// Brings the nodes up to date with `pods`, and returns what has changed.
     pub(super) fn update(&mut self) -> Vec<(NodeId, Change)> {
         let mut changes = Vec::new();
-        for node in Vec::from_iter(self.nodes.keys().copied()) {
+        for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             let successor = self.successor(node).cloned();
             let member = self.nodes.get_mut(&node).expect("it is a key");
             let mut own = Vec::new();

@@ -136,9 +136,11 @@ impl Table {
     fn exchange(&self, request: &[u8]) -> io::Result<Bytes> {
         self.0.send(request)?;
         let mut buffer = vec![0; 1 << 16];
-        let responses = Vec::from_iter(std::iter::from_fn(|| {
+        let responses: Vec<_> = std::iter::from_fn(|| {
             (&self.0).read(&mut buffer).ok().map(|length| buffer[..length].to_vec())
-        }));
+        })
+        .into_iter()
+        .collect();
 
         let first = responses.into_iter().next().unwrap_or_default();
         if first.get(4..6) == Some(&(libc::NLMSG_ERROR as u16).to_ne_bytes()) {

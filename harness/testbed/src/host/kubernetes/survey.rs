@@ -75,9 +75,9 @@ fn check_permissions(kubectl: &Kubectl) -> anyhow::Result<()> {
         let needed = PERMISSIONS
             .iter()
             .flat_map(|(resource, verbs)| verbs.iter().map(move |verb| (resource, verb)));
-        let requests = Vec::from_iter(
-            needed.map(|(resource, verb)| scope.spawn(move || is_missing(resource, verb))),
-        );
+        let requests: Vec<_> = needed
+            .map(|(resource, verb)| scope.spawn(move || is_missing(resource, verb)))
+            .collect();
         requests
             .into_iter()
             .filter_map(|request| request.join().expect("it does not panic").transpose())
@@ -132,7 +132,7 @@ pub(super) fn find(spec: &Kubernetes, nodes: u16) -> anyhow::Result<Found> {
         (name, _) => containers.iter().find(|container| Some(&container.name) == name.as_ref()),
     };
     let container = container.cloned().ok_or_else(|| {
-        let names = Vec::from_iter(containers.iter().map(|container| container.name.as_str()));
+        let names: Vec<_> = containers.iter().map(|container| container.name.as_str()).collect();
         Diagnostic::new(
             "cannot tell which container runs the store",
             format!("set `kubernetes.container` to one of {}", names.join(", ")),
@@ -160,7 +160,7 @@ pub(super) fn find(spec: &Kubernetes, nodes: u16) -> anyhow::Result<Found> {
     let mut dependencies = Vec::new();
     for (name, dependency) in &spec.dependencies {
         let pods = kubectl.in_namespace(dependency.namespace.as_ref()).pods(&dependency.pods)?;
-        let addresses = Vec::from_iter(pods.iter().flat_map(Pod::addresses));
+        let addresses: Vec<_> = pods.iter().flat_map(Pod::addresses).collect();
         ensure!(!addresses.is_empty(), "the dependency {name} matches no running pod");
         dependencies.push(addresses);
     }

@@ -263,7 +263,7 @@ impl Handler {
     /// Returns the links for every party that can use the listener.
     fn callers(&self) -> Vec<LinkPair> {
         let ListenerConfig { dialler, acceptor, kind, .. } = self.config;
-        let mut parties = Vec::from_iter(dialler);
+        let mut parties: Vec<_> = dialler.into_iter().collect();
         if dialler.is_none() && kind != ListenerKind::Admin {
             parties.extend(self.shared.peers.nodes());
             if !self.is_used_by_acceptor.load(Ordering::Relaxed) {

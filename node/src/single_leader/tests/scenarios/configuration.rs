@@ -144,7 +144,7 @@ fn a_new_leader_removes_no_node_before_the_others_have_responded() {
     cluster.settle(&[N2, N3]);
     assert!(cluster.is_done(2), "what it found is settled");
     cluster.remove(N2, 3, N3);
-    let expected = "without n3 the majority is 2 nodes, but only 1 of the remaining nodes answer; \
+    let expected = "without n3 the majority is 2 nodes, but only 1 of the remaining nodes respond; \
                     help: bring one back first";
     let refused = (FailureKind::ConfigurationRefused, expected.to_string());
     assert_eq!(cluster.refusal(3), refused, "n1 has not said a word");
@@ -262,7 +262,7 @@ fn a_removal_that_would_leave_no_responsive_majority_is_refused() {
         cluster.lose(|_, to| to == N3);
     }
     cluster.remove(N1, 2, N2);
-    let expected = "without n2 the majority is 2 nodes, but only 1 of the remaining nodes answer; \
+    let expected = "without n2 the majority is 2 nodes, but only 1 of the remaining nodes respond; \
                     help: bring one back first";
     assert_eq!(cluster.refusal(2), (FailureKind::ConfigurationRefused, expected.to_string()));
     cluster.remove(N1, 3, N3);

@@ -62,7 +62,7 @@ fn invoked_in(history: &History, period: Range<Micros>) -> Vec<&Operation> {
 /// failures.
 fn judge_last_reads(operations: &[&Operation], deadline: &Deadline) -> Service {
     let reads = operations.iter().filter(|read| read.is_final() && !read.op.is_local());
-    let failures = Vec::from_iter(reads.rev().take_while(|read| read.reply().is_none()));
+    let failures: Vec<_> = reads.rev().take_while(|read| read.reply().is_none()).collect();
     match failures.last().zip(failures.first()) {
         Some((first, last)) => deadline.judge("reads failed", first, last),
         None => Service::Restored,

@@ -61,7 +61,7 @@ impl<'h> HealedLoad<'h> {
 
         // If there were no faults, use the load's first half as the baseline.
         let middle = Micros(deadline.healed.0.midpoint(planned_end.0));
-        let faults = Vec::from_iter(faults(events).cloned());
+        let faults: Vec<_> = faults(events).cloned().collect();
         let first_fault = main_faults(&faults).filter_map(|fault| fault.began()).min();
         let baseline = Baseline::new(&attempts, first_fault.unwrap_or(middle));
 

@@ -90,7 +90,7 @@ fn candidate_writes<'h>(read: &Operation, related: &[&'h Operation]) -> Vec<&'h 
     }
 
     let mut candidates = Vec::new();
-    let mut needed = Vec::from_iter(observed(read).flatten());
+    let mut needed: Vec<_> = observed(read).flatten().into_iter().collect();
     while let Some(value) = needed.pop() {
         for write in by_value.remove(&value).unwrap_or_default() {
             needed.extend(expected(write));

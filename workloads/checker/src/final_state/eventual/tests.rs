@@ -8,6 +8,7 @@ use splitbrain_history::level::{Conflicts, EVENTUAL, REGULAR};
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 use splitbrain_history::{History, Operations};
+use strum::IntoEnumIterator as _;
 
 use crate::check::check_run;
 use crate::recheck::brute_force::levels::judge_file;
@@ -116,8 +117,9 @@ fn agrees_with_the_brute_force(workload: &str, kinds: &[AnomalyKind]) {
     let (mut passed, mut failed, mut found) = (0, 0, BTreeMap::new());
     for case in 0..cases {
         let mut history = random_history(workload, &mut random);
-        let level =
-            [&EVENTUAL, &REGULAR][case % 2].level().with_conflicts(Conflicts::ALL[case / 2 % 3]);
+        let level = [&EVENTUAL, &REGULAR][case % 2]
+            .level()
+            .with_conflicts(Conflicts::iter().nth(case / 2 % 3).unwrap());
         history.header.consistency = level;
         let is_possible = |history: &History| {
             judge_file(&file(history), &level.unwrap().to_string()).unwrap().possible

@@ -371,7 +371,9 @@ impl<'r> Execution<'_, 'r> {
 
         match access {
             Access::Write(_) | Access::Append(_) => None,
-            Access::List(values) => Some(Vec::from_iter(self.source_of_list(read, values))),
+            Access::List(values) => {
+                Some(self.source_of_list(read, values).into_iter().collect::<Vec<_>>())
+            }
             Access::Read(_) | Access::ReadOther(_) => {
                 let sources = self.sources_of_register(&read, access)?;
                 let with_source = |source: Option<usize>| ReadSource {

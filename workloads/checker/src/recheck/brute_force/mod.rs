@@ -603,9 +603,9 @@ fn nodes_differ(operations: &[ParsedOperation]) -> bool {
         .collect();
 
     reads.iter().any(|read| {
-        let mut of_other_nodes =
+        let mut other_nodes_reads =
             reads.iter().filter(|other| other.op == read.op && other.node != read.node);
-        of_other_nodes.any(|other| replies_differ(read, other))
+        other_nodes_reads.any(|other| replies_differ(read, other))
     })
 }
 

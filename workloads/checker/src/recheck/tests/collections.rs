@@ -226,11 +226,10 @@ fn judged(stream: &mut Stream, model: Model, case: usize) -> anyhow::Result<(boo
     let is_impossible = !is_possible(&history, false, case)?;
     let checkers = crate::check::table::for_kind(&history.header.kind);
     let judges = if matches!(model, Model::Counter | Model::Queue) { 1 } else { 2 };
-    let judgements = Vec::from_iter(
-        checkers[..judges]
-            .iter()
-            .map(|checker| crate::check::run(checker, &history, Budget::default())),
-    );
+    let judgements: Vec<_> = checkers[..judges]
+        .iter()
+        .map(|checker| crate::check::run(checker, &history, Budget::default()))
+        .collect();
     let text = || file(&history);
     for judgement in &judgements {
         if judgement.verdict == Verdict::Fail && !is_impossible {

@@ -396,8 +396,8 @@ fn is_defined(all: &[TestTransaction], level: DefinedLevel, is_list: bool) -> bo
     // Each client needs a version order in which its reads never go back, or never precede its own
     // writes.
     let never_goes_back = |client: u32, key: usize| {
-        let of_key = |index: &usize| writes(*index, key);
-        let writers: Vec<usize> = seen.iter().copied().filter(of_key).collect();
+        let writes_key = |index: &usize| writes(*index, key);
+        let writers: Vec<usize> = seen.iter().copied().filter(writes_key).collect();
         let own =
             (0..count).filter(|index| all[*index].client == client && all[*index].end.is_some());
         let own: Vec<(usize, Option<usize>)> = if is_list {

@@ -104,12 +104,12 @@ fn breaks_session(history: &History, guarantee: usize) -> bool {
         };
         let Some((writer, seen)) = place(key, *seen) else { return true };
         let Some(writer) = writer else { return false };
-        let of_writer = writes.iter().filter(|write| write.client == writer);
-        let write = seen.checked_sub(1).and_then(|at| of_writer.clone().nth(at));
+        let by_writer = writes.iter().filter(|write| write.client == writer);
+        let write = seen.checked_sub(1).and_then(|at| by_writer.clone().nth(at));
         if guarantee == 0 && write.is_some_and(|write| Some(write.invoked.seq) > read.ended()) {
             return true;
         }
-        let all: Vec<&&Operation> = of_writer.collect();
+        let all: Vec<&&Operation> = by_writer.collect();
         // Returns where this key was last written, among the writer's first `known` writes.
         let least = |known: usize| {
             (0..known.min(all.len()))

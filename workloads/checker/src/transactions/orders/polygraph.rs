@@ -117,7 +117,7 @@ impl<'m> Polygraph<'m> {
     }
 
     fn add_members(&mut self, transactions: &Transactions<'_>) {
-        let mut members = Vec::from_iter(0..self.members.len() as Member);
+        let mut members: Vec<_> = (0..self.members.len() as Member).collect();
         members.sort_unstable_by_key(|member| {
             transactions.schedule_index[self.members[*member as usize] as usize]
         });
@@ -363,8 +363,9 @@ impl<'m> Polygraph<'m> {
         for (object, slots) in (0..).zip(&self.objects) {
             for slot in slots.clone() {
                 let writer = self.versions[slot as usize].writer.into_iter();
-                let of_writer = writer.flat_map(|writer| self.start(writer)..=self.commit(writer));
-                let vertices = of_writer.chain(self.starts_of_readers(slot));
+                let writer_events =
+                    writer.flat_map(|writer| self.start(writer)..=self.commit(writer));
+                let vertices = writer_events.chain(self.starts_of_readers(slot));
                 pairs.extend(vertices.map(|vertex| (vertex, object)));
             }
         }

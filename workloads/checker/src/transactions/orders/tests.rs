@@ -69,7 +69,7 @@ fn shuffled(stream: &mut Stream, count: u32, keys: usize, stale: f64) -> History
         let begin = 10 * (index + 1);
         format!("c{} n1 {begin}-{} txn{steps}\n", index % clients, begin + 10 * clients - 5)
     };
-    testing::history("rw-register", &String::from_iter((0..).zip(transactions).map(line)))
+    testing::history("rw-register", &(0..).zip(transactions).map(line).collect::<String>())
 }
 
 fn solve(history: &History, level: &LevelSpec, effort: Effort) -> Option<Refutation> {

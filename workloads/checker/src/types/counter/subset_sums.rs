@@ -112,7 +112,8 @@ mod tests {
 
     #[test]
     fn among_too_many_sums_only_the_extremes_are_known() {
-        let sums = SubsetSums::from_amounts(&Vec::from_iter((0..20).map(|power| 3_i64.pow(power))));
+        let sums =
+            SubsetSums::from_amounts(&(0..20).map(|power| 3_i64.pow(power)).collect::<Vec<_>>());
         assert_eq!([-1, 0, 2].map(|sum| sums.contains(sum)), [Some(false), Some(true), None]);
     }
 }

@@ -182,20 +182,20 @@ fn check_each_list(
         // The checker only reports a job that was never added if it gets at least one add. Any add
         // will do.
         indices.extend(adds.values().next());
-        let of_list: Vec<Operation> =
+        let list_operations: Vec<Operation> =
             indices.iter().map(|index| operations[*index].clone()).collect();
         let ids: Vec<OperationId> = indices.iter().map(|index| original_ids[*index]).collect();
 
         // Without a read, the checker would report a job that ran again as done twice.
-        if !of_list.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
+        if !list_operations.iter().any(|operation| matches!(operation.what, Action::Read(_))) {
             judgement = Judgement::unknown(NAME, format!("no final read of {list} got a response"));
             continue;
         }
 
         // The checker also says `unknown` if no job is known to have run. That is harmless for a
         // list without an acknowledged run, which may legitimately be empty.
-        let checked = restore_ids(super::check(&of_list), &ids);
-        if checked.verdict == Verdict::Unknown && of_list.iter().any(is_acknowledged_run) {
+        let checked = restore_ids(super::check(&list_operations), &ids);
+        if checked.verdict == Verdict::Unknown && list_operations.iter().any(is_acknowledged_run) {
             judgement = Judgement::unknown(NAME, checked.summary);
         }
         anomalies.extend(checked.anomalies);

@@ -78,8 +78,8 @@ impl Meter {
 
         // If a command runs in a node's container, we can't count that node's peer messages as the
         // command's work.
-        let mut senders =
-            Vec::from_iter(commands.iter().map(|command| self.cluster.process_at(command.place)));
+        let mut senders: Vec<_> =
+            commands.iter().map(|command| self.cluster.process_at(command.place)).collect();
         senders.retain(|process| !workload.target.is_node(*process));
         if !commands.iter().any(|command| command.kind.is_in_load()) {
             // The application makes its own load, as a scheduler does.

@@ -47,9 +47,8 @@ impl Environment {
             given.insert(name.clone(), expand(text));
         }
 
-        let mut local = BTreeMap::from_iter(
-            addresses(workload).into_iter().map(|(name, text)| (name, expand(&text))),
-        );
+        let mut local: BTreeMap<_, _> =
+            addresses(workload).into_iter().map(|(name, text)| (name, expand(&text))).collect();
         let advice = advice(&local, workload);
         local.insert("SPLITBRAIN_SCRATCH".into(), scratch.clone());
         local.extend([files::stop_faults_variable(
@@ -120,7 +119,7 @@ fn addresses(workload: &Workload<'_>) -> Vec<(String, String)> {
         .client_nodes()
         .into_iter()
         .map(|node: NodeId| format!("{{{node}.client}}"));
-    vec![("SPLITBRAIN_NODES".into(), Vec::from_iter(nodes).join(","))]
+    vec![("SPLITBRAIN_NODES".into(), nodes.into_iter().collect::<Vec<_>>().join(","))]
 }
 
 fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> String {
@@ -134,9 +133,9 @@ fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> Stri
         _ => "the host names n1, n2 and so on work too, and so does localhost for a port that only one node has".into(),
     };
     let services = workload.target.description().dependency_names();
-    let services = String::from_iter(
-        services.map(|name| format!(", and the addresses of {name} as `{{{name}.all.client}}`")),
-    );
+    let services: String = services
+        .map(|name| format!(", and the addresses of {name} as `{{{name}.all.client}}`"))
+        .collect();
     format!(
         "the nodes listened at {nodes}, which commands get in $SPLITBRAIN_NODES and as `{{all.client}}`{services}; {fixed}"
     )

@@ -198,7 +198,7 @@ impl Executor {
     pub(super) async fn finish(&self) -> anyhow::Result<()> {
         self.cluster.kill_commands().await?;
 
-        let open = Vec::from_iter(self.open.lock().keys().copied());
+        let open: Vec<_> = self.open.lock().keys().copied().collect();
         for number in open {
             self.record(number, ExecutionEnd::Killed).await;
         }

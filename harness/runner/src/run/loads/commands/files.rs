@@ -64,7 +64,7 @@ impl CommandFiles {
     pub(super) async fn watch(&self) -> Infallible {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            let live = Vec::from_iter(self.live.lock().values().cloned());
+            let live: Vec<_> = self.live.lock().values().cloned().collect();
             if !live.is_empty() {
                 self.read(live, Writer::Running).await;
             }
@@ -88,7 +88,7 @@ impl CommandFiles {
     /// Reads all files to the end, since daemons may have written to any of them, and then trims
     /// them.
     pub(super) async fn close(&self) -> anyhow::Result<()> {
-        let all = Vec::from_iter(self.all.lock().values().cloned());
+        let all: Vec<_> = self.all.lock().values().cloned().collect();
         let (exited, killed) =
             all.iter().cloned().partition(|files| files.has_exited.load(Ordering::Relaxed));
         self.read(exited, Writer::Exited).await;

@@ -48,7 +48,11 @@ impl Schedule {
     pub(super) fn draw(commands: &[TestCommand], mut random: Stream) -> Schedule {
         use CommandKind::*;
         let of = |kinds: &[CommandKind]| {
-            Vec::from_iter(commands.iter().filter(|command| kinds.contains(&command.kind)).cloned())
+            commands
+                .iter()
+                .filter(|command| kinds.contains(&command.kind))
+                .cloned()
+                .collect::<Vec<_>>()
         };
 
         let drivers =
@@ -111,7 +115,7 @@ async fn in_containers(
     let with_load = commands.iter().filter(|command| command.kind.is_in_load());
     let templates: BTreeSet<PathBuf> = with_load.filter_map(template_of).collect();
     if let Some(chosen) =
-        Vec::from_iter(templates).choose(&mut workload.plan.seed.stream("template"))
+        templates.into_iter().collect::<Vec<_>>().choose(&mut workload.plan.seed.stream("template"))
     {
         commands.retain(|command| template_of(command).as_ref() == Some(chosen));
     }

@@ -114,7 +114,7 @@ async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterSt
     let healed = workload.clock.now();
     let began = Instant::now();
     let retired = &retired_nodes(&workload.events);
-    let of_members = |status: &ClusterStatus| status.clone().without_all(retired);
+    let members_only = |status: &ClusterStatus| status.clone().without_all(retired);
     let settled_at = |at: Micros| Settling::After(Micros(at.0.saturating_sub(healed.0)));
 
     // After a heal or a restart, a returning node may still disrupt a cluster that looks ready.
@@ -136,13 +136,13 @@ async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterSt
 
     let deadline = sleep_unstarved(&workload.events, workload.clock, workload.clock.now(), limit);
     let ready_since = await_stable(&workload.cluster, workload.clock, period, deadline, |status| {
-        of_members(status).since(began).is_ready()
+        members_only(status).since(began).is_ready()
     })
     .await;
 
     // The nodes only have to reach the commit indices as of now. They might never reach the latest
     // ones, because stores keep committing their own entries.
-    let when_ready = of_members(&status.borrow());
+    let when_ready = members_only(&status.borrow());
     let goals = when_ready.commit_indices();
     let Some(ready_since) = ready_since else {
         return unsettled(&workload.target, &workload.cluster, &workload.events, &when_ready).await;
@@ -156,7 +156,7 @@ async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterSt
 
     let deadline = sleep_unstarved(&workload.events, workload.clock, healed, limit);
     match await_stable(&workload.cluster, workload.clock, period, deadline, |status| {
-        of_members(status).is_settled(&goals)
+        members_only(status).is_settled(&goals)
     })
     .await
     {

@@ -117,7 +117,7 @@ impl Options {
                 .ok_or_else(|| invalid("it is neither a URL nor key=value pairs"))?,
         };
 
-        let mut values = BTreeMap::from_iter(pairs);
+        let mut values: BTreeMap<_, _> = pairs.into_iter().collect();
         if let Some(key) = values.keys().find(|key| OPTIONS.iter().all(|(known, ..)| known != key))
         {
             return Err(invalid(format!("the option `{key}` is not supported")));
@@ -193,7 +193,7 @@ impl Options {
 
     /// Returns the servers in the order in which to try them.
     pub fn servers(&self) -> Result<Vec<Server>, OpError> {
-        let list = |key| Vec::from_iter(self.get(key).into_iter().flat_map(|list| list.split(',')));
+        let list = |key| self.get(key).into_iter().flat_map(|list| list.split(',')).collect::<Vec<_>>();
         let (hosts, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
 
         let count = hosts.len().max(addresses.len()).max(1);

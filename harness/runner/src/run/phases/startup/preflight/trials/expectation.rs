@@ -75,7 +75,7 @@ impl Expect {
 fn values_in(reply: &Reply) -> Vec<Value> {
     match reply {
         Reply::Read(value) | Reply::Dequeued(value) | Reply::Compared { observed: value, .. } => {
-            Vec::from_iter(*value)
+            value.iter().copied().collect()
         }
         Reply::Listed(values) => values.clone(),
         Reply::Siblings(siblings) => siblings.values.iter().copied().collect(),
@@ -87,7 +87,7 @@ fn values_in(reply: &Reply) -> Vec<Value> {
 
 fn values_in_step(result: &StepReply) -> Vec<Value> {
     match result {
-        StepReply::Read(value) => Vec::from_iter(*value),
+        StepReply::Read(value) => value.iter().copied().collect(),
         StepReply::Listed(values) => values.clone(),
         StepReply::Incremented(sum) => vec![*sum],
         StepReply::Done => Vec::new(),

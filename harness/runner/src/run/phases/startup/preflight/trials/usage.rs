@@ -68,8 +68,8 @@ impl Usage {
 
     /// Returns one of the workload's keys, preferably one used by an operation of this `kind`.
     pub(crate) fn key(&self, kind: OpKind) -> Key {
-        let of_kind = self.examples.iter().filter(|op| op.kind() == kind);
-        let mut keys = of_kind.chain(&self.examples).flat_map(Op::keys);
+        let same_kind = self.examples.iter().filter(|op| op.kind() == kind);
+        let mut keys = same_kind.chain(&self.examples).flat_map(Op::keys);
         keys.next().cloned().unwrap_or_else(|| Key::new("k0"))
     }
 
