@@ -87,8 +87,7 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
         target: kv.yaml
         tests:
         - name: a
-          workload: { register: { \
-            compare-and-sets: 0 } }
+          workload: { register: { compare-and-sets: 0 } }
           faults:
           - power-failure: { node: n1, at: 2s, for: 1s }
     "};
@@ -384,8 +383,7 @@ fn the_report_on_own_settings_names_their_losses_and_the_setting_that_prevents_t
         suite: s
         target: store
         tests:
-        - { name: late-holders, workload: { lock: { late: 50 } }, \
-    rate: 200, duration: 8s }"};
+        - { name: late-holders, workload: { lock: { late: 50 } }, rate: 200, duration: 8s }"};
     fs::write(directory.path().join("s.yaml"), suite).unwrap();
     let arguments = ["run", "s.yaml", "--set", "resource-tokens=ignored"];
     let (code, stdout, stderr) = run_to_end(splitbrain(directory.path()).args(arguments));

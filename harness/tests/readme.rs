@@ -30,6 +30,7 @@ const REDIS: &[Claim] = &[
 ];
 
 const PUBLISHED_BUGS: &[Claim] = &[
+    ("install etcd pysyncobj hashicorp-raft", PASS, "pysyncobj"),
     ("run etcd-stale-read", FAIL, "stale read"),
     ("run pysyncobj --only all-restarted", FAIL, "leader"),
     ("run hashicorp-raft-bugs", FAIL, "FAIL"),
@@ -113,7 +114,6 @@ fn redis_loses_writes() {
 #[test]
 #[ignore = "it downloads three stores"]
 fn the_published_bugs_reproduce() {
-    run(root(), "install etcd pysyncobj hashicorp-raft", PASS, "");
     verify(PUBLISHED_BUGS);
 }
 

@@ -75,7 +75,9 @@ pub(super) fn plan_one(
     only: Option<&str>,
 ) -> Result<PlannedRun, Failure> {
     let kinds = splitbrain_targets::kinds()?;
-    if let Some(baseline) = suite.baseline().filter(|_| suite.tests.is_empty()) {
+    if suite.tests.is_empty()
+        && let Some(baseline) = suite.baseline()
+    {
         return plan_one(&Suite { tests: vec![baseline], ..suite.clone() }, seed, only);
     }
     if suite.tests.is_empty() {

@@ -68,8 +68,7 @@ fn an_invalid_membership_change_is_refused_by_validation() {
             - name: a
               workload: set
               faults:
-              - \
-                membership: {fault}
+              - membership: {fault}
         "};
         let kinds = suite::testing::kinds();
         let error = suite::parse("suite.yaml", &suite, &kinds).expect_err(fault);

@@ -1,5 +1,4 @@
-//! Validates services that are themselves targets, and the names that faults use to select
-//! processes.
+//! Finds the cluster that each fault hits, and validates the names that select its processes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,6 @@ use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_targets::{COMMANDS, KnownTargets};
 
-use super::target;
 use crate::suite::Run;
 use crate::suite::fault::FaultSpec;
 
@@ -22,14 +20,17 @@ pub(super) struct Configured {
 
 impl Configured {
     /// Applies the settings, ignoring invalid ones since they're reported with the target.
-    fn new(spec: TargetSpec, kinds: &KnownTargets) -> Configured {
+    pub(super) fn new(spec: TargetSpec, kinds: &KnownTargets) -> Configured {
         let written = spec.kind_in(kinds).cloned().unwrap_or_default();
         let description =
             written.with(&spec.with_defaults(kinds).all_settings()).unwrap_or(written);
         Configured { spec, description }
     }
 
-    fn services(&self, kinds: &KnownTargets) -> anyhow::Result<BTreeMap<String, TargetSpec>> {
+    pub(super) fn services(
+        &self,
+        kinds: &KnownTargets,
+    ) -> anyhow::Result<BTreeMap<String, TargetSpec>> {
         self.description.service_targets(&self.spec.with_defaults(kinds).all_settings(), kinds)
     }
 }
@@ -63,7 +64,7 @@ impl Clusters {
 
     /// Checks the names in a run's faults and their triggers.
     pub(super) fn check(&self, problems: &mut Problems, path: &Path, run: &Run) {
-        for (path, spec) in target::all_faults(path, run) {
+        for (path, spec) in all_faults(path, run) {
             let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
             let trigger_names =
                 awaited.filter_map(|awaited| awaited.node).map(|node| ("trigger", node));
@@ -125,32 +126,14 @@ impl Configured {
     }
 }
 
-/// For the target at `path`, checks the services that are themselves targets.
-pub(super) fn check_services(
-    problems: &mut Problems,
-    path: &Path,
-    spec: &TargetSpec,
-    kinds: &KnownTargets,
-) {
-    let path = path.key("services");
-    let services = match Configured::new(spec.clone(), kinds).services(kinds) {
-        Ok(services) => services,
-        Err(why) => {
-            problems
-                .add(path, why.to_string())
-                .help("for example, write `db: { store: { nodes: 3 } }`");
-            return;
-        }
-    };
-
-    for (name, service) in services {
-        let description = service.kind_in(kinds).expect("it was found");
-        if !description.has_own_processes() {
-            problems
-                .add(path.key(&name), format!("the target `{}` cannot be a service", service.kind))
-                .help("a service must run as local processes");
-        } else {
-            target::check(problems, &path.key(&name), &service, kinds);
-        }
+/// Returns every fault in a run along with its path, including the mix's faults.
+pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
+    let mut all = Vec::new();
+    for (index, spec) in run.faults.iter().enumerate() {
+        all.push((path.key("faults").index(index).key(spec.fault.kind().name()), spec));
     }
+    for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
+        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind().name()), spec));
+    }
+    all
 }

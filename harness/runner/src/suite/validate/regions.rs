@@ -5,7 +5,7 @@ use splitbrain_faults::Selector;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::TargetSpec;
 
-use super::target::all_faults;
+use super::names::all_faults;
 use crate::suite::regions::Regions;
 use crate::suite::{Run, Suite};
 

@@ -9,7 +9,7 @@ use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, like, problem
 use splitbrain_targets::template::operators;
 use splitbrain_targets::{KnownTargets, resolved};
 
-use super::names::{self, Clusters};
+use super::names::{Clusters, Configured, all_faults};
 use crate::suite::fault::FaultSpec;
 use crate::suite::{Run, limits};
 
@@ -49,7 +49,7 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     }
     check_settings(problems, &keys_path, spec, description);
     check_switches(problems, &keys_path, spec, description);
-    names::check_services(problems, &keys_path, spec, kinds);
+    check_services(problems, &keys_path, spec, kinds);
 
     // A target can name a `check` command that validates its settings. The suite may be untrusted,
     // so we only run commands that ship with Splitbrain.
@@ -171,6 +171,31 @@ fn check_nodes(
     }
 }
 
+/// For the target at `path`, checks the services that are themselves targets.
+fn check_services(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds: &KnownTargets) {
+    let path = path.key("services");
+    let services = match Configured::new(spec.clone(), kinds).services(kinds) {
+        Ok(services) => services,
+        Err(why) => {
+            problems
+                .add(path, why.to_string())
+                .help("for example, write `db: { store: { nodes: 3 } }`");
+            return;
+        }
+    };
+
+    for (name, service) in services {
+        let description = service.kind_in(kinds).expect("it was found");
+        if !description.has_own_processes() {
+            problems
+                .add(path.key(&name), format!("the target `{}` cannot be a service", service.kind))
+                .help("a service must run as local processes");
+        } else {
+            check(problems, &path.key(&name), &service, kinds);
+        }
+    }
+}
+
 /// Runs the target's own `check` command, which knows the valid values and their combinations.
 fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
     let Err(why) = resolved::check(spec, kind) else { return };
@@ -227,18 +252,6 @@ fn check_switches(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind:
         let names = known.iter().copied().chain(kind.general.set.keys().map(String::as_str));
         problem.help = similar(name, names, "`splitbrain list switches` explains each");
     }
-}
-
-/// Returns every fault in a run along with its path, including the mix's faults.
-pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
-    let mut all = Vec::new();
-    for (index, spec) in run.faults.iter().enumerate() {
-        all.push((path.key("faults").index(index).key(spec.fault.kind().name()), spec));
-    }
-    for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
-        all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind().name()), spec));
-    }
-    all
 }
 
 /// Checks that the target supports a run's faults.
