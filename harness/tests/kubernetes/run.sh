@@ -164,8 +164,35 @@ test_search() {
   kubectl delete job/splitbrain-search job/splitbrain-merge pvc/splitbrain-results
 }
 
+# Prints the Job in the guide, for the release suite and the test images.
+job_in_the_guide() {
+  sed -n '/^apiVersion: batch/,/claimName/p' "$here/../../../docs/guides/ci-advanced.md" |
+    sed 's|registry.example.org/.*|lab/splitbrain:1|; s/generateName: .*/name: splitbrain-suite/; /cpu: /d
+      s/my-store.yaml/release/; s/parallelism: 5/parallelism: 2/'
+}
+is_midway() { kubectl exec "$(kubectl get pod --selector $first_part -o name)" -- sh -c 'ls /results/0/latest/*/events.jsonl'; }
+verdicts() { awk '$1 ~ /^(PASS|FAIL|UNDECIDED)$/ && $2 ~ /^[a-z]/ { print $1, $2 }' "$1" | sort -u; }
+
+test_suite() {
+  sed '/^---/,$d; s/ReadWriteMany/ReadWriteOnce/' "$examples/jobs/search.yaml" | kubectl apply -f -
+  job_in_the_guide | kubectl apply -f -
+  await 300 is_midway
+  kubectl delete pod --selector $first_part
+  await 900 has_ended splitbrain-suite
+  [ "$(kubectl get job splitbrain-suite -o 'jsonpath={.status.failed}')" = 1 ] || fail "expected one pod to fail"
+
+  sed 's|registry.example.org/.*|lab/splitbrain:1|; s|/ended|/latest|; /securityContext/d' "$examples/jobs/merge.yaml" |
+    kubectl apply -f -
+  await 120 has_ended splitbrain-merge
+  kubectl logs job/splitbrain-merge | tee merged
+  kubectl delete job/splitbrain-suite job/splitbrain-merge pvc/splitbrain-results
+
+  expect 0 PASS run release --seed 7
+  diff <(verdicts output) <(verdicts merged) || fail "the parts' verdicts differ from those on one machine"
+}
+
 shift
-[ $# -gt 0 ] || set -- etcd killed_harness port_forward in_cluster patroni service probes search
+[ $# -gt 0 ] || set -- etcd killed_harness port_forward in_cluster patroni service probes search suite
 for name; do
   echo "== $name"
   mkdir "$name"
