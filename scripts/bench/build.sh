@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Measures building and testing in fresh clones of some commits, one after the other. Use an idle machine.
 #
-# Usage: [STEPS="run test edit install"] scripts/bench/build.sh [COMMIT...]      by default 7c95cac4 and HEAD
+# Usage: [STEPS="run test edit install"] scripts/bench/build.sh [COMMIT...]      by default b5ff87fc and HEAD
 #
 # The last column compares each time with the first commit's. `test` and `edit` need `run` before them.
 set -eu
 cd "$(dirname "$0")/../.."
 root=$PWD
-[ $# -gt 0 ] || set -- 7c95cac4 HEAD
+[ $# -gt 0 ] || set -- b5ff87fc HEAD
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 declare -A baseline
