@@ -47,7 +47,7 @@ fn gossip(arguments: &str, target: &str, run: &[&str], code: i32, expected: &[&s
         tests:
         - name: only
           {}
-    ", run.join("\n ")};
+    ", run.join("\n  ")};
     ends(directory().path(), &suite, code, expected)
 }
 

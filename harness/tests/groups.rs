@@ -30,7 +30,7 @@ fn sharded(bug: &str, edit: (&str, &str), run: &[&str], code: i32, expected: &[&
         tests:
         - name: only
           {}
-    ", run.join("\n ")};
+    ", run.join("\n  ")};
     ends(directory.path(), &suite, code, expected)
 }
 

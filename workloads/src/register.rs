@@ -257,7 +257,7 @@ mod tests {
         );
         insta::assert_snapshot!(
             error(RegisterSpec { reads: 80, compare_and_sets: 30, ..Default::default() }),
-            @"reads and compare-and-sets: expected at most 100 percent together, got 80 + 30 = 110"
+            @"compare-and-sets: expected 0 to 20 (reads take the rest), got 30"
         );
         assert!(error(RegisterSpec { hot: 101, ..Default::default() }).starts_with("hot: "));
         assert!(

@@ -167,7 +167,7 @@ impl<'a> Runner<'a> {
     /// Returns the user's `PATH`, followed by the tools that we installed and then the drivers.
     fn search_path(&self) -> anyhow::Result<String> {
         let mut directories: Vec<_> =
-            env::split_paths(&env::var_os("PATH").unwrap_or_default()).into_iter().collect();
+            env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
         directories.extend(tools::own_directories(&self.data));
         directories.extend(env::current_exe()?.parent().map(Path::to_path_buf));
         directories.push(installed::drivers_in(&self.data));

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::{Args, value_parser};
 use reqwest::Url;
 
@@ -15,7 +15,7 @@ use crate::server::identity::NodeIdentity;
 use crate::server::lock_service::LockServiceKind;
 use crate::server::recording;
 use crate::server::runtime::{LockServiceConfig, NodeConfig, cluster_hash, serve};
-use crate::settings::{Bug, Election, Model, describe, prediction};
+use crate::settings::{Bug, ConfigError, Election, Model, describe, prediction};
 use crate::sharded::Sharded;
 use crate::single_leader::{self, Point, SingleLeader};
 use crate::state::MEMBERS_MAX;
@@ -223,7 +223,7 @@ fn print_prediction(args: &NodeArgs, nodes: u16) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{error}");
+            eprintln!("{error}\n{}", error.help().unwrap_or_default());
             ExitCode::from(2)
         }
     }
@@ -332,7 +332,9 @@ impl NodeArgs {
     }
 
     fn resolve_model(&self) -> Result<Model> {
-        let model = Model::resolve(&self.profile, &self.overrides, &self.bugs)?;
+        let with_help = |error: ConfigError| anyhow!(error.with_help());
+        let model =
+            Model::resolve(&self.profile, &self.overrides, &self.bugs).map_err(with_help)?;
         ensure!(
             !self.join || model.single_leader().is_some(),
             "--join: members can change only with leaders=one and without shards; help: give every \
@@ -375,7 +377,7 @@ impl NodeArgs {
         }
 
         let nodes: Vec<u16> = peers.iter().map(|peer| peer.node.0).chain([id.0]).collect();
-        model.check_cluster(&nodes)?;
+        model.check_cluster(&nodes).map_err(|error| anyhow!(error.with_help()))?;
         Ok(Some(peers.iter().map(|peer| peer.node).collect()))
     }
 

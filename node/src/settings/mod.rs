@@ -254,21 +254,38 @@ pub enum ConfigError {
     Profile { expected: String, got: String },
     #[error("--set: expected NAME=VALUE, such as fencing=off, got \"{0}\"")]
     Assignment(String),
-    #[error("--set: unknown switch \"{0}\"\n--describe prints all switches")]
+    #[error("--set: unknown switch \"{0}\"")]
     Switch(String),
     #[error("{name}: expected {expected}, got \"{got}\"")]
     Value { name: &'static str, expected: &'static str, got: String },
     /// The switch or seeded bug belongs to a different replication model.
-    #[error(
-        "{what}: exists only with leaders={needs}, got leaders={leaders}\nomit it, or choose another profile"
-    )]
+    #[error("{what}: exists only with leaders={needs}, got leaders={leaders}")]
     OtherModel { what: String, needs: String, leaders: &'static str },
     /// The values don't suit this cluster's nodes.
-    #[error("{what}: expected {expected}\n{help}")]
+    #[error("{what}: expected {expected}")]
     Cluster { what: String, expected: String, help: &'static str },
     /// The values contradict each other.
-    #[error("{what}: {why}\n{help}")]
+    #[error("{what}: {why}")]
     Invalid { what: String, why: &'static str, help: &'static str },
+}
+
+impl ConfigError {
+    /// Returns what the user can do, unless the message already says so.
+    pub fn help(&self) -> Option<&'static str> {
+        match self {
+            ConfigError::Switch(_) => Some("--describe prints all switches"),
+            ConfigError::OtherModel { .. } => Some("omit it, or choose another profile"),
+            ConfigError::Cluster { help, .. } | ConfigError::Invalid { help, .. } => Some(help),
+            ConfigError::Profile { .. }
+            | ConfigError::Assignment(_)
+            | ConfigError::Value { .. } => None,
+        }
+    }
+
+    /// Formats the message and the help on one line, for the log and the HTTP API.
+    pub(crate) fn with_help(&self) -> String {
+        self.help().map_or_else(|| self.to_string(), |help| format!("{self}; help: {help}"))
+    }
 }
 
 #[cfg(test)]

@@ -66,6 +66,6 @@ mod tests {
             order.update(run, move |_| sender.send(run).unwrap());
             order.finish(run);
         }
-        assert_eq!(shown.try_iter().into_iter().collect::<Vec<_>>(), [0, 1, 2]);
+        assert_eq!(shown.try_iter().collect::<Vec<_>>(), [0, 1, 2]);
     }
 }

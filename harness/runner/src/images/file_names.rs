@@ -35,7 +35,7 @@ fn word_pattern(word: &[char]) -> String {
         if part[0].is_ascii_digit() {
             "*".to_string()
         } else {
-            Pattern::escape(&part.into_iter().collect::<String>())
+            Pattern::escape(&part.iter().collect::<String>())
         }
     };
     word.chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit()).map(part_pattern).collect()

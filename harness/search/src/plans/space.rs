@@ -319,7 +319,7 @@ impl Space {
             "0s",
             draw,
         )?;
-        Ok(self.plan(Run { faults, ..recorded.to_suite(&recorded.name).tests.remove(0) })?)
+        self.plan(Run { faults, ..recorded.to_suite(&recorded.name).tests.remove(0) })
     }
 
     /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.

@@ -61,6 +61,6 @@ mod tests {
 
         assert_eq!(targets.get("kv").unwrap().name(), "kv");
         assert!(targets.get("other").is_none());
-        assert_eq!(targets.names().into_iter().collect::<Vec<_>>(), ["unused", "kv"]);
+        assert_eq!(targets.names().collect::<Vec<_>>(), ["unused", "kv"]);
     }
 }

@@ -192,7 +192,7 @@ fn usual_address(
     let is_replicated_service = target.spec().role == ProcessRole::Service && target.nodes() > 1;
     let shared = is_replicated_service.then_some(SERVICE_PORT);
     let port = description.containers.client_port(node).or(shared);
-    let Some(port) = port.filter(|_| is_local_node) else { return Ok(None) };
+    let (Some(port), true) = (port, is_local_node) else { return Ok(None) };
 
     // A node that is never told its address can only listen on its usual port.
     let is_fixed = !description.mentions(|name| ["client", "client.port"].contains(&name));

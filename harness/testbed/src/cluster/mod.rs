@@ -302,7 +302,7 @@ impl Cluster {
         // We run every step even after an error, and return the first error. The services stop
         // last, so that no node complains that they are gone.
         let mut result = Ok(());
-        for cluster in self.with_services().into_iter().collect::<Vec<_>>() {
+        for cluster in self.with_services().collect::<Vec<_>>() {
             result = result.and(cluster.stop_processes().await);
         }
         self.reaper.on_exit(|_| {});

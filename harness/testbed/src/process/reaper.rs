@@ -78,7 +78,7 @@ pub fn main() -> Option<ExitCode> {
     if command == COMMAND {
         return Some(if reap().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
-    tracer::main(command.to_str()?, &args.into_iter().collect::<Vec<_>>())
+    tracer::main(command.to_str()?, &args.collect::<Vec<_>>())
 }
 
 /// Runs the reaper. Its standard input is the socket to the harness.

@@ -75,7 +75,7 @@ mod tests {
         let before: ClusterStatus =
             answers([(2, Some(Leader)), (1, Some(Leader))]).into_iter().collect();
         let leaders = |now: &ClusterStatus| {
-            now.leaders_not_deposed(GroupId::DEFAULT, &before).into_iter().collect::<Vec<_>>()
+            now.leaders_not_deposed(GroupId::DEFAULT, &before).collect::<Vec<_>>()
         };
 
         let mut now = before.clone();

@@ -120,7 +120,7 @@ impl Owners {
         }
 
         // Wait in sorted order, which is the order the poller asks in.
-        for key in keys.into_iter().collect::<BTreeSet<_>>() {
+        for key in keys.iter().collect::<BTreeSet<_>>() {
             let began = Instant::now();
             while self.table.lock().due.contains(*key) {
                 if began.elapsed() >= bound {

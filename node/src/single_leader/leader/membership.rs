@@ -236,7 +236,7 @@ fn changed_configuration(
         ConfigurationChange::Remove { .. } => next.voters().map(|node| node.0).collect(),
     };
     let allowed = cx.settings.check_change(cx.membership.voters(), &voters);
-    allowed.map_err(|error| refused(error.to_string()))?;
+    allowed.map_err(|error| refused(error.with_help()))?;
     Ok(next)
 }
 

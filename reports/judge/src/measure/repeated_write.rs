@@ -38,7 +38,7 @@ pub(crate) fn explain(history: &History, judgements: &[Judgement]) -> Option<Str
         let lists = judgements.iter().filter_map(move |judgement| judgement.culprits.get(&kind));
         lists.flatten().copied()
     };
-    let mut culprits: Vec<_> = culprits_of(AnomalyKind::LostWrite).into_iter().collect();
+    let mut culprits: Vec<_> = culprits_of(AnomalyKind::LostWrite).collect();
     culprits.extend(culprits_of(AnomalyKind::LostUpdate));
     if culprits.is_empty() {
         return None;

@@ -45,7 +45,7 @@ pub(crate) fn without_alternatives(suite: &SuiteRecord) -> Cow<'_, SuiteRecord> 
     if suite.has_answer && suite.runs.iter().any(|run| run.purpose == Purpose::Test) {
         let SuiteRecord { runs, plan, .. } = own.to_mut();
         let alternatives: Vec<_> =
-            runs.extract_if(.., |run| run.purpose != Purpose::Test).into_iter().collect();
+            runs.extract_if(.., |run| run.purpose != Purpose::Test).collect();
         plan.goals.retain(|goal| alternatives.iter().all(|run| run.name != goal.name));
     }
     own

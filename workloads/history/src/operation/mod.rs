@@ -5,6 +5,7 @@
 //! `Ok(Written)`, or `Info("timeout")` if etcd doesn't respond. Nothing else passes between the
 //! three, so any workload runs on any target with the right [`Capability`]s.
 
+mod capability;
 mod intern;
 pub mod lock;
 pub mod queue;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::InvalidValue;
 
+pub use capability::Capability;
 pub use lock::Token;
 pub use siblings::Siblings;
 pub use transaction::{Condition, Step, StepReply, Transaction};
@@ -752,53 +754,5 @@ impl Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
-    }
-}
-
-/// An optional target feature that a workload may need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "full", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
-#[derive(strum::Display, strum::EnumIter, strum::IntoStaticStr, strum::VariantNames)]
-#[strum(serialize_all = "kebab-case")]
-pub enum Capability {
-    /// [`Op::CompareAndSet`], returning the observed value.
-    CompareAndSet,
-    /// [`Op::Delete`].
-    Delete,
-    /// [`Op::List`] in one snapshot.
-    AtomicList,
-    /// [`Consistency::Local`] reads at a node of the client's choice.
-    LocalRead,
-    /// [`Consistency::Session`] reads.
-    SessionRead,
-    /// [`Consistency::Bounded`] reads.
-    BoundedRead,
-    /// [`Op::Increment`], returning the sum.
-    Increment,
-    /// [`Op::Add`].
-    Add,
-    /// [`Op::ReadSiblings`] and [`Op::WriteSiblings`].
-    Siblings,
-    /// [`Op::Append`] and [`Op::ReadList`].
-    ListAppend,
-    /// [`Op::Transaction`]; its increments and appends need those capabilities as well.
-    Transaction,
-    /// [`Op::Once`].
-    IdempotencyKey,
-    /// [`Op::Acquire`], [`Op::Renew`] and [`Op::Release`].
-    Lock,
-    /// [`Op::WriteGuarded`] and [`Op::ReadGuarded`].
-    FencingToken,
-    /// [`Op::Watch`].
-    Watch,
-    /// [`Op::Send`] and [`Op::Poll`].
-    Log,
-}
-
-impl Capability {
-    /// Returns the name used on the command line and in reports.
-    pub fn name(self) -> &'static str {
-        self.into()
     }
 }

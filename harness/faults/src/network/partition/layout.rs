@@ -61,7 +61,7 @@ impl Layout {
         match self {
             // Validation ensures that a list comes without `direction` and `scope`.
             Layout::Links(links) => {
-                links.into_iter().collect::<BTreeSet<_>>().into_iter().copied().collect()
+                links.iter().collect::<BTreeSet<_>>().into_iter().copied().collect()
             }
             _ => select_links(nodes, victims, direction, scope, &|from, to| {
                 self.cuts(victims, from, to)

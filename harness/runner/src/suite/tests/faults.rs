@@ -25,7 +25,7 @@ fn every_fault_has_a_section_with_its_keys_and_valid_examples() {
             tests:
             - name: a
               workload: set
-              faults:{}", examples.replace('\n', "\n ")};
+              faults:{}", examples.replace('\n', "\n  ")};
         let suite = suite::parse("suite.yaml", &text, &suite::testing::kinds())
             .unwrap_or_else(|error| panic!("{error}"));
 

@@ -154,7 +154,7 @@ impl Project {
         let service = &self.0["services"][name];
         let settings = format!(
             "{} {}",
-            self.command(name).into_iter().collect::<Vec<_>>().join(" "),
+            self.command(name).collect::<Vec<_>>().join(" "),
             service["environment"]
         );
         ["port", "listen", "addr", ".conf", ".cnf"]

@@ -139,7 +139,6 @@ impl Table {
         let responses: Vec<_> = std::iter::from_fn(|| {
             (&self.0).read(&mut buffer).ok().map(|length| buffer[..length].to_vec())
         })
-        .into_iter()
         .collect();
 
         let first = responses.into_iter().next().unwrap_or_default();

@@ -257,7 +257,7 @@ impl<'o> Search<'o> {
             return Ok(false);
         }
         if self.visited.len() as u64 > STATES_MAX {
-            return Err(NoOpinion::OverLimit { limit: STATES_MAX as u64, what: "states" });
+            return Err(NoOpinion::OverLimit { limit: STATES_MAX, what: "states" });
         }
 
         // The next event is either a lock expiring, or an operation.

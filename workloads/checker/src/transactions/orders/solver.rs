@@ -105,8 +105,7 @@ impl Solver<'_> {
 
     /// Returns an object's last known version, followed by its other versions in the current order.
     fn versions(&mut self, object: u32) -> Vec<Slot> {
-        let mut slots: Vec<_> =
-            self.polygraph.objects[object as usize].clone().into_iter().collect();
+        let mut slots: Vec<_> = self.polygraph.objects[object as usize].clone().collect();
         let dag = &mut self.trail.dag;
         slots[1..].sort_by_key(|slot| dag.position(self.polygraph.commit_of_writer(*slot)));
         dag.work += slots.len() as u64;

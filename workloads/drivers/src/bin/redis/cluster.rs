@@ -111,7 +111,10 @@ impl Shards {
 
     /// All nodes that join later belong to one new shard.
     fn shard_name(&self, node: &Node) -> Result<&str, OpError> {
-        let names = self.0.get().ok_or_else(|| OpError::Failed("the cluster is not formed yet".to_string()))?;
+        let names = self
+            .0
+            .get()
+            .ok_or_else(|| OpError::Failed("the cluster is not formed yet".to_string()))?;
         Ok(names.get(&node.master).map_or("new-shard", String::as_str))
     }
 }

@@ -193,7 +193,8 @@ impl Options {
 
     /// Returns the servers in the order in which to try them.
     pub fn servers(&self) -> Result<Vec<Server>, OpError> {
-        let list = |key| self.get(key).into_iter().flat_map(|list| list.split(',')).collect::<Vec<_>>();
+        let list =
+            |key| self.get(key).into_iter().flat_map(|list| list.split(',')).collect::<Vec<_>>();
         let (hosts, addresses, ports) = (list("host"), list("hostaddr"), list("port"));
 
         let count = hosts.len().max(addresses.len()).max(1);
