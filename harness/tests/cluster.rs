@@ -56,10 +56,10 @@ fn written_pids(file: &Path, count: usize) -> Vec<ProcessStat> {
         text.lines().filter_map(|line| line.trim().parse().ok()).collect()
     };
     until("pids are written", || read().len() >= count);
-    read().iter().map(|pid| ProcessStat::read(*pid).expect("a process that lives")).collect()
+    read().iter().map(|pid| ProcessStat::read(*pid).expect("a running process")).collect()
 }
 
-fn lives(process: &ProcessStat) -> bool {
+fn is_alive(process: &ProcessStat) -> bool {
     ProcessStat::read(process.pid)
         .is_some_and(|now| now.started == process.started && !now.is_dead())
 }
@@ -199,7 +199,7 @@ async fn a_pause_and_a_kill_reach_daemons() {
     }
     node.kill().await.unwrap();
     assert_eq!(working_in(dir.path()), Vec::<PathBuf>::new());
-    assert!(!daemons.iter().any(lives), "a daemon outlived the kill");
+    assert!(!daemons.iter().any(is_alive), "a daemon outlived the kill");
     assert_eq!(node.family(), []);
     processes.shutdown().await.unwrap();
 }
@@ -267,7 +267,7 @@ async fn a_shutdown_leaves_nothing_behind() {
     let left = written_pids(&dir.path().join("pids"), 4);
     let reaper = processes.reaper_pid();
     processes.shutdown().await.unwrap();
-    assert!(left.iter().all(|process| !lives(process)), "a process outlived the shutdown");
+    assert!(left.iter().all(|process| !is_alive(process)), "a process outlived the shutdown");
     assert!(ProcessStat::read(reaper).is_none_or(|process| process.is_dead()));
     let late = processes.spawn(spec(dir.path(), "true", &[])).await;
     assert!(matches!(late, Err(ProcessError::ReaperLost)));
@@ -280,7 +280,7 @@ async fn a_process_dies_with_its_reaper() {
     let process = shell(&processes, &dir, "exec sleep 1000").await;
     let stat = ProcessStat::read(process.pid()).unwrap();
     kill(Pid::from_raw(processes.reaper_pid() as i32), Signal::SIGKILL).unwrap();
-    until("the process is dead", || !lives(&stat));
+    until("the process is dead", || !is_alive(&stat));
     let lost = process.wait(TIMEOUT).await;
     assert!(matches!(lost, Err(ProcessError::ReaperLost)), "{lost:?}");
 }
@@ -362,7 +362,7 @@ fn a_harness_killed_while_it_starts_processes_leaves_nothing() {
         std::thread::sleep(Duration::from_micros(500 * delay));
         harness.kill().unwrap();
         harness.wait().unwrap();
-        until("the reaper is gone", || !reaper.iter().any(lives));
+        until("the reaper is gone", || !reaper.iter().any(is_alive));
         assert_eq!(working_in(dir.path()), Vec::<PathBuf>::new());
     }
 }
@@ -385,6 +385,6 @@ fn a_killed_harness_leaves_nothing() {
         );
         harness.kill().unwrap();
         harness.wait().unwrap();
-        until("nothing is left", || !left.iter().any(lives));
+        until("nothing is left", || !left.iter().any(is_alive));
     }
 }

@@ -551,9 +551,12 @@ fn the_further_suites_of_a_store_are_listed_only_after_its_name() {
     assert_eq!(code, 0);
     assert!(short.contains("\n  redis ") && !short.contains("redis-locks"), "{short}");
 
-    let (code, of_store, _) = list(&["suites", "redis"]);
+    let (code, redis_suites, _) = list(&["suites", "redis"]);
     assert_eq!(code, 0);
-    assert!(of_store.contains("redis-locks") && !of_store.contains("etcd"), "{of_store}");
+    assert!(
+        redis_suites.contains("redis-locks") && !redis_suites.contains("etcd"),
+        "{redis_suites}"
+    );
 
     assert_eq!(list(&["suites", "redis-locks"]).0, 2);
     assert_eq!(list(&["faults", "redis"]).0, 2);

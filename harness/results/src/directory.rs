@@ -272,18 +272,6 @@ impl RunDirectory {
         self.location.remove()
     }
 
-    /// Removes everything that a run wrote, except its plan.
-    pub fn remove_all_but_plan(&self) -> io::Result<()> {
-        let run = self.location.open()?;
-        let plan = self.plan();
-        for (name, _) in run.list()? {
-            if !plan.ends_with(&name) {
-                run.remove(name)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Opens a node's directory, without following links.
     pub fn open_node(&self, node: NodeId) -> io::Result<Dir> {
         self.location.join(NODES).join(&node.to_string()).open()

@@ -343,8 +343,8 @@ mod tests {
         let short = names(&list(Category::Suites, None).unwrap());
         let mut reached = names(&list(Category::Suites, Some(catalog::BUILTIN)).unwrap());
         for name in &short {
-            if let Ok(of_store) = list(Category::Suites, Some(name.as_str())) {
-                reached.extend(names(&of_store));
+            if let Ok(store_suites) = list(Category::Suites, Some(name.as_str())) {
+                reached.extend(names(&store_suites));
             }
         }
 

@@ -41,13 +41,19 @@ pub(super) struct SharedDisk {
     /// The last [`Effect::Save`]'s number. `saved` is the last one that is on disk.
     saves: u64,
     saved: u64,
-    /// `Some` if a group has a new image to save. The flag says whether the log must wait for that
-    /// image.
-    unsaved: Option<bool>,
+    /// Set if a group has a new image to save.
+    unsaved: Option<Urgency>,
     /// The value of `records` when [`SharedDisk::laggards`] last reported. `period_bytes` counts
     /// the bytes since then.
     period_start: u64,
     period_bytes: usize,
+}
+
+/// How soon a new image must be saved.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    CanWait,
+    BlocksLog,
 }
 
 /// One group's batch on its way to the disk.
@@ -199,7 +205,9 @@ impl SharedDisk {
         let own = self.group(group);
         own.image = Some(Image { job, bytes: Arc::default(), stands_alone });
         own.saving = Some(PendingSave { file, number });
-        self.unsaved = Some(blocks_log || self.unsaved == Some(true));
+
+        let urgency = if blocks_log { Urgency::BlocksLog } else { Urgency::CanWait };
+        self.unsaved = self.unsaved.max(Some(urgency));
     }
 
     /// Ends a batch: saves new images, persists the gathered records, and purges what no group
@@ -225,7 +233,8 @@ impl SharedDisk {
     /// Writes a snapshot file with all groups' images, if any image is new. While one file is being
     /// written, we collect new images for the next, unless the log must wait for them.
     fn save_new_images(&mut self, effects: &mut Vec<Effect>) {
-        let Some(blocks_log) = self.unsaved else { return };
+        let Some(urgency) = self.unsaved else { return };
+        let blocks_log = urgency == Urgency::BlocksLog;
         let is_saving = self.saved != self.saves;
         if is_saving && !blocks_log {
             return;

@@ -88,7 +88,7 @@ impl Signals {
     /// failure.
     pub fn exit_code(&self, code: ExitCode) -> ExitCode {
         match self.state.lock().code {
-            Some(of_signal) if code != ExitCode::Fail => of_signal,
+            Some(signal_code) if code != ExitCode::Fail => signal_code,
             _ => code,
         }
     }

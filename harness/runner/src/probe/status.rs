@@ -56,9 +56,9 @@ impl Statuses<'_> {
                     && self.values(at).all(|(_, value)| value.parse::<u64>().is_ok())
             };
             // `current_term` is a better guess than `last_term`, which is usually the log's.
-            let is_of_log = |at: &str| is_named(at, &["log", "last", "snap"]);
+            let is_log_counter = |at: &str| is_named(at, &["log", "last", "snap"]);
             let best =
-                pointers.iter().filter(is_counter).min_by_key(|at| (is_of_log(at), at.len()));
+                pointers.iter().filter(is_counter).min_by_key(|at| (is_log_counter(at), at.len()));
             keys.extend(best.map(|at| (key, json!(at))));
         }
         Some(keys)

@@ -459,9 +459,9 @@ impl Planner {
 
         // The part fits the target description, so either the store fails over in a different way,
         // or its failover is too slow.
-        let is_of_other_kind =
+        let is_other_kind =
             self.failover != Some(Failover::Missing) && !self.is_possible_if_faster(part);
-        Some(if is_of_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
+        Some(if is_other_kind { Obstacle::Target(why) } else { Obstacle::Failover(why) })
     }
 
     fn is_possible_if_faster(&self, part: &Part) -> bool {

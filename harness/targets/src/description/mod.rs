@@ -180,12 +180,6 @@ impl Description {
             .collect()
     }
 
-    /// Returns whether the store's clients can send a compare-and-set that expects an absent key.
-    pub fn offers_create(&self) -> bool {
-        let request = self.client.http.get(&OpKind::CompareAndSet);
-        self.client.driver.is_some() || request.is_some_and(|request| request.create.is_some())
-    }
-
     /// Returns `name`, falling back to the node program's name.
     pub fn name(&self) -> String {
         let name = self.general.name.clone().or_else(|| self.program_name());

@@ -64,7 +64,7 @@ fn entries(table: &[u8], text: u64) -> Option<Vec<Function>> {
         let name_offset = u32_at(functab, details + 4)? as usize;
 
         let name = string_at(names, name_offset)?;
-        functions.push(Function { is_of_runtime: runtimes::is_of_go(&name), name, address });
+        functions.push(Function { in_runtime: runtimes::in_go_runtime(&name), name, address });
     }
     Some(functions)
 }

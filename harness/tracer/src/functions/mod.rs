@@ -35,7 +35,7 @@ struct Function {
     /// The function's virtual address in the file.
     address: u64,
     /// Whether the function belongs to its language's runtime or standard library.
-    is_of_runtime: bool,
+    in_runtime: bool,
 }
 
 /// A file's functions, each with the file offset of its first instruction.
@@ -112,7 +112,7 @@ fn explain_no_match(
     all: &[(u64, &Function)],
     pattern: Option<&FunctionPattern>,
 ) -> Diagnostic {
-    let has_own_functions = all.iter().any(|(_, function)| !function.is_of_runtime);
+    let has_own_functions = all.iter().any(|(_, function)| !function.in_runtime);
     match pattern {
         Some(pattern) if has_own_functions => Diagnostic::new(
             format!("{} has no function `{pattern}`", program.display()),
@@ -170,14 +170,14 @@ fn mapped<'a>(
 /// outside language runtimes.
 fn select(all: &[(u64, &Function)], pattern: Option<&FunctionPattern>) -> Vec<(u64, String)> {
     let Some(pattern) = pattern else {
-        return select_by(all, |function| !function.is_of_runtime);
+        return select_by(all, |function| !function.in_runtime);
     };
 
     let exact = select_by(all, |function| pattern.as_str() == function.name);
     if !exact.is_empty() {
         return exact;
     }
-    select_by(all, |function| !function.is_of_runtime && pattern.matches(&function.name))
+    select_by(all, |function| !function.in_runtime && pattern.matches(&function.name))
 }
 
 /// Returns each selected function's address and name.
@@ -216,7 +216,7 @@ fn table_of(mut file: File) -> anyhow::Result<Table> {
 fn parse(bytes: &[u8]) -> anyhow::Result<Vec<(u64, Function)>> {
     let elf = Elf::parse(bytes)?;
     let functions = match go::functions(&elf) {
-        Some(of_go) => of_go?,
+        Some(go_functions) => go_functions?,
         None => symbols::functions(&elf),
     };
 

@@ -58,7 +58,7 @@ pub(super) fn is_system_library(path: &Path) -> bool {
     file.contains(".so") && begins_with_one_of(&file, SYSTEM_LIBRARIES, &['.', '-'])
 }
 
-pub(super) fn is_of_go(name: &str) -> bool {
+pub(super) fn in_go_runtime(name: &str) -> bool {
     // These functions are compiler-generated.
     if ["type:", "type..", "go:"].iter().any(|prefix| name.starts_with(prefix)) {
         return true;
@@ -77,20 +77,20 @@ pub(super) fn is_of_go(name: &str) -> bool {
 
 /// Returns whether a Rust function belongs to the runtime. A trait method belongs to its type's
 /// crate, or to the trait's crate if the type is generic or primitive.
-pub(super) fn is_of_rust(name: &str) -> bool {
+pub(super) fn in_rust_runtime(name: &str) -> bool {
     let before_first_colon = name.split(':').next().unwrap_or_default();
     let first_crate =
         before_first_colon.rsplit(|glyph: char| !glyph.is_alphanumeric() && glyph != '_').next();
     first_crate.is_some_and(|name| RUST_CRATES.contains(&name))
 }
 
-pub(super) fn is_of_cpp(name: &str) -> bool {
+pub(super) fn in_cpp_runtime(name: &str) -> bool {
     begins_with_one_of(name, CPP_NAMESPACES, &[':', ' '])
 }
 
 /// Returns whether a C function belongs to the runtime. C reserves names that start with two
 /// underscores for the implementation.
-pub(super) fn is_of_c(name: &str) -> bool {
+pub(super) fn in_c_runtime(name: &str) -> bool {
     name.starts_with("__") || name == "_start" || begins_with_one_of(name, C_ALLOCATORS, &['_'])
 }
 
@@ -114,14 +114,14 @@ mod tests {
         ];
         let store_functions = ["main.main", "go.example.org/kv.(*Log).Append", "kv/log.Append"];
 
-        assert!(runtime_functions.into_iter().all(is_of_go));
-        assert!(!store_functions.into_iter().any(is_of_go));
+        assert!(runtime_functions.into_iter().all(in_go_runtime));
+        assert!(!store_functions.into_iter().any(in_go_runtime));
     }
 
     #[test]
     fn the_method_of_a_trait_belongs_to_its_type() {
-        assert!(!is_of_rust("<kv::Log as core::ops::Drop>::drop"));
-        assert!(is_of_rust("<T as core::convert::Into<U>>::into"));
-        assert!(is_of_rust("<&mut alloc::vec::Vec<kv::Entry> as core::fmt::Debug>::fmt"));
+        assert!(!in_rust_runtime("<kv::Log as core::ops::Drop>::drop"));
+        assert!(in_rust_runtime("<T as core::convert::Into<U>>::into"));
+        assert!(in_rust_runtime("<&mut alloc::vec::Vec<kv::Entry> as core::fmt::Debug>::fmt"));
     }
 }

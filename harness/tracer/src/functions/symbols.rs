@@ -28,11 +28,11 @@ pub(super) fn functions(elf: &Elf<'_>) -> Vec<Function> {
 
 fn demangled(symbol: &str, address: u64) -> Function {
     if let Some(name) = demangle_rust(symbol) {
-        Function { is_of_runtime: runtimes::is_of_rust(&name), name, address }
+        Function { in_runtime: runtimes::in_rust_runtime(&name), name, address }
     } else if let Some(name) = demangle_cpp(symbol) {
-        Function { is_of_runtime: runtimes::is_of_cpp(&name), name, address }
+        Function { in_runtime: runtimes::in_cpp_runtime(&name), name, address }
     } else {
-        Function { is_of_runtime: runtimes::is_of_c(symbol), name: symbol.to_string(), address }
+        Function { in_runtime: runtimes::in_c_runtime(symbol), name: symbol.to_string(), address }
     }
 }
 
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn names_are_demangled_and_those_of_runtimes_are_marked() {
-        for (symbol, name, is_of_runtime) in [
+        for (symbol, name, in_runtime) in [
             ("_ZN2kv3Log6append17h0123456789abcdefE", "kv::Log::append", false),
             ("_ZN4core3fmt5write17h0123456789abcdefE", "core::fmt::write", true),
             ("_ZN2kv3Log6appendEPKcm", "kv::Log::append", false),
@@ -68,7 +68,7 @@ mod tests {
         ] {
             assert_eq!(
                 demangled(symbol, 1),
-                Function { name: name.into(), address: 1, is_of_runtime }
+                Function { name: name.into(), address: 1, in_runtime }
             );
         }
     }

@@ -123,8 +123,8 @@ fn clock_of_futex(operation: u32) -> Option<ClockKind> {
         return None;
     }
 
-    let is_of_wall = operation & libc::FUTEX_CLOCK_REALTIME as u32 != 0;
-    Some(if is_of_wall { ClockKind::Wall } else { ClockKind::Steady })
+    let uses_wall_clock = operation & libc::FUTEX_CLOCK_REALTIME as u32 != 0;
+    Some(if uses_wall_clock { ClockKind::Wall } else { ClockKind::Steady })
 }
 
 /// A thread's latest call with a timeout. We usually don't see the call return, so it may be over

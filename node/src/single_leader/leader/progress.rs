@@ -50,7 +50,7 @@ pub(crate) struct Progress {
     /// Whether this leader has seen the follower's disk change. If so, the follower's claim to be a
     /// voter may be a delayed message from the old disk.
     disk_replaced: bool,
-    /// The marker entry's index, while a new disk waits to be admitted.
+    /// Index of the marker entry. Set until we admit a follower that lost its disk.
     marker: Option<u64>,
 
     /// The follower that relays entries to this one; `None` if the leader sends them.

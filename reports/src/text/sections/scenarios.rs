@@ -21,9 +21,9 @@ pub(crate) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<Str
 
     let advice = "these scenarios; run their suites with the same --set";
     lines.extend(table::wrapped("  left out: ", advice));
-    for of_suite in left_out.chunk_by(|scenario, next| scenario.suite == next.suite) {
-        let runs: Vec<&str> = of_suite.iter().map(|scenario| scenario.run.as_str()).collect();
-        lines.extend(table::wrapped(&format!("    {}: ", of_suite[0].suite), &runs.join(", ")));
+    for group in left_out.chunk_by(|scenario, next| scenario.suite == next.suite) {
+        let runs: Vec<&str> = group.iter().map(|scenario| scenario.run.as_str()).collect();
+        lines.extend(table::wrapped(&format!("    {}: ", group[0].suite), &runs.join(", ")));
     }
     lines
 }

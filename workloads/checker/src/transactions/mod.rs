@@ -189,7 +189,7 @@ impl<'h> Analysis<'h> {
     fn judge_lists(&mut self) -> Judgement {
         let is_serial = self.is_serial();
         let txns = &self.transactions;
-        if !self.is_of_lists() {
+        if !self.uses_lists() {
             return list::check(txns.history);
         }
 
@@ -245,7 +245,7 @@ impl<'h> Analysis<'h> {
         nodes
     }
 
-    fn is_of_lists(&self) -> bool {
+    fn uses_lists(&self) -> bool {
         self.transactions.objects.iter().all(|object| object.is_list)
     }
 
@@ -254,9 +254,9 @@ impl<'h> Analysis<'h> {
         // The list checker already reports these kinds.
         let list_findings =
             [AnomalyKind::Phantom, AnomalyKind::Duplicate, AnomalyKind::IncompatibleOrder];
-        let is_of_lists = self.is_of_lists();
+        let uses_lists = self.uses_lists();
         let is_reported =
-            |single: &Candidate<TxnEvidence>| is_of_lists && list_findings.contains(&single.kind);
+            |single: &Candidate<TxnEvidence>| uses_lists && list_findings.contains(&single.kind);
 
         let cycles = self.counterexamples(&level::STRICT_SERIALIZABLE);
         self.judge(NAME, cycles, is_reported, "one order of {} explains every response")

@@ -207,21 +207,21 @@ struct ObservedWrite {
 struct LatestObserved {
     latest: Option<ObservedWrite>,
     /// The latest write to a different object than `latest`.
-    of_other_object: Option<ObservedWrite>,
+    latest_elsewhere: Option<ObservedWrite>,
 }
 
 impl LatestObserved {
     fn record(&mut self, new: ObservedWrite) {
         match self.latest {
             Some(latest) if latest.index >= new.index => {
-                let is_later = self.of_other_object.is_none_or(|other| other.index < new.index);
+                let is_later = self.latest_elsewhere.is_none_or(|other| other.index < new.index);
                 if latest.object != new.object && is_later {
-                    self.of_other_object = Some(new);
+                    self.latest_elsewhere = Some(new);
                 }
             }
             Some(latest) if latest.object == new.object => self.latest = Some(new),
             previous => {
-                self.of_other_object = previous;
+                self.latest_elsewhere = previous;
                 self.latest = Some(new);
             }
         }
@@ -229,7 +229,7 @@ impl LatestObserved {
 
     /// Returns the latest observed write to any object other than `object`.
     fn outside_of(&self, object: u32) -> Option<ObservedWrite> {
-        let both = [self.latest, self.of_other_object].into_iter().flatten();
+        let both = [self.latest, self.latest_elsewhere].into_iter().flatten();
         both.filter(|write| write.object != object).max_by_key(|write| write.index)
     }
 }
@@ -412,10 +412,10 @@ impl SessionChecker<'_, '_> {
     ) -> Option<VersionRead> {
         let key = self.key(read.reader, read.version);
         if let Some(writer) = self.writer_position(read.version)
-            && let Some(of_same_writer) = earlier.last_by_writer.get(&(key, writer.session))
-            && self.is_older(read.version, of_same_writer.version)
+            && let Some(previous_write) = earlier.last_by_writer.get(&(key, writer.session))
+            && self.is_older(read.version, previous_write.version)
         {
-            return Some(*of_same_writer);
+            return Some(*previous_write);
         }
 
         // A value that the session saw replaced is old, even if the write order is unknown.

@@ -719,11 +719,6 @@ impl Reason {
     /// The target or its driver has no request for this form of operation, so nothing was sent.
     pub const UNSUPPORTED: &str = "unsupported";
 
-    /// Returns whether this reason means that the client never got a response from the node.
-    pub fn is_of_no_answer(&self) -> bool {
-        matches!(&*self.0, "timeout" | "connection-lost" | "driver-silent" | "driver-broken")
-    }
-
     /// Returns the reason for a response that reported success but can't be interpreted: `kind`'s
     /// name, a colon, and the response's first 200 characters.
     ///

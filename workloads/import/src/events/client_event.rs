@@ -215,10 +215,11 @@ pub(super) fn is_fault_event(
     function: Option<Edn<'_>>,
     is_open: bool,
 ) -> bool {
-    let is_of_client = || function.is_none_or(|f| FUNCTIONS.iter().any(|name| f.is_named(name)));
+    let is_client_function =
+        || function.is_none_or(|f| FUNCTIONS.iter().any(|name| f.is_named(name)));
     match process {
-        Process::Name(NEMESIS) => kind == "info" && !is_open || !is_of_client(),
-        _ => kind == "info" && !is_open && !is_of_client(),
+        Process::Name(NEMESIS) => kind == "info" && !is_open || !is_client_function(),
+        _ => kind == "info" && !is_open && !is_client_function(),
     }
 }
 

@@ -136,8 +136,8 @@ pub fn interference(
         return Some(format!("the request for `{}` does not contain the key", op.kind()));
     }
 
-    let [of_first, of_second] = operations.map(|operations| first_letters(&operations));
-    let letter = of_first.intersection(&of_second).next()?;
+    let [first_initials, second_initials] = operations.map(|operations| first_letters(&operations));
+    let letter = first_initials.intersection(&second_initials).next()?;
     Some(format!("the keys of both start with `{letter}`"))
 }
 

@@ -152,9 +152,9 @@ impl Attempt {
     fn is_served_by_machine(&self) -> io::Result<bool> {
         // Datagrams to the machine are name lookups and metrics, which a store can do without. On
         // the nodes' addresses, which are outside 127.0.0.0/16, only our own proxies listen.
-        let is_of_node =
+        let belongs_to_node =
             matches!(self.address, SocketAddr::V4(address) if address.ip().octets()[1] != 0);
-        if self.protocol == Protocol::Udp || is_of_node {
+        if self.protocol == Protocol::Udp || belongs_to_node {
             return Ok(false);
         }
 

@@ -139,6 +139,6 @@ fn share(results: &[bool]) -> f64 {
 }
 
 fn lowest_share(results: &Results) -> f64 {
-    let lowest = results.values().map(|of_node| share(of_node)).fold(1.0, f64::min);
+    let lowest = results.values().map(|node_results| share(node_results)).fold(1.0, f64::min);
     if lowest < SHARE_MIN { 0.0 } else { lowest }
 }

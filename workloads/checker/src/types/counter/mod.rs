@@ -305,8 +305,8 @@ fn report_too_high(seen: OperationId, sent: i64, findings: &mut Findings<Counter
     findings.add(AnomalyKind::Phantom, seen, Rank::operations(1), proof);
 }
 
-/// Appends one sum's observations to `order`, and reports any that ended before an observation with
-/// a lower sum began. `order` remembers whether each operation is final.
+/// Adds the operations that saw this sum to `order`, and reports if the counter went backwards.
+/// `order` remembers whether each operation is final.
 fn extend_order(
     order: &mut ForcedOrder<bool>,
     observations: &[SumObservation],

@@ -224,7 +224,7 @@ async fn compare_once(workload: &Workload<'_>, comparison: &mut Comparison) {
     let per_node = workload.clients.auditors_for(replicas.reads.len());
     let reading = clients
         .chunks_mut(per_node)
-        .map(|of_node| read_node(workload, of_node, &replicas.reads, &asked));
+        .map(|auditors| read_node(workload, auditors, &replicas.reads, &asked));
     let answers = join_all(reading).await;
     let known = replicas.responses();
     let round = replicas.update(answers, asked.len(), Window { from, to: workload.clock.now() });

@@ -120,7 +120,7 @@ fn trial_limit(plan: &PlannedRun, target: &Target) -> Duration {
 /// counter, lock or log. Registers always need a key, which their trial verifies.
 fn would_be_visible(target: &Target, probes: &[Probe]) -> bool {
     let description = target.description();
-    probes.iter().any(|(op, _)| !is_of_register(op) && omissions::ignores_key(description, op))
+    probes.iter().any(|(op, _)| !is_register_op(op) && omissions::ignores_key(description, op))
 }
 
 /// Returns the error for a trial that never succeeded.
@@ -195,7 +195,7 @@ async fn try_process_command(target: &Target, cluster: &Cluster) -> anyhow::Resu
     Ok(())
 }
 
-fn is_of_register(op: &Op) -> bool {
+fn is_register_op(op: &Op) -> bool {
     matches!(op, Op::Read { .. } | Op::Write { .. } | Op::CompareAndSet { .. } | Op::Delete { .. })
 }
 
