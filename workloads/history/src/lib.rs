@@ -45,7 +45,7 @@ pub mod testing;
 pub mod verdict;
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Add, Sub};
 
 pub use error::HistoryError;
@@ -284,6 +284,16 @@ impl History {
     #[inline]
     pub fn operation(&self, id: OperationId) -> &Operation {
         &self.operations[id.0 as usize]
+    }
+
+    /// Returns the clients that sent an operation.
+    pub fn clients(&self) -> BTreeSet<ClientId> {
+        self.operations.iter().map(|operation| operation.client).collect()
+    }
+
+    /// Returns the nodes that an operation was sent to. Histories from other tools name none.
+    pub fn nodes(&self) -> BTreeSet<NodeId> {
+        self.operations.iter().filter_map(|operation| operation.node).collect()
     }
 
     /// Returns whether any operation is marked as a final read.

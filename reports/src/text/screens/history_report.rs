@@ -1,12 +1,10 @@
 //! The `splitbrain check FILE` report for a history made of our own operations.
 //! [`super::model_report`] renders histories that only a model can judge.
 
-use std::collections::BTreeSet;
-
 use consistency_checker::check::summary::{self, LevelSummary};
 use splitbrain_history::History;
 use splitbrain_history::level::Level;
-use splitbrain_history::operation::{ClientId, NodeId, Op};
+use splitbrain_history::operation::{ClientId, Op};
 use splitbrain_history::verdict::{Judgement, Verdict};
 use splitbrain_judge::measure::{main_anomaly, operations};
 use splitbrain_record::{Recheck, units};
@@ -145,13 +143,12 @@ fn why_undecided(history: &History) -> &'static str {
 
 /// Describes the workload: `register, 5 clients on 3 nodes, initial value 0`.
 fn workload(history: &History) -> String {
-    let mut clients: BTreeSet<ClientId> = history.operations.iter().map(|op| op.client).collect();
+    let mut clients = history.clients();
     let has_initial = clients.remove(&ClientId::INITIAL);
     let mut text =
         format!("{}, {}", history.header.kind, units::counted(clients.len() as u64, "client"));
 
-    // Histories from other tools don't name nodes.
-    let nodes: BTreeSet<NodeId> = history.operations.iter().filter_map(|op| op.node).collect();
+    let nodes = history.nodes();
     if !nodes.is_empty() {
         text.push_str(&format!(" on {}", units::counted(nodes.len() as u64, "node")));
     }
