@@ -25,6 +25,11 @@ build)
 esac
 "#;
 
+/// A fake `micromamba`, which we ask for the releases that Go doesn't know.
+const MICROMAMBA: &str = r#"#!/bin/sh
+echo '{"result": {"pkgs": [{"version": "3.4.3"}]}}'
+"#;
+
 /// A fake etcd that responds to the status request, always naming n1 as the leader.
 const SERVER: &str = r#"#!/usr/bin/env python3
 import http.server, json, sys
@@ -50,7 +55,13 @@ impl Home {
     fn new() -> Home {
         let home = Home(tempfile::tempdir().unwrap());
         fs::create_dir(home.path("bin")).unwrap();
-        for (name, text) in [("bin/go", GO), ("bin/curl", "#!/bin/sh\n"), ("server", SERVER)] {
+        let programs = [
+            ("bin/curl", "#!/bin/sh\n"),
+            ("bin/go", GO),
+            ("bin/micromamba", MICROMAMBA),
+            ("server", SERVER),
+        ];
+        for (name, text) in programs {
             fs::write(home.path(name), text).unwrap();
             fs::set_permissions(home.path(name), fs::Permissions::from_mode(0o755)).unwrap();
         }
@@ -185,6 +196,7 @@ fn a_dry_run_and_a_missing_tool_change_nothing() {
     let steps = home.run("install --dry-run etcd@3.6", 0);
     assert!(steps.contains("[1/2] install etcd 3.6 from the Go module proxy"), "{steps}");
 
+    fs::remove_file(home.path("bin/micromamba")).unwrap();
     let mut without_tools = home.command("install valkey");
     let error = expect(without_tools.env("PATH", home.path("bin")).output().unwrap(), 4);
     assert!(error.contains("micromamba is needed, but is not on PATH"), "{error}");
