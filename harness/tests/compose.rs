@@ -213,6 +213,16 @@ fn nothing_is_left_after_the_harness_is_killed() {
     until("the project is removed", || engine.objects().is_empty());
 }
 
+/// etcd's `explore` key sets an option on its command line, which a container or a pod doesn't use.
+#[test]
+fn the_examples_have_a_standard_suite() {
+    for example in ["compose", "kubernetes"] {
+        let suite = root().join("workloads/examples").join(example).join("suite.yaml");
+        let output = program::command().args(["plan", "--standard"]).arg(suite).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
 #[test]
 fn the_examples_are_valid_and_impossible_faults_are_refused() {
     const PODS: &str =

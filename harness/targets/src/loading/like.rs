@@ -199,6 +199,25 @@ fn keep_clients_only(base: &mut Json, heir: &Description) {
                 || heir.uses_setting(name)
         });
     }
+
+    let settings = base["set"].clone();
+    if let Some(explore) = base.get_mut("explore") {
+        keep_declared_settings(explore, &settings);
+    }
+}
+
+/// Removes the undeclared settings from `explore`, and the guarantees that depend on one.
+fn keep_declared_settings(explore: &mut Json, declared: &Json) {
+    let is_declared = |name: &String| declared.get(name).is_some();
+
+    if let Some(Json::Object(settings)) = explore.get_mut("set") {
+        settings.retain(|name, _| is_declared(name));
+    }
+    if let Some(Json::Array(guarantees)) = explore.get_mut("guarantees") {
+        guarantees.retain(|guarantee| {
+            guarantee["set"].as_object().is_none_or(|settings| settings.keys().all(is_declared))
+        });
+    }
 }
 
 /// Removes the keys that need local processes from a description and its patches. If all of a
