@@ -522,6 +522,10 @@ fn end_wrappers(table: &ProcessTable, pid: u32, signal: Signal) {
 fn signal_all(root: &Root, started: &[u32], signal: Signal) -> usize {
     let mut living = ProcessTable::read().node(root, started);
     living.retain(|process| !process.is_dead());
+
+    // Once PIDs have wrapped around, a child may precede its parent. If the root saw a child die,
+    // it might exit before its own signal arrives, and that would look like a crash.
+    living.sort_by_key(|process| process.pid != root.pid);
     living.iter().for_each(|process| process.signal(signal));
     living.len()
 }
