@@ -216,7 +216,7 @@ fn an_empty_part_counts_as_done() {
 
     assert_eq!(splitbrain("run my-store.yaml --part 1/2 --seed 7 --out 1").0, 0);
     let (code, screen) = splitbrain("merge 2/latest 1/latest");
-    assert!(code == 0 && screen.starts_with("PASS"), "{screen}");
+    assert!(code == 0 && screen.contains("PASS  1 test passed"), "{screen}");
 }
 
 #[test]

@@ -390,9 +390,9 @@ fn a_closed_terminal_interrupts_the_run_and_the_report_is_written() {
         .spawn()
         .unwrap();
     let mut seen = BTreeSet::new();
-    until(&harness, "three nodes", |family| {
+    until(&harness, "the load", |family| {
         seen = family.clone();
-        family.len() >= 4
+        events(directory.path()).contains("\"phase\":\"load\"")
     });
     // Close the pipes first, as a terminal does.
     drop((harness.stdout.take(), harness.stderr.take()));

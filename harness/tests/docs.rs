@@ -214,6 +214,10 @@ fn every_suite_that_the_documents_run_by_name_exists_and_takes_their_options() {
         let name =
             arguments.get_one::<PathBuf>("suite").map_or("release", |path| path.to_str().unwrap());
         let Some(text) = text_of_suite(name) else { continue };
+        // An upgrade is a test of the standard suite, so it is not in the file.
+        if arguments.contains_id("upgrade_from") {
+            continue;
+        }
 
         let set: Vec<Assignment> = arguments.get_many("set").unwrap_or_default().cloned().collect();
         let only = arguments.get_one::<String>("only").map(String::as_str);

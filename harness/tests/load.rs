@@ -73,8 +73,7 @@ async fn arrivals_after_the_last_operation_of_the_workload_are_not_shed() {
     let run = "workload: { set: { elements: 50, lists: 5 } }, rate: 500, duration: 2s";
     let record = run_and_judge(0, run, None).await;
     let succeeded: u64 = record.operations.iter().map(|kind| kind.ok).sum();
-    // The audit adds 32 elements after its restart, to see that the store still accepts writes.
-    assert_eq!((succeeded, record.shed), (55 + 32, 0));
+    assert_eq!((succeeded, record.shed), (55, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -428,7 +428,7 @@ fn a_service_that_exits_during_the_start_is_named() {
         target: with-cache.yaml
         tests: [{ name: any, workload: { register: {} } }]
     "};
-    run(directory.path(), suite, 4, &["while running `cache`"]);
+    run(directory.path(), suite, 4, &["the service `cache` did not start"]);
 }
 
 #[test]

@@ -55,7 +55,7 @@ const PROCESS_FAULTS: [(&str, &str, &str); 10] = [
     (
         "restart: { node: all, down: 30ms, at: 100ms, for: 3s }",
         " of n3 exited, process ",
-        "still process",
+        "did not exit",
     ),
     ("wipe: { node: n1, at: 100ms, for: 300ms }", "bytes of n1 deleted, process ", "still process"),
     (
