@@ -158,6 +158,12 @@ impl Coverage {
         )
     }
 
+    /// Returns whether every plan with this part was incomplete, and it deserves another try.
+    pub(super) fn needs_another_plan(&self, part: &str) -> bool {
+        let Usage { started, finished, results, .. } = self.usage(part);
+        started == finished && (1..TRIES).contains(&finished) && results.count == 0
+    }
+
     fn usage(&self, part: &str) -> Usage {
         self.parts.get(part).copied().unwrap_or_default()
     }

@@ -272,7 +272,8 @@ impl Planner {
         proposal
     }
 
-    /// Returns a plan for the shape that is furthest behind its time share.
+    /// Returns a plan for the shape that is furthest behind its time share. A fault that we have
+    /// only tried in vain comes first.
     fn regular_plan(&self, time_left: Duration, calibration: Calibration) -> Option<Proposal> {
         let parts = self.selectable();
         let is_by_name = self.selected.contains_key(&Dimension::Shape);
@@ -283,12 +284,25 @@ impl Planner {
         let fits_budget = |Proposal { plan, .. }: &Proposal| {
             is_by_name || plan.stop != Stop::AtEnd || 2 * plan.duration.duration() < time_left
         };
-        let plan_of = |shape: &Part, attempts| {
-            self.compose_within(attempts, &[shape], &parts, calibration).filter(fits_budget)
+        let plan_with = |fixed: &[&Part], attempts| {
+            self.compose_within(attempts, fixed, &parts, calibration).filter(fits_budget)
         };
+
+        // The search cannot pass until such a fault takes effect. Repeating its plan doesn't help
+        // if another fault was in the way, as when a partition leaves a slow disk nothing to sync.
+        let mut faults = self.selected_in(Dimension::Fault);
+        faults.retain(|fault| self.coverage.needs_another_plan(&fault.name));
+        for fault in faults {
+            let with_fault = |shape: &&&Part| shape.dimensions().any(|own| own == Dimension::Fault);
+            let mut shapes = shapes.iter().filter(with_fault);
+            if let Some(plan) = shapes.find_map(|shape| plan_with(&[shape, fault], ATTEMPTS)) {
+                return Some(plan);
+            }
+        }
+
         [ATTEMPTS, LAST_ATTEMPTS]
             .into_iter()
-            .find_map(|attempts| shapes.iter().find_map(|shape| plan_of(shape, attempts)))
+            .find_map(|attempts| shapes.iter().find_map(|shape| plan_with(&[shape], attempts)))
     }
 
     /// Returns the time spent on a shape, relative to its weight. A random offset of less than one

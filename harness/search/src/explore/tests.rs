@@ -110,6 +110,22 @@ fn a_search_opens_with_the_standard_suite_and_cannot_pass_without_it() {
 }
 
 #[test]
+fn a_fault_without_effect_gets_two_other_plans() {
+    let mut search = Search::opened(full(), 1, with_election(400));
+    let fault = "half-open".to_string();
+    let mut parts = vec![fault.clone()];
+    search.planner.coverage.start(&parts);
+
+    for is_retried in [true, true, false] {
+        let passed = Trial::new(String::new(), RunResult::Pass, String::new());
+        search.planner.coverage.finish(&Trial { parts, is_complete: false, ..passed });
+
+        parts = search.planner.next(&search.log, Duration::MAX).unwrap().parts;
+        assert_eq!(parts.contains(&fault), is_retried, "{parts:?}");
+    }
+}
+
+#[test]
 fn a_recorded_run_visits_each_kind_of_event_that_its_guarantee_allows() {
     let recorded = |kind| {
         let mut search = Search::opened(kind, 1, with_election(400));
