@@ -266,6 +266,9 @@ fn validate_accepts_a_description_and_reports_its_errors_at_their_lines() {
     for expected in ["ok: base.yml, a target", "kv.yaml:2", "`&&` needs a shell"] {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
+
+    let (code, text) = splitbrain(directory.path(), &["run", "kv.yaml"]);
+    assert!(code == 2 && text.contains("kv.yaml:2"), "{text}");
 }
 
 #[test]

@@ -118,8 +118,15 @@ fn with_one_test(suite: &Suite, workload: &Json, kinds: &KnownTargets) -> Result
 
 /// Loads a target or a suite. A target takes precedence over a shipped suite with the same name.
 pub(super) fn load_store(path: &Path, kinds: &KnownTargets) -> Result<HashedSuite, Failure> {
-    let text = if is_suite(path, kinds) { read(path, kinds)? } else { suite_for_target(path) };
-    parse(text, kinds)
+    if is_suite(path, kinds) {
+        return parse(read(path, kinds)?, kinds);
+    }
+
+    // Check a target file by itself first, so that its errors point to its own lines.
+    if let Some(text) = standalone::text_of(path) {
+        standalone::parse(path, &text, kinds).map_err(|error| Failure::invalid_document(&error))?;
+    }
+    parse(suite_for_target(path), kinds)
 }
 
 /// Returns whether `path` names a suite, and no target.
