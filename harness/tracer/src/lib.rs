@@ -51,11 +51,11 @@ pub fn main(command: &str, arguments: &[OsString]) -> Option<ExitCode> {
         #[cfg(target_arch = "x86_64")]
         WRAPPER => x86_64::exec_traced(arguments),
         #[cfg(not(target_arch = "x86_64"))]
-        TRACER | WRAPPER => Err(anyhow::anyhow!("only x86-64 is supported: {arguments:?}")),
+        TRACER | WRAPPER => Err(anyhow::anyhow!("tracing needs x86-64: {arguments:?}")),
         _ => return None,
     };
 
     let Err(error): anyhow::Result<()> = result else { return Some(ExitCode::SUCCESS) };
-    writeln!(std::io::stderr(), "splitbrain: cannot trace: {error:#}").ok();
+    writeln!(std::io::stderr(), "splitbrain: {error:#}").ok();
     Some(ExitCode::from(127))
 }

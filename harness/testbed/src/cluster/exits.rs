@@ -25,10 +25,6 @@ use crate::host::exit_kind::ExitKind;
 use crate::host::log_tail::LogTail;
 use crate::process::handle::{Exit, Purpose};
 
-/// A note that we add when a traced node exits, because the tracer changes how the node starts.
-const TRACER_NOTE: &str = "\n  = note: the nodes are traced for clock faults or stalls; if they start without \
-    those, please report that as a bug of splitbrain";
-
 /// How long it can take from a process closing its sockets to its exit being reported.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
 
@@ -226,8 +222,7 @@ impl Cluster {
     ) -> TargetFailure {
         let program = self.describe_program(node);
         let summary = format!("{node} crashed {when} ({status}) while running {program}");
-        let note = if self.is_traced { TRACER_NOTE } else { "" };
-        self.latest_output(node).await.failure(summary, note)
+        self.latest_output(node).await.failure(summary, "")
     }
 
     /// Says what a process runs: a Compose service, a sidecar, or a program's path.

@@ -36,7 +36,7 @@ pub(crate) fn exec_traced(arguments: &[OsString]) -> anyhow::Result<()> {
     let mut sanitizer = std::env::var_os("LSAN_OPTIONS").unwrap_or_default();
     sanitizer.push(":detect_leaks=0");
 
-    kernel::install_filter(&mut filter::program()).context("cannot install the filter")?;
+    kernel::install_filter(&mut filter::program()).context("cannot install the tracer's filter")?;
     let error = Command::new(program).args(arguments).env("LSAN_OPTIONS", sanitizer).exec();
     Err(error).with_context(|| format!("cannot run {}", program.display()))
 }
