@@ -118,15 +118,9 @@ fn with_one_test(suite: &Suite, workload: &Json, kinds: &KnownTargets) -> Result
 
 /// Loads a target or a suite. A target takes precedence over a shipped suite with the same name.
 pub(super) fn load_store(path: &Path, kinds: &KnownTargets) -> Result<HashedSuite, Failure> {
-    if is_suite(path, kinds) {
-        return parse(read(path, kinds)?, kinds);
-    }
-
-    // Check a target file by itself first, so that its errors point to its own lines.
-    if let Some(text) = standalone::text_of(path) {
-        standalone::parse(path, &text, kinds).map_err(|error| Failure::invalid_document(&error))?;
-    }
-    parse(suite_for_target(path), kinds)
+    let text =
+        if is_suite(path, kinds) { read(path, kinds) } else { suite_for_target(path, kinds) };
+    parse(text?, kinds)
 }
 
 /// Returns whether `path` names a suite, and no target.
@@ -150,9 +144,14 @@ fn is_target(path: &Path, kinds: &KnownTargets) -> bool {
 }
 
 /// Returns a suite without tests for a target name or a target file.
-fn suite_for_target(path: &Path) -> SuiteText {
+fn suite_for_target(path: &Path, kinds: &KnownTargets) -> Result<SuiteText, Failure> {
+    // Check a target file by itself first, so that its errors point to its own lines.
+    if let Some(text) = standalone::text_of(path) {
+        standalone::parse(path, &text, kinds).map_err(|error| Failure::invalid_document(&error))?;
+    }
+
     let suite = json!({ "suite": "standard", "target": path.to_string_lossy() });
-    SuiteText { name: "TARGET".to_string(), text: suite::write(&suite, &[]), version: None }
+    Ok(SuiteText { name: "TARGET".to_string(), text: suite::write(&suite, &[]), version: None })
 }
 
 /// Returns the valid suites, and the errors for the invalid ones. Loads the built-in suite if
@@ -190,7 +189,7 @@ fn read(path: &Path, kinds: &KnownTargets) -> Result<SuiteText, Failure> {
     } else if path == Path::new("-") {
         Ok(SuiteText { name: "stdin".to_string(), text: read_stdin()?, version: None })
     } else if is_target(path, kinds) {
-        Ok(suite_for_target(path))
+        suite_for_target(path, kinds)
     } else {
         Ok(SuiteText { name: path.display().to_string(), text: read_file(path)?, version: None })
     }
