@@ -179,3 +179,27 @@ fn command_line(Settings { model, flaw, variant }: Settings, program: &Path) -> 
     words.push("{node} {data} {client} {peer} [{others.dial}...]".to_string());
     words.join(" ")
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_few_cells_cover_every_row_and_column() {
+        let labels = |cells: &[Cell]| -> BTreeSet<String> {
+            cells.iter().filter(|cell| cell.run.is_ok()).flat_map(Cell::labels).cloned().collect()
+        };
+        let mut cells = flaws::cells();
+        cells.extend(variants::cells());
+        cells.extend(commands::cells(Path::new("store")));
+        let all_labels = labels(&cells);
+        let count = cells.len();
+
+        let chosen = covering(cells);
+
+        assert_eq!(labels(&chosen), all_labels);
+        assert!(chosen.len() < count / 4, "{} of {count}", chosen.len());
+    }
+}

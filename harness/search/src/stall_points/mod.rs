@@ -17,6 +17,8 @@ mod plans;
 mod points;
 mod preparation;
 mod stalls;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 

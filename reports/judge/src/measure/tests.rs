@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use splitbrain_history::operation::{Key, NodeId};
 use splitbrain_record::testing::{HistoryBuilder, fault};
-use splitbrain_record::{Event, GroupId, Link, OnLinks, ReplicaRecord, Role};
+use splitbrain_record::{Effect, Event, GroupId, Link, OnLinks, ReplicaRecord, Role};
 
 use super::*;
 
@@ -236,4 +236,24 @@ fn neither_a_short_fault_nor_an_earlier_outage_hides_a_relapse() {
 
     let unsteady = Run::new(|_, _, at| (20..900).contains(&at) || (2_500..4_000).contains(&at));
     assert_eq!(unsteady.recovery(), (0, Some(2_000)));
+}
+
+#[test]
+fn a_failover_is_proven_by_a_new_writer_or_by_a_pause_in_writes() {
+    let effect = |run: Run| failover::effect(&run.history, &run.events, ms(1_000));
+
+    let handed_over = Run::new(|node, _, at| node != if at < 1_000 { 1 } else { 2 });
+    assert_eq!(effect(handed_over), Effect::Seen("n2 began to acknowledge writes".to_string()));
+    assert_eq!(effect(Run::down(1_000..2_000)), Effect::Seen("writes stopped".to_string()));
+    assert!(matches!(effect(Run::down(1_000..1_060)), Effect::None(_)));
+}
+
+#[test]
+fn a_pause_in_writes_is_no_failover_if_the_old_leader_stays() {
+    let role = |node, role| Event::Role { node: NodeId(node), role, epoch: None, leader: None };
+    let run =
+        Run::down(1_000..2_000).event(0, role(1, Role::Leader)).event(0, role(2, Role::Follower));
+
+    let why = "no failover was seen: no node took over from n1".to_string();
+    assert_eq!(failover::effect(&run.history, &run.events, ms(1_000)), Effect::None(why));
 }
