@@ -74,7 +74,7 @@ pub struct Evaluation {
     pub minimal: Option<String>,
 }
 
-/// The events have no [`Event::Setup`](splitbrain_record::Event::Setup), so the criteria are unknown.
+/// The events have no [`Event::Setup`], so the criteria are unknown.
 #[derive(Debug, Error)]
 #[error("the events do not start with a run's setup")]
 pub struct MissingSetup;
