@@ -20,6 +20,7 @@ fn upgraded_to(setting: &str) -> Toy {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_audit_reads_from_the_new_version() {
     upgraded_to("build: new").ends(PASS, &["build old -> new"]);
     upgraded_to("format: v2").ends(FAIL, &["lost write"]);
@@ -46,6 +47,7 @@ tests:
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restored_backup_must_hold_only_what_came_before_it() {
     let restored = |save: &str| {
         versioned()

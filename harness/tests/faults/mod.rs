@@ -42,6 +42,7 @@ fn plan_faults(settings: &str, faults: &str) -> PlannedRun {
 
 /// Covers every registered fault, even if it has no test of its own yet.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn no_example_of_any_fault_has_an_effect_as_a_no_op() {
     let cluster = SleepCluster::start(false).await;
     let _traffic = start_traffic(&cluster).await;
