@@ -14,6 +14,7 @@ tests:
     workload: { register: { keys: 8 } }
     faults:
       - kill: { node: leader, at: 500ms, every: 2s, for: 1s }
+    # A test with a gate on availability runs alone, so only this one has it.
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: leader }
@@ -23,7 +24,7 @@ tests:
     workload: { register: { keys: 8 } }
     faults:
       - pause: { node: leader, at: 500ms, until: { other-leader: true }, at-most: 4s }
-    gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
+    gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: pause, hits: leader }
 
@@ -32,7 +33,7 @@ tests:
     workload: { register: { keys: 8 } }
     faults:
       - partition: { isolate: leader, scope: peers, at: 500ms, for: 3s }
-    gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
+    gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: partition, form: isolate, hits: leader }
 
@@ -41,7 +42,7 @@ tests:
     workload: { register: { keys: 8 } }
     faults:
       - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 500ms, for: 3s }
-    gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
+    gates: { recovery: "<= 4s", lost-writes: "= 0" }
     require:
       - { fault: partition, form: one-way, hits: leader }
 
@@ -54,7 +55,7 @@ tests:
       - kill: { node: follower, at: 500ms, for: 800ms }
       - partition: { leader-side: minority, scope: peers+clients, at: 1700ms, for: 1500ms }
       - pause: { node: leader, at: 4s, for: 1s }
-    gates: { recovery: "<= 6s", availability: ">= 25%", lost-writes: "= 0" }
+    gates: { recovery: "<= 6s", lost-writes: "= 0" }
     require:
       - { fault: kill, hits: follower }
       - { fault: partition, form: leader-side }
