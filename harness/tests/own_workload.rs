@@ -134,7 +134,8 @@ fn a_hung_command_is_killed_with_its_daemon_and_its_failure_is_shown() {
     let project = Project::new(&[("singleton_driver_a", driver)]);
 
     let shown = ["assertion failed: sold once", "{\"seat\": 7}", "at shop.py:3", "| last words"];
-    project.run(BARE_TARGET, "workload: { commands: { timeout: 3s } }", 1, &shown);
+    let target = BARE_TARGET.replace("nodes: 1", "nodes: 1, timeouts: { settle: 3s }");
+    project.run(&target, "workload: { commands: { timeout: 3s } }", 1, &shown);
     project.splitbrain("check runs/latest/r", 1, &shown);
 
     let daemon = fs::read_to_string(project.path("daemon")).unwrap();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use splitbrain_history::Micros;
+use splitbrain_history::testing::long_tests;
 use splitbrain_record::SuiteRecord;
 use splitbrain_results::summary;
 use splitbrain_targets::KnownTargets;
@@ -83,7 +84,7 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
     let mut search = Search::opened(full(), 1, with_election(400));
     let targets = search.planner.space.targets();
 
-    for Proposal { plan, parts } in search.plans(250) {
+    for Proposal { plan, parts } in search.plans(250).into_iter().take(long_tests::cases(250)) {
         let again =
             from_yaml("plan.yaml", &to_yaml(&plan), &KnownTargets::from_iter([full()])).unwrap();
         assert_eq!(again.faults, plan.faults, "{parts:?}");

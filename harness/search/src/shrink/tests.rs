@@ -4,6 +4,7 @@ use indoc::formatdoc;
 use rand::RngExt;
 use splitbrain_config::units::Time;
 use splitbrain_history::seed::Seed;
+use splitbrain_history::testing::long_tests;
 use splitbrain_record::FaultId;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
@@ -172,7 +173,8 @@ fn a_random_failure_nearly_always_shrinks_to_its_cause() {
     let rate = 0.3;
     let mut rng = Seed(3).stream("oracle");
     let (mut small, mut runs) = (0, 0);
-    for _ in 0..60 {
+    let cases = long_tests::cases(60);
+    for _ in 0..cases {
         let (best, _) = search(thirty(), Vec::new(), |plan| {
             let mut trial = SequentialTest::new(rate);
             loop {
@@ -186,6 +188,6 @@ fn a_random_failure_nearly_always_shrinks_to_its_cause() {
         assert!(partitions(&best) >= 1, "what is left can fail: {best:?}");
         small += usize::from(best.faults.len() <= 3);
     }
-    assert!(small >= 50, "{small} of 60 shrank to three faults or fewer");
-    assert!(runs < 60 * 150, "{runs} runs");
+    assert!(6 * small >= 5 * cases, "{small} of {cases} shrank to three faults or fewer");
+    assert!(runs < cases * 150, "{runs} runs");
 }

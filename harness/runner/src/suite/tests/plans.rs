@@ -294,10 +294,12 @@ fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
             all += 1;
             kills += u32::from(fault.fault.kind() == splitbrain_record::FaultKind::Kill);
         }
-        let again = plan(&parsed(&write(&planned[0].to_suite("s"), &[])), 0);
-        assert_eq!(planned, again, "the plan is a suite with times");
     }
     assert!(kills * 100 > all * 85 && kills < all, "{kills} of {all} are kills, 90 % expected");
+
+    let planned = plan(&suite, 0);
+    let again = plan(&parsed(&write(&planned[0].to_suite("s"), &[])), 1);
+    assert_eq!(planned, again, "the plan is a suite with times");
 }
 
 #[test]
