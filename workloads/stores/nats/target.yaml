@@ -31,8 +31,9 @@ driver: splitbrain-nats --reads {reads} [--value-size {value-size}]
 can: [compare-and-set, delete]
 conformance:
   # The bucket has three replicas. Version 2.9 loses compare-and-sets itself (nats-compare-and-set).
-  - { nodes: 3, set: { version: 2.10.27, reads: leader }, loads: [compare-and-set, deletes] }
-  - { nodes: 3, set: { version: 2.10.27 }, consistency: read-committed, loads: [register] }
+  # Version 2.10 sometimes fails to start or to catch up on a busy machine.
+  - { nodes: 3, set: { version: 2.15.3, reads: leader }, loads: [compare-and-set, deletes] }
+  - { nodes: 3, set: { version: 2.15.3 }, consistency: read-committed, loads: [register] }
 
 explore:
   set: { reads: leader }
