@@ -174,9 +174,10 @@ fn a_node_that_serves_one_request_in_eight_does_not_serve() {
 
 #[test]
 fn the_final_restart_shows_writes_that_are_only_in_memory() {
-    let toy = Toy::new().workload("set").target("survives: kill").flaw("memory-only=15-20");
+    let toy =
+        Toy::new().workload("set").target("survives: kill").target("timeouts: { settle: 5s }");
 
-    toy.ends(FAIL, &["5 lost writes"]);
+    toy.flaw("memory-only=15-20").ends(FAIL, &["5 lost writes"]);
 }
 
 #[test]

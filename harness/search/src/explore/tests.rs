@@ -84,18 +84,21 @@ fn plans_are_valid_suites_and_use_nearly_every_part_early() {
     let mut search = Search::opened(full(), 1, with_election(400));
     let targets = search.planner.space.targets();
 
-    for Proposal { plan, parts } in search.plans(250).into_iter().take(long_tests::cases(250)) {
+    for Proposal { plan, parts } in search.plans(long_tests::cases(250)) {
         let again =
             from_yaml("plan.yaml", &to_yaml(&plan), &KnownTargets::from_iter([full()])).unwrap();
         assert_eq!(again.faults, plan.faults, "{parts:?}");
         assert!(targets.iter().any(|opened| opened.target == plan.target));
     }
 
-    let mut unused = search.planner.offer().parts;
-    unused.retain(|part| {
-        part.obstacle.is_none() && search.planner.coverage.count(&part.name, &part.name) == 0
-    });
-    assert!(unused.len() <= 8, "{unused:?}");
+    // Only the full number of plans can reach that many parts.
+    if long_tests::are_wanted() {
+        let mut unused = search.planner.offer().parts;
+        unused.retain(|part| {
+            part.obstacle.is_none() && search.planner.coverage.count(&part.name, &part.name) == 0
+        });
+        assert!(unused.len() <= 8, "{unused:?}");
+    }
 }
 
 #[test]
@@ -200,12 +203,14 @@ fn a_slow_election_removes_no_part() {
     removed.retain(|part| matches!(part.obstacle, Some(Obstacle::Failover(_))));
     assert_eq!(removed, []);
 
-    let shapes: BTreeSet<String> =
-        search.plans(200).into_iter().map(|plan| plan.parts[0].clone()).collect();
-    assert!(
-        ["figure-8", "diverged-log", "late-answers"].iter().all(|name| shapes.contains(*name)),
-        "{shapes:?}"
-    );
+    let mut missing = BTreeSet::from(["figure-8", "diverged-log", "late-answers"]);
+    for _ in 0..200 {
+        missing.remove(search.step().parts[0].as_str());
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no plan has the shapes {missing:?}");
 }
 
 #[test]
