@@ -297,9 +297,11 @@ fn a_mix_keeps_its_quiet_windows_its_number_and_its_weights() {
     }
     assert!(kills * 100 > all * 85 && kills < all, "{kills} of {all} are kills, 90 % expected");
 
-    let planned = plan(&suite, 0);
-    let again = plan(&parsed(&write(&planned[0].to_suite("s"), &[])), 1);
-    assert_eq!(planned, again, "the plan is a suite with times");
+    for seed in 0..long_tests::cases(SEEDS as usize) as u64 {
+        let planned = plan(&suite, seed);
+        let again = plan(&parsed(&write(&planned[0].to_suite("s"), &[])), 0);
+        assert_eq!(planned, again, "the plan is a suite with times");
+    }
 }
 
 #[test]
