@@ -2,9 +2,12 @@
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_yaml::Value;
 
 use crate::program;
@@ -125,7 +128,7 @@ impl Runner {
         let mut log = String::new();
         for step in action["runs"]["steps"].as_sequence().unwrap() {
             let Some(script) = step["run"].as_str() else { continue };
-            let mut shell = self.shell(&["-e"], script);
+            let mut shell = self.shell(&["-e"], &format!("echo $$ >step.pid\n{script}"));
             shell.env("GITHUB_ACTION_PATH", directory).env("RUNNER_TEMP", &home);
             shell.env("GITHUB_SERVER_URL", format!("file://{}", home.display()));
             shell.env("GITHUB_PATH", "path").env("GITHUB_STEP_SUMMARY", "summary");
@@ -146,6 +149,12 @@ impl Runner {
         (0, log)
     }
 
+    /// Returns the results directories, of which each command creates one.
+    fn results(&self) -> Vec<PathBuf> {
+        let pattern = self.directory.path().join("runs/[0-9]*");
+        glob::glob(pattern.to_str().unwrap()).unwrap().map(Result::unwrap).collect()
+    }
+
     fn read(&self, name: &str) -> String {
         fs::read_to_string(self.directory.path().join(name)).unwrap_or_default()
     }
@@ -161,7 +170,7 @@ fn the_github_action_exits_with_the_verdict_and_writes_a_summary() {
         let mut runner = Runner::with(suite);
         let (code, log) = runner.run_action(command);
         assert_eq!(code, expected_code, "{suite}\n{log}");
-        assert_eq!(log.contains("runs once more"), code == 3, "{log}");
+        assert!(runner.results().len() <= 1, "the suite was retried\n{log}");
 
         let summary = runner.read("summary");
         let expected =
@@ -188,6 +197,43 @@ fn the_github_action_summarizes_a_search() {
     let verdict = |line: &str| verdicts.iter().find(|(word, _)| line.starts_with(word));
     assert_eq!(report.lines().rev().find_map(verdict).map(|(_, code)| *code), Some(code), "{log}");
     assert!(!report.is_empty() && runner.read("summary").contains(report.trim()), "{log}");
+}
+
+#[test]
+fn the_github_action_refuses_another_results_directory() {
+    for command in ["run my-store.yaml --out elsewhere", "run --out=elsewhere my-store.yaml"] {
+        let (code, log) = Runner::with(STORES[0].0).run_action(command);
+        assert!(code == 2 && log.contains("remove --out"), "{log}");
+    }
+}
+
+#[test]
+fn a_cancelled_github_action_still_writes_its_report() {
+    let mut runner = Runner::with(
+        "target: store
+tests: [{ name: a, workload: set, duration: 10m }]",
+    );
+    let home = runner.directory.path().to_path_buf();
+
+    let (code, log) = std::thread::scope(|scope| {
+        scope.spawn(|| cancel_during_the_run(&home));
+        runner.run_action("run my-store.yaml")
+    });
+
+    assert_eq!(code, 143, "{log}");
+    assert!(!runner.read("runs/latest/report.txt").is_empty(), "{log}");
+}
+
+/// Sends SIGINT to the current step's first process, as GitHub does, once the test has started.
+fn cancel_during_the_run(home: &Path) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !home.join("runs/latest/a/events.jsonl").exists() {
+        assert!(Instant::now() < deadline, "the test did not start");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+
+    let step = fs::read_to_string(home.join("step.pid")).unwrap();
+    kill(Pid::from_raw(step.trim().parse().unwrap()), Signal::SIGINT).unwrap();
 }
 
 #[test]
@@ -252,7 +298,9 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let runs = (0..pods).map(|run| format!("{{ name: r{run}, workload: set, duration: 1s }}"));
     let suite = format!("target: store\ntests: [{}]", runs.collect::<Vec<_>>().join(", "));
     let runner = Runner::with(&suite);
-    let results = runner.directory.path().join("results");
+    let home = runner.directory.path();
+    fs::rename(home.join("my-store.yaml"), home.join("my-suite.yaml")).unwrap();
+    let results = home.join("results");
     let argv: Vec<String> = argv
         .map(|argument| argument.as_str().unwrap().replace("/results", results.to_str().unwrap()))
         .collect();

@@ -37,21 +37,41 @@ install() {
   [ ${#words[@]} = 0 ] || "$directory/bin/splitbrain" install "${words[@]}"
 }
 
-# Ubuntu 24.04 forbids the user namespaces that the packet switch needs. Only a hosted runner, which is
-# discarded after the job, is ours to change.
+# Ubuntu 24.04 forbids the user namespaces that the packet switch and disk faults need. Only a hosted runner,
+# which is discarded after the job, is ours to change.
 allow_namespaces() {
   local setting=kernel.apparmor_restrict_unprivileged_userns
   [ "${RUNNER_ENVIRONMENT:-}" = github-hosted ] || return 0
   [ "$(sysctl --values "$setting" 2>/dev/null)" = 1 ] || return 0
   sudo --non-interactive sysctl --write "$setting=0" ||
-    echo "::warning::Cannot allow user namespaces, so network faults will use proxies."
+    echo "::warning::Cannot allow user namespaces, so power failures, disk errors and crash images cannot be tested."
 }
 
+# The summary and the upload read `runs/`.
+refuse_other_directory() {
+  local word
+  for word in "${words[@]}"; do
+    if [[ $word == --out || $word == --out=* ]]; then
+      echo "::error::The action keeps its results in runs/, so remove --out from its command."
+      exit 2
+    fi
+  done
+}
+
+# Sets `code`. If the job is cancelled, Splitbrain is told to stop, so that it still writes its report.
 run_splitbrain() {
   # A command that cannot start would leave the link to earlier results.
   rm -f runs/latest
+
+  # The shell would make a background command, and thus every node, ignore these two signals.
+  env --default-signal=INT,QUIT splitbrain "${words[@]}" &
+  local pid=$!
+  trap 'kill "$pid" 2>/dev/null || true' INT TERM
+
+  # A signal ends `wait` early.
+  while kill -0 "$pid" 2>/dev/null; do wait "$pid" || true; done
   code=0
-  splitbrain "${words[@]}" || code=$?
+  wait "$pid" || code=$?
 }
 
 summarize() {
@@ -66,12 +86,8 @@ summarize() {
 
 test_store() {
   split "$COMMAND"
+  refuse_other_directory
   run_splitbrain
-  # An undecided run has too little evidence, which a busy runner can cause. A failure is never repeated.
-  if [ "$code" = 3 ] && [ "${words[0]}" = run ]; then
-    echo "::warning::The result was undecided, so the suite runs once more."
-    run_splitbrain
-  fi
 
   # An error in the summary must not replace the verdict.
   summarize >>"$GITHUB_STEP_SUMMARY" || true

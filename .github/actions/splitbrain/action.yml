@@ -1,8 +1,8 @@
 name: Splitbrain
-description: Runs a Splitbrain suite or search, writes the job summary, and uploads the runs if it fails.
+description: Runs a Splitbrain suite or search, writes the job summary, and uploads the runs unless it passes.
 inputs:
   command:
-    description: The arguments of `splitbrain`, such as `run my-store.yaml` or `explore my-store.yaml --budget 10m`.
+    description: The arguments of `splitbrain`, such as `run my-store.yaml` or `explore my-store.yaml --budget 10m`. They must not include `--out`.
     default: run
   install:
     description: The arguments of `splitbrain install`, such as `redis` or `etcd@3.6`.
@@ -26,11 +26,12 @@ runs:
       run: '"$GITHUB_ACTION_PATH/action.sh" allow-namespaces'
     - name: Test the store
       shell: bash
-      run: '"$GITHUB_ACTION_PATH/action.sh" test'
+      # When the job is cancelled, only the step's first process gets a signal.
+      run: exec "$GITHUB_ACTION_PATH/action.sh" test
       env:
         COMMAND: ${{ inputs.command }}
     - name: Upload the runs
-      if: failure()
+      if: failure() || cancelled()
       uses: actions/upload-artifact@v4
       with:
         name: ${{ inputs.artifact }}
