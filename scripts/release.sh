@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds the release: the program with its drivers, completions and man pages, as an archive and as a Debian
-# package, with checksums. It keeps them only if the archive passes its test, without root and without Rust.
+# Builds the release: the program with its drivers, completions, man pages and license notices, as an archive and
+# as a Debian package, with checksums. It keeps them only if the archive passes its test, without root and without
+# Rust. It needs Python and binutils.
 #
 # Usage: scripts/release.sh [DIRECTORY]
 # PROFILE=dev packages the development build instead, which tests this script without a second compilation.
@@ -26,6 +27,29 @@ trap 'rm -rf "$staging"' EXIT
 chmod 755 "$staging"
 tree=$staging/$name
 
+add_notices() {
+  mkdir "$tree/notices"
+  scripts/notices.py "$triple" >"$tree/notices/crates.txt"
+  cp "$(rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html" "$tree/notices/rust-standard-library.html"
+}
+
+# Prints the oldest version of glibc that can run all the programs.
+needed_glibc() {
+  readelf --version-info --wide "$tree/bin/"* | grep -oP 'Name: GLIBC_\K[0-9.]+' | sort --version-sort | tail -n 1
+}
+
+# The README is part of the release, and tells its users which glibc they need.
+check_glibc() {
+  local needed stated
+  needed=$(needed_glibc)
+  stated=$(grep -oP 'glibc \K[0-9.]+(?= or later)' README.md)
+
+  if ! printf '%s\n' "$needed" "$stated" | sort --version-sort --check=quiet; then
+    echo "error: the programs need glibc $needed, but README.md says $stated; build on Debian 12, or correct it" >&2
+    exit 1
+  fi
+}
+
 build_archive() {
   cargo build --profile "$profile" --locked --workspace --bin splitbrain --example pages
   install -D -m 755 "$target/$products/splitbrain" "$tree/bin/splitbrain"
@@ -47,6 +71,8 @@ build_archive() {
   fi
   # Error messages refer to the pages in docs/.
   cp -r LICENSE README.md CHANGELOG.md docs "$tree/"
+  add_notices
+  check_glibc
   tar -C "$staging" --owner=0 --group=0 -czf "$staging/$name.tar.gz" "$name"
 }
 
@@ -84,13 +110,15 @@ build_debian_package() {
   install -D -m 644 "$tree/share/completions/splitbrain.bash" "$root/usr/share/bash-completion/completions/splitbrain"
   install -D -m 644 "$tree/share/completions/_splitbrain" "$root/usr/share/zsh/vendor-completions/_splitbrain"
   install -D -m 644 "$tree/share/completions/splitbrain.fish" "$root/usr/share/fish/vendor_completions.d/splitbrain.fish"
+  install -D -m 644 "$tree/LICENSE" "$root/usr/share/doc/splitbrain/copyright"
+  install -D -m 644 -t "$root/usr/share/doc/splitbrain/notices" "$tree/notices/"*
 
   cat >"$root/DEBIAN/control" <<CONTROL
 Package: splitbrain
 Version: $version
 Architecture: $architecture
 Maintainer: The authors of Splitbrain <splitbrain@localhost>
-Depends: libc6
+Depends: libc6 (>= $(needed_glibc)), libgcc-s1
 Section: devel
 Priority: optional
 Description: tests replicated stores
