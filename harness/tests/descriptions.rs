@@ -225,18 +225,7 @@ fn an_external_cluster_has_one_node_for_each_address_and_no_disk_faults() {
 }
 
 #[test]
-fn validate_and_plan_run_no_command_of_the_suite() {
-    let commands = ["check", "version", "driver", "backup"].map(|key| format!("{key}: touch ran"));
-    let project = Project::with_target(&format!("{{ {MINIMAL}, {} }}", commands.join(", ")));
-    let shadowing = Project::with_target("{ like: store, set: { splitbrain: ./evil } }");
-    shadowing.write("evil", "#!/bin/sh\ntouch ran\n");
-    fs::set_permissions(shadowing.directory.join("evil"), PermissionsExt::from_mode(0o755))
-        .unwrap();
-    for command in ["validate", "plan"] {
-        project.call(&[command, "suite.yaml"], &[], 0);
-        shadowing.call(&[command, "suite.yaml"], &[], 2);
-    }
-    assert!(!project.directory.join("ran").exists() && !shadowing.directory.join("ran").exists());
+fn a_failing_check_stops_a_run_before_it_starts() {
     let refusing = Project::with_target("{ like: store, check: sh -c 'echo too few >&2; exit 1' }");
     assert_contains(
         &refusing.call(&["run", "suite.yaml"], &[], 4),

@@ -18,7 +18,7 @@ CARGO_TARGET_DIR=$PWD/target/bench cargo build --release --quiet --locked --mani
 splitbrain=$PWD/target/release/splitbrain load=$PWD/target/bench/release/splitbrain-bench
 out=$(mktemp -d) cluster=
 stop() {
-  [ -z "$cluster" ] || { kill -INT "$cluster" 2>/dev/null || true; wait "$cluster" || true; }
+  [ -z "$cluster" ] || { kill "$cluster" 2>/dev/null || true; wait "$cluster" || true; }
   cluster=
 }
 trap 'stop; rm -rf "$out"' EXIT

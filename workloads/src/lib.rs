@@ -210,7 +210,10 @@ impl WorkloadSpec {
 
     /// Returns example operations from both the load and the final reads.
     pub fn first_operations(&self) -> Vec<Op> {
-        [self.first_of_load(), self.first_reads(Consistency::Linearizable)].concat()
+        let mut operations = self.first_of_load();
+        let keys = operations.iter().flat_map(Op::keys).cloned().collect();
+        operations.extend(self.final_reads(&keys, Consistency::Linearizable));
+        operations
     }
 
     fn first_of_load(&self) -> Vec<Op> {

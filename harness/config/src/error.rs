@@ -71,6 +71,12 @@ pub struct DocumentError {
 }
 
 impl DocumentError {
+    /// Returns the error for a file whose text we could not read.
+    pub fn about_file(file: &str, message: String, help: &str) -> DocumentError {
+        let problems = vec![LocatedProblem::new(Span::default(), message, help)];
+        DocumentError { file: file.into(), text: String::new(), problems, is_incomplete: false }
+    }
+
     /// Returns the problems in source order.
     pub fn problems(&self) -> impl Iterator<Item = &Problem> {
         self.problems.iter().map(|located| &located.problem)

@@ -8,6 +8,7 @@ use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
 
+use super::input;
 use super::nofollow::{self, Access};
 
 /// The magic bytes that start a gzip file.
@@ -38,7 +39,7 @@ pub fn compress(path: &Path) -> io::Result<()> {
 
 /// Opens `path` or `path.gz`, and decompresses it if necessary.
 pub fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
-    let mut file = BufReader::new(File::open(find(path))?);
+    let mut file = BufReader::new(input::open(&find(path))?);
     if file.fill_buf()?.starts_with(MAGIC) {
         return Ok(Box::new(BufReader::new(MultiGzDecoder::new(file))));
     }

@@ -37,7 +37,7 @@ use super::abandoned::{self, InUseGuard};
 use super::logs::LOGS;
 use super::nofollow::{self, Dir};
 use super::sparse::{self, shrink};
-use super::{compressed, secret};
+use super::{compressed, latest, secret};
 
 const NODES: &str = "nodes";
 /// The subdirectory for the assertion files in a node's directory.
@@ -132,12 +132,13 @@ impl SuiteDirectory {
     }
 
     /// Points the `latest` link in the parent directory at this directory.
+    /// Only warns if the file system has no symbolic links.
     ///
     /// # Errors
     ///
-    /// If the link can't be created, or if `latest` exists and isn't one of our links.
+    /// If `latest` exists and isn't one of our links.
     pub fn link_as_latest(&self) -> io::Result<()> {
-        let latest = self.path.with_file_name("latest");
+        let latest = self.path.with_file_name(latest::NAME);
         let is_ours = |target: PathBuf| target.to_str().and_then(created_at).is_some();
         if latest.symlink_metadata().is_ok() && !fs::read_link(&latest).is_ok_and(is_ours) {
             return Err(io::Error::other("it exists, and Splitbrain did not create it"));
@@ -147,8 +148,19 @@ impl SuiteDirectory {
         // either result is recent enough.
         let name = self.path.file_name().unwrap_or_default();
         let link = |path: &Path| symlink(name, path);
-        let fresh = tempfile::Builder::new().make_in(&self.location.trusted, link)?;
-        fresh.persist(latest).map_err(|failed| failed.error)
+        match tempfile::Builder::new().make_in(&self.location.trusted, link) {
+            Ok(fresh) => fresh.persist(latest).map_err(|failed| failed.error),
+            Err(error) => {
+                tracing::warn!(
+                    "cannot create the symbolic link {} ({}); Splitbrain's commands take that path \
+                     to mean the newest results",
+                    latest.display(),
+                    error.kind()
+                );
+                // An old link would lead to the wrong results.
+                nofollow::remove(&latest)
+            }
+        }
     }
 
     /// Opens a finished suite's directory. Returns `None` if it has no summary.
@@ -277,11 +289,17 @@ impl RunDirectory {
         self.location.join(NODES).join(&node.to_string()).open()
     }
 
-    /// Creates a link called `name` to a sidecar's or service's directory.
+    /// Creates a link called `name` to a sidecar's or service's directory. The link is only a
+    /// convenience, so a file system without symbolic links is not an error.
     pub fn link_name(&self, process: NodeId, name: &str) -> io::Result<()> {
         let entry = self.location.join(NODES).open()?.entry(name)?;
         let link = entry.path();
-        if link.is_symlink() { Ok(()) } else { symlink(process.to_string(), link) }
+        if !link.is_symlink()
+            && let Err(error) = symlink(process.to_string(), link)
+        {
+            tracing::info!("cannot create the symbolic link {NODES}/{name}: {error}");
+        }
+        Ok(())
     }
 
     /// Overwrites secrets in the logs, the configuration files and the commands' files. The nodes'
@@ -424,6 +442,13 @@ fn is_output(file: &Path) -> bool {
     let directories = [NODES, Execution::PARENT, SCRATCH, IMAGE, "services"];
     let logs = ["after.log", "tasks.log", "driver.log"];
     directories.iter().chain(&logs).any(|name| file.starts_with(name))
+}
+
+/// Returns whether a file only records what a process was told or printed, so that nothing starts from it.
+pub(crate) fn is_log(file: &Path) -> bool {
+    let is_named_so =
+        file.extension().is_some_and(|end| end == "log") || file.ends_with("command.txt");
+    is_named_so && !is_data(file) && !file.starts_with(SCRATCH)
 }
 
 /// Returns whether a file may hold a node's data. That includes the nodes in a crash image or a

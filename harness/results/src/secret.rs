@@ -1,7 +1,8 @@
 //! Keeps secrets out of messages and saved files.
 //!
 //! A secret is any value that a suite reads with `{env.NAME}`, or an inherited environment variable
-//! with a name like `API_TOKEN`. Plans contain the name, never the value. But a store or command
+//! with a name like `API_TOKEN`, or the password in any variable that holds a URL. Plans contain
+//! the name, never the value. But a store or command
 //! can print what it was given, so we pass their output through [`masked`], and a run's logs
 //! through `erase`. We never rewrite a store's data, because that would damage the evidence.
 //!
@@ -21,8 +22,11 @@ use std::sync::LazyLock;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use parking_lot::RwLock;
+use percent_encoding::percent_decode_str;
 
+use super::directory::is_log;
 use super::nofollow::{Access, Dir};
+use super::url_password;
 
 /// Shorter values are not masked: they occur in ordinary text, and are too short for a password.
 const LENGTH_MIN: usize = 4;
@@ -42,13 +46,15 @@ static SPELLINGS: LazyLock<RwLock<BTreeMap<String, String>>> = LazyLock::new(|| 
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    let secrets =
-        std::env::vars_os().filter_map(text).filter(|(name, value)| looks_secret(name, value));
-    RwLock::new(
-        secrets
-            .flat_map(|(name, value)| spell(&value).map(move |form| (form, name.clone())))
-            .collect(),
-    )
+
+    let mut spellings = BTreeMap::new();
+    for (name, value) in std::env::vars_os().filter_map(text) {
+        spellings.extend(spell_url_password(&name, &value));
+        if looks_secret(&name, &value) {
+            spellings.extend(spell(&value).map(|spelling| (spelling, name.clone())));
+        }
+    }
+    RwLock::new(spellings)
 });
 
 /// Variables set by [`define`]. We keep them here because a multithreaded process can't safely
@@ -106,12 +112,29 @@ fn looks_secret(name: &str, value: &str) -> bool {
     let name = name.to_uppercase();
     let is_marked = SECRET_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
         || name.split('_').any(|word| SECRET_SUFFIXES[..3].contains(&word));
+    is_marked && !is_ordinary(value)
+}
 
-    // With POSTGRES_PASSWORD=postgres or TOKEN_TTL=3600, masking would mangle every log and data file.
+/// Returns whether a value also occurs in ordinary text. With POSTGRES_PASSWORD=postgres or
+/// TOKEN_TTL=3600, masking would mangle every log and data file.
+fn is_ordinary(value: &str) -> bool {
     let is_word = value.len() < 12 && value.chars().all(|c| c.is_ascii_alphabetic());
     let is_number = value.len() < 8 && value.chars().all(|c| c.is_ascii_digit());
     let is_file = value.starts_with('/') && Path::new(value).exists();
-    is_marked && !is_word && !is_number && !is_file
+    is_word || is_number || is_file
+}
+
+/// If the variable `name` holds a URL, returns its password's spellings, each with the name to show.
+/// A program may print the password without the URL around it.
+fn spell_url_password(name: &str, value: &str) -> Vec<(String, String)> {
+    let Some(password) = url_password::in_connection_string(value) else { return Vec::new() };
+    let decoded = percent_decode_str(password).decode_utf8_lossy();
+    if is_ordinary(&decoded) {
+        return Vec::new();
+    }
+
+    let spellings = spell(password).chain(spell(&decoded));
+    spellings.map(|spelling| (spelling, format!("{name}.password"))).collect()
 }
 
 /// Returns the encodings that a program might print a value in. [`find`] also matches URL-escaped
@@ -203,7 +226,8 @@ fn strip_escape(text: &[u8], character: char) -> Option<&[u8]> {
     })
 }
 
-/// Returns `text` with `{env.NAME}` in place of each secret. Call it before you shorten or change the text.
+/// Returns `text` with `{env.NAME}` in place of each secret, and without passwords in URLs. Call it
+/// before you shorten or change the text.
 pub fn masked(text: &str) -> String {
     let mut text = text.to_string();
     for (spelling, name) in spellings() {
@@ -211,7 +235,7 @@ pub fn masked(text: &str) -> String {
             text.replace_range(range, &format!("{{env.{name}}}"));
         }
     }
-    text
+    url_password::masked(&text)
 }
 
 /// Overwrites secrets with asterisks in the selected files below `directory`. `is_selected` gets
@@ -249,6 +273,7 @@ struct Found<'a> {
     path: &'a Path,
     file: &'a File,
     range: Range<usize>,
+    /// Empty for a password that we only know by its position in a URL.
     variable: &'a str,
 }
 
@@ -259,10 +284,6 @@ fn search(
     visit: &mut dyn FnMut(Found<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
     let spellings = spellings();
-    if spellings.is_empty() {
-        return Ok(());
-    }
-
     walk(&Dir::open(directory)?, Path::new(""), &mut |parent, path| {
         if is_selected(path) { search_file(parent, path, &spellings, visit) } else { Ok(()) }
     })
@@ -299,20 +320,34 @@ fn search_file(
     spellings: &[(String, String)],
     visit: &mut dyn FnMut(Found<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
+    // A configuration file keeps the passwords in its URLs, because a crash image starts from it.
     let name = Path::new(path.file_name().expect("a file has a name"));
+    let is_log = is_log(path);
+    if spellings.is_empty() && !is_log {
+        return Ok(());
+    }
     let file = &parent.file(name, Access::Read)?;
 
     // Chunks overlap, so that we find a secret that spans a chunk boundary even if every byte is
     // escaped.
     let size = file.metadata()?.len() as usize;
-    let mut chunk = vec![0; (CHUNK + 6 * spellings[0].0.len()).min(size)];
+    let longest = spellings.first().map_or(0, |(spelling, _)| spelling.len());
+    let mut chunk = vec![0; (CHUNK + url_password::URL_MAX.max(6 * longest)).min(size)];
     for offset in (0..size).step_by(CHUNK) {
         let length = file.read_at(&mut chunk, offset as u64)?;
+        let text = &chunk[..length];
+
+        let mut found = Vec::new();
         for (spelling, variable) in spellings {
-            for range in find(&chunk[..length], spelling) {
-                let range = offset + range.start..offset + range.end;
-                visit(Found { parent, path, file, range, variable })?;
-            }
+            found.extend(find(text, spelling).into_iter().map(|range| (range, variable.as_str())));
+        }
+        if is_log {
+            found.extend(url_password::find(text).into_iter().map(|range| (range, "")));
+        }
+
+        for (range, variable) in found {
+            let range = offset + range.start..offset + range.end;
+            visit(Found { parent, path, file, range, variable })?;
         }
     }
     Ok(())

@@ -74,7 +74,10 @@ fn copy_entry(
     } else if kind.is_file() {
         copy_file(&from.file(name, Access::Read)?, &to.file(name, Access::Create)?)
     } else if kind.is_symlink() && links == Links::Keep {
-        symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path())
+        symlink(fs::read_link(from.entry(name)?.path())?, to.entry(name)?.path()).map_err(|error| {
+            let what = format!("cannot create the symbolic link {}: {error}", name.display());
+            io::Error::new(error.kind(), what)
+        })
     } else {
         Ok(())
     }

@@ -1,15 +1,18 @@
 //! Lists the results stored by earlier commands, and decides which can be pruned.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::Context as _;
 use chrono::{Local, NaiveDateTime, TimeDelta};
+use nix::unistd::geteuid;
 use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, RunResult, SuiteRecord};
 
 use super::abandoned;
 use super::directory::{SuiteDirectory, created_at};
+use super::latest;
 use super::nofollow::Dir;
 use super::sparse::on_disk;
 
@@ -60,6 +63,19 @@ pub fn list(out: &Path) -> anyhow::Result<Vec<StoredRun>> {
     Ok(runs)
 }
 
+/// Counts the result directories in `out` that belong to other users. We may be unable to look inside
+/// them, so we go by their names.
+pub fn count_foreign(out: &Path) -> usize {
+    let is_foreign = |entry: &fs::DirEntry| {
+        let has_our_name = entry.file_name().to_str().and_then(created_at).is_some();
+        has_our_name
+            && entry
+                .metadata()
+                .is_ok_and(|found| found.is_dir() && found.uid() != geteuid().as_raw())
+    };
+    fs::read_dir(out).into_iter().flatten().flatten().filter(is_foreign).count()
+}
+
 /// A retention policy. Results are kept if any of its rules applies.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
@@ -74,7 +90,7 @@ pub struct Retention {
 impl Retention {
     /// Returns the results that may be removed. `runs` is the [`list`] of `out`.
     pub fn removable<'a>(self, out: &Path, runs: &'a [StoredRun]) -> Vec<&'a StoredRun> {
-        let latest = fs::read_link(out.join("latest")).unwrap_or_default();
+        let latest = latest::resolve(&out.join(latest::NAME)).canonicalize().unwrap_or_default();
         let mut expired = self.expired(runs, Local::now().naive_local());
         expired.retain(|run| latest.file_name() != Some(run.name.as_ref()));
         expired.retain(|run| is_own_result(out, run));

@@ -1,7 +1,6 @@
 //! Reads and writes a suite directory's `summary.json`.
 
-use std::fs::File;
-use std::io::BufReader;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -9,13 +8,19 @@ use splitbrain_config::usage::usage;
 use splitbrain_record::{Diagnostic, SuiteRecord, json};
 
 use super::directory::{self, RunDirectory, SuiteDirectory};
+use super::{input, url_password};
 
 impl SuiteDirectory {
     /// Reads the summary. A file that does not parse is a usage error.
     pub fn read_summary(&self) -> anyhow::Result<SuiteRecord> {
         let path = self.summary();
-        let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        json::read_suite(BufReader::new(file))
+        let text = match input::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                return Err(usage(format!("{}: {error}", path.display())));
+            }
+            read => read.with_context(|| format!("cannot read {}", path.display()))?,
+        };
+        json::read_suite(text.as_bytes())
             .map_err(|error| usage(format!("{}: {error}", path.display())))
     }
 
@@ -23,7 +28,7 @@ impl SuiteDirectory {
     pub fn write_summary(&self, summary: &SuiteRecord) -> anyhow::Result<()> {
         let mut bytes = Vec::new();
         json::write_suite(summary, &mut bytes).context("cannot serialize the summary")?;
-        directory::write(&self.summary(), bytes)
+        directory::write(&self.summary(), url_password::masked(&String::from_utf8_lossy(&bytes)))
     }
 }
 

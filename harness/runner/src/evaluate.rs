@@ -1,6 +1,5 @@
 //! Reads a run's files and hands them to the judge.
 
-use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
@@ -9,6 +8,7 @@ use splitbrain_history::{History, jsonl};
 use splitbrain_judge::{self as judge, Evaluation};
 use splitbrain_record::{Cause, Event, EventRecord, Phase, RunRecord, RunSetup, json};
 use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::input;
 use splitbrain_results::{compressed, secret};
 
 /// Judges a run that just ended, and writes a minimal history if there's a violation.
@@ -93,7 +93,7 @@ pub fn read_history(path: &Path) -> anyhow::Result<History> {
 
 /// Reads an `events.jsonl`.
 pub fn read_events(path: &Path) -> anyhow::Result<Vec<EventRecord>> {
-    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let file = input::open(path).with_context(|| format!("cannot read {}", path.display()))?;
     let events = json::read_events(BufReader::new(file));
     events.with_context(|| format!("in {}", path.display()))
 }

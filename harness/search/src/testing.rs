@@ -10,7 +10,6 @@ use super::subject::{Given, Subject};
 /// A target with nearly everything that a part can need.
 pub(crate) fn full() -> Description {
     let mut store = kinds().get("store").unwrap().clone();
-    store.general.check = None;
     let extra = "{ run: kv, tasks: { compact: { steps: [{ POST: / }], observe: { GET: / } } } }";
     store.admin.tasks = Description::parse(extra).unwrap().admin.tasks;
     store

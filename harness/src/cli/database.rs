@@ -17,6 +17,7 @@ use splitbrain_judge::measure::database::summarize;
 use splitbrain_record::{DatabaseRecord, Diagnostic, Event, SuiteRecord, TargetRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::secret;
+use splitbrain_results::url_password;
 use splitbrain_runner::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -188,22 +189,10 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
 /// Masks each password on its own as well as within its URL, because a failing command may print
 /// just the password.
 fn mask_passwords(urls: &[String]) {
-    for password in urls.iter().filter_map(|url| password_in(url)) {
+    for password in urls.iter().filter_map(|url| url_password::in_connection_string(url)) {
         secret::remember("SPLITBRAIN_PASSWORD", password);
         secret::remember("SPLITBRAIN_PASSWORD", &percent_decode_str(password).decode_utf8_lossy());
     }
-}
-
-/// Finds the password in `scheme://user:password@host`, or in a `password=` parameter.
-fn password_in(url: &str) -> Option<&str> {
-    if let Some((_, rest)) = url.split_once("password=") {
-        return rest.trim_start_matches('\'').split(['&', ' ', '\'']).next();
-    }
-
-    let (_, rest) = url.split_once("://")?;
-    let (login, _) = rest.rsplit_once('@')?;
-    let (_, password) = login.split_once(':')?;
-    Some(password)
 }
 
 /// Returns our command-line arguments, with the values for [`SECRET_OPTIONS`] replaced by `...`.
@@ -228,15 +217,6 @@ fn arguments_without_secrets() -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_password_is_found_in_each_form_of_connection_string() {
-        assert_eq!(password_in("db://app:se%40cret@host:1/shop?tls=true"), Some("se%40cret"));
-        assert_eq!(password_in("db://:secret@host"), Some("secret"));
-        assert_eq!(password_in("db://host/shop?password=secret&tls=true"), Some("secret"));
-        assert_eq!(password_in("host=a password='secret' user=app"), Some("secret"));
-        assert_eq!(password_in("db://app@host:1/shop"), None);
-    }
 
     #[test]
     fn a_host_never_includes_the_password() {

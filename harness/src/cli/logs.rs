@@ -5,7 +5,7 @@
 //! and then whatever n2 and n3 logged as they noticed.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
@@ -22,7 +22,10 @@ use splitbrain_results::log_index;
 use splitbrain_testbed::clock::micros;
 
 use super::style::{self, StyleArgs};
-use super::{CommandResult, Failure, report};
+use super::{CommandResult, Failure, report, screen};
+
+/// How many bytes we collect before we print them.
+const CHUNK: usize = 64 << 10;
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -30,7 +33,7 @@ Times are seconds since the start of the run. Each line is timed when Splitbrain
 node that buffers its output appears late. Lines marked >>> are Splitbrain's own.")]
 pub(super) struct Args {
     /// Run directory, or a suite directory to use its first failed run
-    #[arg(default_value = report::LATEST)]
+    #[arg(default_value = report::LATEST, value_parser = super::results_path())]
     run: PathBuf,
     /// Show only these processes, such as n1, commands, sentinel-2, or sentinel for all of them
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
@@ -63,7 +66,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         milestones,
         color: style::stdout(args.style).color,
     };
-    match listing.write(&directory, &mut BufWriter::with_capacity(64 << 10, io::stdout().lock())) {
+    match listing.print(&directory) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.with_context(|| format!("cannot print the logs of {}", run.name))?,
     }
@@ -129,8 +132,8 @@ struct Listing {
 }
 
 impl Listing {
-    fn write(&self, run: &RunDirectory, out: &mut impl Write) -> io::Result<()> {
-        writeln!(out, ">>> {}", self.title)?;
+    fn print(&self, run: &RunDirectory) -> io::Result<()> {
+        let mut text = format!(">>> {}\n", self.title);
 
         let width = self.names.values().map(String::len).max().unwrap_or(0);
         let nodes: Vec<_> = self.names.keys().copied().collect();
@@ -141,7 +144,7 @@ impl Listing {
         log_index::merge(run, &nodes, self.window.from..=self.window.to, |at, node, line| {
             if prefix.0 != Some((at, node)) {
                 while let Some(milestone) = milestones.next_if(|milestone| milestone.at <= at) {
-                    self.write_milestone(milestone, out)?;
+                    text += &self.milestone_line(milestone);
                 }
                 prefix = (
                     Some((at, node)),
@@ -150,55 +153,44 @@ impl Listing {
             }
 
             if !line.is_empty() {
-                out.write_all(prefix.1.as_bytes())?;
-                write_printable(line, out)?;
-                out.write_all(b"\n")?;
+                text += &prefix.1;
+                push_without_colors(&mut text, &String::from_utf8_lossy(line));
+                text.push('\n');
+            }
+            if text.len() >= CHUNK {
+                screen::try_print(&text)?;
+                text.clear();
             }
             Ok(())
         })?;
 
-        milestones.try_for_each(|milestone| self.write_milestone(milestone, out))?;
-        out.flush()
+        text.extend(milestones.map(|milestone| self.milestone_line(milestone)));
+        screen::try_print(&text)
     }
 
-    fn write_milestone(
-        &self,
-        Milestone { at, subject, text }: &Milestone,
-        out: &mut impl Write,
-    ) -> io::Result<()> {
+    fn milestone_line(&self, Milestone { at, subject, text }: &Milestone) -> String {
         let color = match subject {
             Subject::Fault(_) | Subject::Heal(_) | Subject::FinalRestart => AnsiColor::Yellow,
             Subject::Cluster => AnsiColor::Cyan,
             Subject::Symptom => AnsiColor::Red,
         };
         let style = if self.color { color.on_default().bold() } else { Style::new() };
-        writeln!(out, "{style}{:7.2} >>> {text}{style:#}", at.as_secs_f64())
+        format!("{style}{:7.2} >>> {text}{style:#}\n", at.as_secs_f64())
     }
 }
 
-fn write_printable(line: &[u8], out: &mut impl Write) -> io::Result<()> {
-    if line.iter().all(|byte| matches!(byte, b' '..=b'~' | b'\t')) {
-        out.write_all(line)
-    } else {
-        out.write_all(printable(line).as_bytes())
-    }
-}
-
-/// Removes colors and replaces all other control characters, so that a log can't take control of
-/// the terminal.
-fn printable(line: &[u8]) -> String {
-    let text = String::from_utf8_lossy(line);
-    let mut pieces = text.split('\x1b');
-    let mut shown = pieces.next().unwrap_or_default().to_string();
+/// Appends a log line without the store's own colors, which would compete with ours.
+fn push_without_colors(text: &mut String, line: &str) {
+    let mut pieces = line.split('\x1b');
+    *text += pieces.next().unwrap_or_default();
     for piece in pieces {
         // We only remove `ESC [ ... LETTER`. Other sequences have no reliable end, and may be raw
         // data.
         let is_parameter = |c: char| c.is_ascii_digit() || ";:?".contains(c);
         let rest = piece.strip_prefix('[').map(|rest| rest.trim_start_matches(is_parameter));
         match rest.and_then(|rest| rest.strip_prefix(|c: char| c.is_ascii_alphabetic())) {
-            Some(rest) => shown += rest,
-            None => shown += &format!("\\x1b{piece}"),
+            Some(rest) => *text += rest,
+            None => *text += &format!("\\x1b{piece}"),
         }
     }
-    shown.replace(|c: char| c.is_control() && c != '\t', " ")
 }

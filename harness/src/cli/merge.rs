@@ -25,7 +25,7 @@ The parts of `explore --part` are merged in the same way.
 If a part is missing, the exit code is 3 (undecided), or 1 if another part failed.")]
 pub(super) struct Args {
     /// Result directories of all parts; they are copied, not changed
-    #[arg(value_name = "DIR", required = true)]
+    #[arg(value_name = "DIR", required = true, value_parser = super::results_path())]
     parts: Vec<PathBuf>,
     /// Directory for the results
     #[arg(long, value_name = "DIR", default_value = "runs")]

@@ -30,6 +30,7 @@ mod prune;
 mod replay;
 mod report;
 mod run;
+mod screen;
 mod shrink;
 mod sources;
 mod style;
@@ -38,10 +39,11 @@ mod terms;
 mod validate;
 
 use std::fmt::Display;
-use std::io::{self, Write};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{ArgAction, CommandFactory, FromArgMatches, Parser, Subcommand};
 use splitbrain_config::DocumentError;
 use splitbrain_config::usage::UsageError;
@@ -49,8 +51,11 @@ use splitbrain_history::InvalidValue;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
+use splitbrain_results::latest;
 use splitbrain_runner::panics;
 use splitbrain_runner::pool::{Aborted, Pool};
+
+use self::screen::{STDOUT_FAILED, eprint, print};
 
 /// Tests replicated stores: injects faults into a cluster and checks the recorded history.
 #[derive(Parser)]
@@ -196,6 +201,11 @@ fn number(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, InvalidVal
     }
 }
 
+/// Returns a parser for the path of earlier results, which also finds `latest`.
+fn results_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(|path| latest::resolve(&path))
+}
+
 /// A command's error: a message for stderr and an exit code.
 struct Failure {
     code: ExitCode,
@@ -301,11 +311,17 @@ pub fn main() -> std::process::ExitCode {
     let parsed = command().try_get_matches().and_then(|matches| Cli::from_arg_matches(&matches));
     let cli = match parsed {
         Ok(cli) => cli,
-        Err(error) => {
-            // clap also returns --help and --version as errors, but those go to stdout.
-            let code = if error.use_stderr() { ExitCode::Usage } else { ExitCode::Pass };
-            error.print().ok();
-            return std::process::ExitCode::from(code as u8);
+        Err(error) if error.use_stderr() => {
+            let text = error.render();
+            let text =
+                if style::stderr_color() { text.ansi().to_string() } else { text.to_string() };
+            eprint(text.trim_end());
+            return std::process::ExitCode::from(ExitCode::Usage as u8);
+        }
+        // clap also returns --help and --version as errors. They quote no argument.
+        Err(help) => {
+            help.print().ok();
+            return std::process::ExitCode::from(ExitCode::Pass as u8);
         }
     };
 
@@ -323,10 +339,8 @@ fn start_logging(verbosity: u8) {
     };
     tracing_subscriber::fmt()
         .with_max_level(level)
-        .with_writer(io::stderr)
+        .with_writer(|| screen::Log)
         .with_target(false)
-        // If stderr is closed, the run continues without a log.
-        .log_internal_errors(false)
         .init();
 }
 
@@ -384,28 +398,6 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Action::Explain(args) => explain::main(&args),
         Action::Node(_) | Action::Disk(_) => unreachable!("main.rs handles `node` and `disk`"),
     }
-}
-
-/// Whether a write to stdout failed even though someone was still reading it.
-static STDOUT_FAILED: AtomicBool = AtomicBool::new(false);
-
-/// Prints on stdout. A closed pipe or terminal does not change the exit code, but a full disk does.
-fn print(text: &str) {
-    const EIO: i32 = nix::errno::Errno::EIO as i32;
-    let mut out = io::stdout().lock();
-    let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) else { return };
-
-    let is_closed = error.kind() == io::ErrorKind::BrokenPipe || error.raw_os_error() == Some(EIO);
-    if !is_closed && !STDOUT_FAILED.swap(true, Ordering::Relaxed) {
-        eprint(&format!("error: cannot print: {error}"));
-    }
-}
-
-/// Prints a line on stderr, and ignores errors.
-fn eprint(text: &str) {
-    // In a terminal, first erase the progress bar or an echoed `^C`.
-    let erase = if progress::is_interactive() { "\r\x1b[2K" } else { "" };
-    writeln!(io::stderr().lock(), "{erase}{text}").ok();
 }
 
 #[cfg(test)]

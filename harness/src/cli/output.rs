@@ -9,13 +9,13 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
 use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
-use splitbrain_results::abandoned;
 use splitbrain_results::directory::{self, SuiteDirectory};
+use splitbrain_results::{abandoned, url_password};
 use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 use splitbrain_runner::pool::Pool;
 
 use super::style::{self, StyleArgs};
-use super::{eprint, print, progress, report};
+use super::{eprint, print, progress, report, screen};
 
 /// The options for results and progress.
 #[derive(Clone, clap::Args)]
@@ -170,7 +170,8 @@ impl Output {
         path: &Path,
         render: &dyn Fn(&Style) -> String,
     ) -> anyhow::Result<()> {
-        directory::write(path, text::with_width(None, || render(&style::file(self.style))))
+        let report = text::with_width(None, || render(&style::file(self.style)));
+        directory::write(path, screen::filtered(&report, false))
     }
 
     /// Writes a suite's report and each run's counterexample. Prints the full report if `verbose`,
@@ -212,6 +213,6 @@ impl Output {
 /// because its path would be meaningless on another machine.
 pub(super) fn command_line(arguments: impl IntoIterator<Item = String>) -> anyhow::Result<String> {
     let mut words = vec!["splitbrain".to_string()];
-    words.extend(arguments);
+    words.extend(arguments.into_iter().map(|argument| url_password::masked(&argument)));
     shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
 }

@@ -20,7 +20,7 @@ use splitbrain_runner::batch::Progress;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 
-use super::{eprint, print, style};
+use super::{eprint, print, screen, style};
 
 /// Returns whether stderr is a terminal that can move its cursor.
 pub(super) fn is_interactive() -> bool {
@@ -208,7 +208,7 @@ impl Progress for Bar {
 
         let done = current.before + Duration::from_micros(at.0).min(current.length);
         self.bar.set_position(done.as_millis() as u64);
-        self.bar.set_message(current.to_string());
+        self.bar.set_message(screen::filtered(&current.to_string(), false));
     }
 }
 

@@ -66,5 +66,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
     let results = units::counted(removed as u64, "result");
     let stay = runs.len() - removed;
     print(&format!("{done} {results}, {}; {stay} stay\n", units::bytes(bytes)));
+
+    let foreign = stored::count_foreign(&args.out);
+    if foreign > 0 {
+        eprint(&format!(
+            "warning: skipped {} of another user in {}; only their owner can prune results",
+            units::counted(foreign as u64, "result"),
+            args.out.display()
+        ));
+    }
     Ok(code)
 }

@@ -25,6 +25,7 @@ use super::{CommandResult, JobsArg, number, print, style, with_pool};
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Run directory, such as runs/latest/leader-killed, or a suite directory with --only
+    #[arg(value_parser = super::results_path())]
     run: PathBuf,
     /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json, page};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, json};
 use splitbrain_reports::export::{github, junit, markdown, svg};
 use splitbrain_reports::text::{self, RunDetail, UnfinishedSuite};
 use splitbrain_results::abandoned::{self, Writer};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::summary::{self, not_a_suite};
-use splitbrain_runner::evaluate::read_events;
+use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_search::findings::read_detail;
 
 use super::style::{self, StyleArgs};
@@ -23,7 +23,7 @@ pub(super) const LATEST: &str = "runs/latest";
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Suite directory, or one of its run directories
-    #[arg(default_value = LATEST)]
+    #[arg(default_value = LATEST, value_parser = super::results_path())]
     run: PathBuf,
     /// List the operations on this key, in the given run or in the suite's first failed run
     #[arg(long, conflicts_with = "format")]
@@ -67,7 +67,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         Format::Github => github::write_suite(&summary, &mut bytes),
         Format::Svg => {
             let run = one_run(&summary)?;
-            print(&page::without_controls(&svg::run(run, &required_detail(&directory, run)?)));
+            print(&svg::run(run, &required_detail(&directory, run)?));
             return Ok(ExitCode::Pass);
         }
         Format::Text => {
@@ -77,7 +77,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     };
     written.context("cannot write the report")?;
 
-    print(&page::without_controls(&String::from_utf8_lossy(&bytes)));
+    print(&String::from_utf8_lossy(&bytes));
     Ok(ExitCode::Pass)
 }
 
@@ -143,13 +143,11 @@ fn key_report(
 }
 
 fn required_detail(suite: &SuiteDirectory, run: &RunRecord) -> Result<RunDetail, Failure> {
-    let directory = suite.run(&run.directory);
-    detail(suite, run).ok_or_else(|| {
-        Failure::usage(format!(
-            "{}: history.jsonl or events.jsonl is missing or damaged",
-            directory.path().display()
-        ))
-    })
+    let directory = suite.run(&run.directory).for_workload(run);
+    let unreadable = |error| Failure::usage(format!("{error:#}"));
+    let history = read_history(&directory.history()).map_err(unreadable)?;
+    let events = read_events(&directory.events()).map_err(unreadable)?;
+    Ok(RunDetail { history, events })
 }
 
 /// Returns a summary's only run or, if there are several, the first run with the worst result.

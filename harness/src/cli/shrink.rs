@@ -20,6 +20,7 @@ use super::{CommandResult, JobsArg, print, style, with_pool};
 pub(super) struct Args {
     /// A failed run's directory, such as runs/latest/leader-killed, or a suite directory with
     /// --only
+    #[arg(value_parser = super::results_path())]
     run: PathBuf,
     /// Test name, if RUN is a suite directory
     #[arg(long, value_name = "NAME")]

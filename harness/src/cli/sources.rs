@@ -9,6 +9,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::hash::{hexadecimal, sha256};
+use splitbrain_results::input;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::validate::validate;
 use splitbrain_runner::suite::{self, Suite, settings};
@@ -135,7 +136,7 @@ pub(super) fn is_suite(path: &Path, kinds: &KnownTargets) -> bool {
     };
 
     !is_target(path, kinds)
-        && (name == "-" || is_shipped || std::fs::read_to_string(path).is_ok_and(has_suite_keys))
+        && (name == "-" || is_shipped || input::read_to_string(path).is_ok_and(has_suite_keys))
 }
 
 fn is_target(path: &Path, kinds: &KnownTargets) -> bool {
@@ -215,7 +216,7 @@ fn read_file(path: &Path) -> Result<String, Failure> {
         return Err(Failure::usage(problem));
     }
 
-    std::fs::read_to_string(path).map_err(|error| {
+    input::read_to_string(path).map_err(|error| {
         let message = format!("cannot read the suite {file}: {error}");
         Failure::usage(Diagnostic::new(message, help_for_unreadable(&error)))
     })
@@ -227,6 +228,7 @@ fn help_for_unreadable(error: &io::Error) -> &'static str {
             "give the path of a suite file, or a name that `splitbrain list suites` prints"
         }
         io::ErrorKind::IsADirectory => "give the suite files in it, such as suites/*.yaml",
+        io::ErrorKind::InvalidInput => "to read a suite from a pipe, give `-` as its name",
         io::ErrorKind::InvalidData => "save it as UTF-8",
         _ => "check that your user can read the file",
     }

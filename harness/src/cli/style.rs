@@ -27,15 +27,16 @@ enum CharsetChoice {
 
 /// Returns the style for stdout.
 pub(super) fn stdout(args: StyleArgs) -> Style {
-    Style {
-        charset: charset(args.charset),
-        color: color(args.color, std::io::stdout().is_terminal()),
+    let color = color(args.color, std::io::stdout().is_terminal());
+    if color {
+        super::screen::allow_colors();
     }
+    Style { color, ..file(args) }
 }
 
 /// Returns the style for report files and progress lines, which have no colors.
 pub(super) fn file(args: StyleArgs) -> Style {
-    Style { color: false, ..stdout(args) }
+    Style { charset: charset(args.charset), color: false }
 }
 
 /// Returns whether error messages on stderr are colored.

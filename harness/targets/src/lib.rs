@@ -29,6 +29,7 @@ mod launcher;
 pub mod loading;
 mod members;
 mod names;
+pub mod no_proxy;
 mod processes;
 pub mod program;
 pub mod programs;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{anyhow, bail};
 use splitbrain_record::Diagnostic;
 use splitbrain_results::secret;
+use splitbrain_results::temporary;
 
 use super::installed;
 
@@ -90,8 +91,8 @@ fn run(
     environment: &BTreeMap<String, String>,
 ) -> io::Result<Finished> {
     // Use files instead of pipes, which a surviving grandchild would keep open.
-    let stdout = tempfile::tempfile()?;
-    let stderr = tempfile::tempfile()?;
+    let stdout = temporary::file()?;
+    let stderr = temporary::file()?;
     let mut child = Command::new(program)
         .args(arguments)
         .envs(environment)

@@ -18,12 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use anyhow::anyhow;
 use serde_json::Value as Json;
 use splitbrain_history::operation::{Capability, NodeId};
 use splitbrain_record::{Diagnostic, Invariant, Leaders};
 use splitbrain_results::nofollow::Dir;
-use splitbrain_results::secret;
+use splitbrain_results::{secret, temporary, url_password};
 use tempfile::TempDir;
 
 use super::client::driver::{DriverClient, DriverNode};
@@ -38,6 +37,7 @@ use super::names::Names;
 use super::programs::Programs;
 use super::template::{self, shell};
 use super::{Client, MemberChange, Members, RequestError, Routes, Sidecar, Topology};
+use crate::no_proxy;
 use crate::processes::Settings;
 use crate::template::TemplateError;
 
@@ -50,6 +50,15 @@ pub enum Occasion {
     Restart,
     /// The node joins an existing cluster without any data, or did so earlier.
     Join,
+}
+
+/// Why a target is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    /// To start a cluster.
+    Start,
+    /// To print its commands. We execute none of them, not even `version` or `check`.
+    Show,
 }
 
 /// A target description with its settings applied and its programs found.
@@ -73,12 +82,13 @@ pub struct Target {
 }
 
 impl Target {
-    /// Prepares a description for use: applies `spec`'s settings, finds the programs, and runs the
-    /// `version` and `check` commands. The target's processes are numbered from `offset + 1`.
+    /// Prepares a description for use: applies `spec`'s settings, finds the programs, and, before a
+    /// start, runs `version` and `check`. The target's processes are numbered from `offset + 1`.
     pub(super) fn open(
         spec: &TargetSpec,
         description: &Description,
         offset: u16,
+        intent: Intent,
     ) -> Result<Target, Diagnostic> {
         let settings = spec.all_settings();
         let patched = description.with(&settings).map_err(unusable)?;
@@ -89,7 +99,7 @@ impl Target {
         // Look for the driver last. If the store is missing too, installing it also builds the
         // driver.
         let program = find_node_programs(spec, &description, &programs)?;
-        let version = if SKIPS_VERSION.load(Ordering::Relaxed) {
+        let version = if intent == Intent::Show || SKIPS_VERSION.load(Ordering::Relaxed) {
             String::new()
         } else {
             let version = read_version(spec, &description, &programs)?;
@@ -103,7 +113,10 @@ impl Target {
         // `check` may print what the store guarantees with these settings. `{"progress": true}`
         // adds the guarantee to keep serving without an operator, and `{"invariants": false}`
         // withdraws the status invariants, such as one leader per epoch.
-        let guarantees = run_check(spec, &description, &programs)?;
+        let guarantees = match intent {
+            Intent::Start => run_check(spec, &description, &programs)?,
+            Intent::Show => Response::default(),
+        };
         let has_many_leaders = description.general.leaders == Leaders::Many;
         let declares_progress = description.admin.progress.unwrap_or(has_many_leaders);
         let progress = declares_progress || guarantees.find("/progress") == Json::Bool(true);
@@ -128,16 +141,16 @@ impl Target {
             invariants,
             direct_client,
         };
-        target.open_services()?;
+        target.open_services(intent)?;
         Ok(target)
     }
 
-    fn open_services(&mut self) -> Result<(), Diagnostic> {
+    fn open_services(&mut self, intent: Intent) -> Result<(), Diagnostic> {
         let kinds = catalog::embedded_targets();
         for (name, spec) in
             self.description.service_targets(&self.settings, kinds).map_err(unusable)?
         {
-            let service = catalog::open_after(&spec, self.offset + self.processes())?;
+            let service = catalog::open_with(&spec, self.offset + self.processes(), intent)?;
             self.services.insert(name, service);
         }
         Ok(())
@@ -295,7 +308,8 @@ impl Target {
     /// Returns the settings that have a value, for the report.
     pub fn settings(&self) -> BTreeMap<String, String> {
         let settings = self.spec.all_settings().into_iter();
-        settings.filter(|(_, value)| !value.is_empty()).collect()
+        let given = settings.filter(|(_, value)| !value.is_empty());
+        given.map(|(name, value)| (name, url_password::masked(&value))).collect()
     }
 
     /// Returns the node program's path; empty for an external cluster.
@@ -379,7 +393,10 @@ impl Target {
 
     /// Returns the environment variables for the target's commands and its driver.
     pub fn command_environment(&self, topology: &Topology) -> BTreeMap<String, String> {
-        self.programs.environment().clone().into_iter().chain(topology.environment()).collect()
+        let mut variables = self.programs.environment().clone();
+        variables.extend(no_proxy::variables(&topology.hosts));
+        variables.extend(topology.environment());
+        variables
     }
 
     /// Expands an environment variable's value for the user's commands, which connect through
@@ -647,7 +664,8 @@ fn read_version(
     programs: &Programs,
 ) -> Result<String, Diagnostic> {
     let Some(line) = &description.general.version else { return Ok(String::new()) };
-    let printed = run_early(line, spec, description, programs)
+    let printed = EarlyCommand::prepare(line, description)?
+        .run(spec, programs)
         .map_err(|why| programs.with_remedy(unusable(why)))?;
     Ok(version_in(&printed))
 }
@@ -660,7 +678,7 @@ fn run_check(
     programs: &Programs,
 ) -> Result<Response, Diagnostic> {
     let Some(line) = &description.general.check else { return Ok(Response::default()) };
-    match run_early(line, spec, description, programs) {
+    match EarlyCommand::prepare(line, description)?.run(spec, programs) {
         Ok(printed) => Ok(Response::new(0, printed)),
         Err(why) => {
             Err(unusable(format!("the target `{}` refuses these settings: {why}", spec.kind)))
@@ -676,33 +694,29 @@ fn version_in(text: &str) -> String {
     line.split([' ', '\t', '=']).find(is_version).unwrap_or(line).to_string()
 }
 
-/// Runs a target's `check` command, if it has one. If a setting comes from the environment, or the
-/// store is not installed, we postpone the check until the target is opened.
-pub fn check(spec: &TargetSpec, description: &Description) -> anyhow::Result<()> {
-    let Some(line) = &description.general.check else { return Ok(()) };
-    let is_known = spec.all_settings().values().all(|value| template::names(value).is_empty());
-    match Programs::locate(spec, description) {
-        Ok(programs) if is_known => run_early(line, spec, description, &programs).map(drop),
-        _ => Ok(()),
-    }
+/// A `version` or `check` command, which runs before any node exists.
+struct EarlyCommand {
+    line: String,
+    /// The temporary `{folder}`, if the command uses one.
+    _folder: Option<TempDir>,
 }
 
-/// Runs `version` or `check` before any node exists, and returns its output. Here `{folder}` is a
-/// temporary directory with the `files` that have no placeholders.
-fn run_early(
-    line: &str,
-    spec: &TargetSpec,
-    description: &Description,
-    programs: &Programs,
-) -> anyhow::Result<String> {
-    if !template::names(line).contains(&"folder") {
-        return programs.output(&expand_early(line, spec)?);
+impl EarlyCommand {
+    /// Fills in `{folder}`. An error is this machine's fault, not the store's.
+    fn prepare(line: &str, description: &Description) -> Result<EarlyCommand, Diagnostic> {
+        if !template::names(line).contains(&"folder") {
+            return Ok(EarlyCommand { line: line.to_string(), _folder: None });
+        }
+
+        let folder = write_constant_files(description).map_err(temporary::unusable)?;
+        let line = line.replace("{folder}", &template::from_path(folder.path()));
+        Ok(EarlyCommand { line, _folder: Some(folder) })
     }
 
-    let directory = write_constant_files(description)
-        .map_err(|error| anyhow!("cannot write temporary files: {error}"))?;
-    let line = line.replace("{folder}", &template::from_path(directory.path()));
-    programs.output(&expand_early(&line, spec)?)
+    /// Runs the command, and returns its output.
+    fn run(&self, spec: &TargetSpec, programs: &Programs) -> anyhow::Result<String> {
+        programs.output(&expand_early(&self.line, spec)?)
+    }
 }
 
 /// Expands a command line before any node exists, when only settings have values.

@@ -135,6 +135,9 @@ pub struct Topology {
     /// The file that the processes see as `/etc/hosts`, if they have their own.
     #[serde(skip)]
     pub hosts_file: Option<PathBuf>,
+    /// Every address and host name in the run, including those of its other clusters.
+    #[serde(skip)]
+    pub hosts: BTreeSet<String>,
     /// The services and sidecars among `nodes`.
     pub sidecars: BTreeMap<NodeId, Sidecar>,
     /// Each member's kind; empty if the target has no kinds.

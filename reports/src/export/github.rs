@@ -27,15 +27,25 @@ fn annotation(result: RunResult, title: &str, text: &str) -> String {
         RunResult::Undecided => "warning",
         RunResult::Environment | RunResult::Fail | RunResult::HarnessBug => "error",
     };
-    let text = text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
-    let title = title.replace('%', "%25").replace(':', "%3A").replace(',', "%2C");
-    format!("::{level} title=splitbrain {title}::{text}")
+    let title = escaped(title).replace(':', "%3A").replace(',', "%2C");
+    format!("::{level} title=splitbrain {title}::{}", escaped(text))
+}
+
+/// Escapes the characters that would end a workflow command.
+fn escaped(text: &str) -> String {
+    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::samples;
+
+    #[test]
+    fn a_line_feed_in_a_name_does_not_split_the_annotation() {
+        let line = annotation(RunResult::Fail, "a\r\n::b", "c\nd");
+        assert_eq!(line, "::error title=splitbrain a%0D%0A%3A%3Ab::c%0Ad");
+    }
 
     #[test]
     fn a_failed_run_is_one_annotation_with_its_replay_command() {

@@ -17,6 +17,7 @@ use splitbrain_history::operation::{Op, Outcome, Reason};
 use splitbrain_history::{History, Micros, Operation, OperationId, Origin, Timestamp, jsonl};
 use splitbrain_record::{CrashImage, Examination};
 use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::input;
 use splitbrain_results::sparse::{Links, copy};
 use splitbrain_testbed::linux::sandbox;
 
@@ -68,7 +69,7 @@ pub(crate) fn keep_image(
     copy_files(image, source, &run.image()).context("cannot keep the crash image")?;
     if let Source::Recorded(data) = source {
         for crashed in &data.directories {
-            write_directory(crashed, &File::open(&crashed.recording)?, &run.image(), false)?;
+            write_directory(crashed, &input::open(&crashed.recording)?, &run.image(), false)?;
         }
     }
     Ok(run.erase_secrets()?)

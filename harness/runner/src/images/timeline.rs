@@ -15,6 +15,7 @@ use splitbrain_history::{History, Micros};
 use splitbrain_judge::measure::serving::time_of;
 use splitbrain_record::{Event, EventRecord, Execution, Phase};
 use splitbrain_results::directory::{RunDirectory, write};
+use splitbrain_results::input;
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::clock::{Clock, micros};
 
@@ -228,6 +229,6 @@ fn clock_file(recorded: &RunDirectory) -> PathBuf {
 }
 
 pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let read = || anyhow::Ok(serde_json::from_slice(&std::fs::read(path)?)?);
+    let read = || anyhow::Ok(serde_json::from_str(&input::read_to_string(path)?)?);
     read().with_context(|| format!("cannot read {}", path.display()))
 }

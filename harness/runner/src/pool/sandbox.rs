@@ -4,7 +4,6 @@
 //! image's directories. Any byte after that interrupts the run: on Ctrl-C, for example, the parent writes `!`. At end of input, the child
 //! exits immediately, so it never outlives its parent.
 
-use std::fs::File;
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -15,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_history::seed::Seed;
 use splitbrain_record::RunSetup;
 use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::input;
 use splitbrain_targets::disk;
 use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
@@ -130,7 +130,7 @@ fn enter(outer: &Path, length: usize, is_temporary: bool) -> anyhow::Result<RunD
 
     // The sandbox may hide the recordings' paths.
     let recordings: Vec<_> =
-        directories.iter().map(|crashed| File::open(&crashed.recording)).collect();
+        directories.iter().map(|crashed| input::open(&crashed.recording)).collect();
     sandbox::enter(outer)?;
 
     let run = RunDirectory::at(Path::new(sandbox::ROOT));

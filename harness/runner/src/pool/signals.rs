@@ -3,6 +3,8 @@
 //! While the command is still preparing, a signal exits the process immediately. After that, the
 //! first Ctrl-C *interrupts*: runs heal their faults and are judged, and we print a report. A
 //! second Ctrl-C *aborts*: we drop the runs and kill their processes.
+//!
+//! A signal that was ignored when we started, for example under `nohup`, stays ignored.
 
 use std::sync::Arc;
 
@@ -10,9 +12,16 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use splitbrain_judge::ExitCode;
-use splitbrain_testbed::linux::ProcessTable;
+use splitbrain_testbed::linux::{ProcessTable, dispositions};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
+
+/// The signals that stop a command, each with its exit code.
+const HANDLED: [(Signal, ExitCode); 3] = [
+    (Signal::SIGINT, ExitCode::Interrupted),
+    (Signal::SIGTERM, ExitCode::Terminated),
+    (Signal::SIGHUP, ExitCode::Terminated),
+];
 
 /// The signals that the process has received.
 #[derive(Clone, Default)]
@@ -35,22 +44,20 @@ struct SignalState {
 impl Signals {
     /// Installs the handlers on the current runtime. `notify` shows a line to the user.
     pub(super) fn listen(notify: fn(&str)) -> std::io::Result<Signals> {
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut hang_up = signal(SignalKind::hangup())?;
-
         let signals = Signals::default();
-        let handler = signals.clone();
-        tokio::spawn(async move {
-            loop {
-                let code = tokio::select! {
-                    _ = interrupt.recv() => ExitCode::Interrupted,
-                    _ = terminate.recv() => ExitCode::Terminated,
-                    _ = hang_up.recv() => ExitCode::Terminated,
-                };
-                handler.handle(code, notify);
+        for (which, code) in HANDLED {
+            if dispositions::is_ignored(which) {
+                continue;
             }
-        });
+
+            let mut arrivals = signal(SignalKind::from_raw(which as i32))?;
+            let handler = signals.clone();
+            tokio::spawn(async move {
+                while arrivals.recv().await.is_some() {
+                    handler.handle(code, notify);
+                }
+            });
+        }
         Ok(signals)
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use splitbrain_history::operation::{Key, Op, Outcome, Reason, Value};
 use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::temporary;
 
 use crate::batch::{Targets, listener};
 use crate::pool::Pool;
@@ -58,8 +59,8 @@ pub(super) fn with_running<T>(
 
     let plans = std::slice::from_ref(plan);
     let target = Targets::open(plans, 1)?.get(plan).target.clone();
-    let mut directory = tempfile::TempDir::with_prefix("splitbrain-probe-")
-        .context("cannot create a temporary directory")?;
+    let mut directory =
+        tempfile::TempDir::with_prefix("splitbrain-probe-").map_err(temporary::unusable)?;
     let mut interrupt = pool.signals.interrupt.subscribe();
     let context = RunContext {
         target,

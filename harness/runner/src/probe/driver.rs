@@ -3,17 +3,19 @@
 //! For example, without a node, we point the driver at a closed port and send it 20 concurrent
 //! requests. It must respond to all of them, and none may succeed.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
 use anyhow::{anyhow, bail};
 use splitbrain_history::operation::{Consistency, Key, NodeId, Op, Outcome, Reply, Value};
 use splitbrain_results::logs;
+use splitbrain_results::temporary;
 use splitbrain_targets::client::Driver;
 use splitbrain_targets::loading::anchor::file_named;
+use splitbrain_targets::no_proxy;
 use splitbrain_testbed::host::log_tail::tail;
 use splitbrain_testbed::process::Commands;
 
@@ -37,6 +39,11 @@ pub struct Defect {
     pub log: String,
 }
 
+/// Returns the environment variables for a driver that connects to `nodes`.
+fn environment(nodes: &[SocketAddr]) -> BTreeMap<String, String> {
+    no_proxy::variables(&nodes.iter().map(|node| node.ip().to_string()).collect())
+}
+
 /// Checks the driver that `command` starts, by having it send operations to `node`, or to a closed
 /// port if there's no node. Returns the report lines, or the driver's [`Defect`]. The outer error
 /// means that the checks couldn't run.
@@ -45,14 +52,17 @@ pub fn probe(
     command: &[String],
     node: Option<SocketAddr>,
 ) -> anyhow::Result<Result<Vec<String>, Defect>> {
-    let directory = tempfile::TempDir::with_prefix("splitbrain-driver-")
-        .context("cannot create a temporary directory")?;
+    let directory =
+        tempfile::TempDir::with_prefix("splitbrain-driver-").map_err(temporary::unusable)?;
     // The driver runs in the temporary directory, so paths must be absolute.
     let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
 
     pool.block_on(async {
-        let commands =
-            Commands::new(pool.worker().clone(), directory.path().into(), Default::default());
+        let commands = Commands::new(
+            pool.worker().clone(),
+            directory.path().into(),
+            environment(node.as_slice()),
+        );
         let driver = Driver::start(&commands, directory.path(), &argv).await?;
 
         let checks = match node {
@@ -80,11 +90,11 @@ pub(super) async fn write_and_read(
     nodes: &[SocketAddr],
     limit: Duration,
 ) -> anyhow::Result<Result<(), Defect>> {
-    let directory = tempfile::TempDir::with_prefix("splitbrain-driver-")
-        .context("cannot create a temporary directory")?;
+    let directory =
+        tempfile::TempDir::with_prefix("splitbrain-driver-").map_err(temporary::unusable)?;
     let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
     let commands =
-        Commands::new(pool.worker().clone(), directory.path().into(), Default::default());
+        Commands::new(pool.worker().clone(), directory.path().into(), environment(nodes));
     let driver = Driver::start(&commands, directory.path(), &argv).await?;
 
     // The nodes may still be electing a leader, and only the leader may accept writes.

@@ -12,9 +12,6 @@ pub fn kinds() -> KnownTargets {
         set:
           profile: { default: raft, values: [raft, async] }
           spares: { values: ["1"] }
-        check: >-
-          sh -c 'test "{fsync}" != sometimes ||
-          { echo "fsync=sometimes: expected always or never" >&2; echo "say when" >&2; exit 1; }'
         status: { GET: / }
         leader: /leader
         applied: /applied

@@ -15,6 +15,7 @@ use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
+use splitbrain_results::input;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_runner::batch::selection::Part;
 
@@ -160,7 +161,7 @@ impl Log {
     /// Reads the log in `directory`.
     pub(super) fn read(directory: &Path) -> anyhow::Result<Log> {
         let path = directory.join(FILE);
-        let text = std::fs::read_to_string(&path).map_err(anyhow::Error::from);
+        let text = input::read_to_string(&path).map_err(anyhow::Error::from);
 
         text.and_then(|text| Log::parse(&text)).map_err(|problem| {
             let message = format!("{}: {problem}", path.display());

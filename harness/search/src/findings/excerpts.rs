@@ -4,7 +4,6 @@
 //! For example, if n2 panics, we collect the nodes' command lines, n1's configuration files, and
 //! n2's log lines around the panic.
 
-use std::fs;
 use std::path::Path;
 
 use serde_json::Value as Json;
@@ -14,6 +13,7 @@ use splitbrain_judge::measure::END;
 use splitbrain_judge::violation;
 use splitbrain_record::{Event, Restart};
 use splitbrain_reports::text::{self, StoreSetup, Subject};
+use splitbrain_results::input;
 use splitbrain_results::{log_index, secret};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::KnownTargets;
@@ -28,7 +28,7 @@ const AFTERMATH: Micros = Micros(3_000_000);
 /// Returns how the store was started.
 pub(super) fn setup(run: &FinishedRun, kinds: &KnownTargets) -> StoreSetup {
     let description = run.plan.target.kind_in(kinds).expect("a planned run has a known target");
-    let read = |path: &Path| Some(without_passwords(fs::read_to_string(path).ok()?.trim()));
+    let read = |path: &Path| Some(without_passwords(input::read_to_string(path).ok()?.trim()));
     let mut setup = StoreSetup::default();
 
     // Without a target, the only process is our own, so there is no command line to quote.

@@ -14,6 +14,7 @@ use serde_json::Value as Json;
 use splitbrain_config::usage::usage;
 pub(crate) use splitbrain_record::Dimension;
 use splitbrain_record::{Diagnostic, Leaders, Use};
+use splitbrain_results::input;
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
@@ -167,7 +168,7 @@ impl Catalog {
         catalog.read("shapes.yaml", include_str!("shapes.yaml"))?;
         if let Some(file) = file {
             let name = file.display().to_string();
-            let text = std::fs::read_to_string(file)
+            let text = input::read_to_string(file)
                 .map_err(|error| usage(format!("cannot read {name}: {error}")))?;
             catalog.read(&name, &text)?;
         }

@@ -12,6 +12,7 @@ use splitbrain_judge::measure::rate;
 use splitbrain_judge::measure::schedule::{self, FaultTiming};
 use splitbrain_record::{Diagnostic, FaultId, RunRecord, RunResult, Symptom};
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::input;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::images;
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -40,7 +41,7 @@ impl RecordedRun {
         let directory = find_directory(path, only)?;
 
         let file = directory.plan().display().to_string();
-        let yaml = fs::read_to_string(directory.plan())
+        let yaml = input::read_to_string(&directory.plan())
             .map_err(|error| usage(format!("{file}: {error}")))?;
         let imaging =
             images::saved_image(&directory).map_err(|error| usage(format!("{error:#}")))?;

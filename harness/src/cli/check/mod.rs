@@ -39,7 +39,7 @@ use strum::IntoEnumIterator as _;
 pub(super) struct Args {
     /// History file, or a run, suite or Jepsen test directory; if you give several, each gets one
     /// line
-    #[arg(value_name = "HISTORY|RUN", required = true)]
+    #[arg(value_name = "HISTORY|RUN", required = true, value_parser = super::results_path())]
     paths: Vec<PathBuf>,
     /// History format; `auto` detects it from the first lines
     #[arg(long, default_value = "auto", value_parser = formats(), help_heading = "History")]

@@ -63,7 +63,7 @@ impl Source {
 
     fn unreadable(&self, error: &io::Error) -> Failure {
         let code = match error.kind() {
-            io::ErrorKind::NotFound => ExitCode::Usage,
+            io::ErrorKind::NotFound | io::ErrorKind::InvalidInput => ExitCode::Usage,
             _ => ExitCode::Environment,
         };
         let message = format!("cannot read {}: {error}", self.path.display());

@@ -15,6 +15,7 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_runner::batch::selection;
 use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::settings::{self, Assignment};
+use splitbrain_targets::loading::catalog;
 use splitbrain_testbed::cluster::preview;
 
 use super::{CommandResult, Failure, print, sources, with_pool};
@@ -45,7 +46,7 @@ pub(super) fn show(args: &ShowArgs) -> CommandResult {
         let suite = apply_settings(suite, args)?;
         let plan = sources::plan_one(&suite, seed, args.only.as_deref())?;
 
-        let target = splitbrain_targets::open(&plan.target)?;
+        let target = catalog::open_to_show(&plan.target)?;
         let directory = SuiteDirectory::at(Path::new("runs/latest")).run(&plan.name);
         let Ok(text) = pool.block_on(preview(&target, &directory)) else {
             return Ok(ExitCode::Undecided);

@@ -48,6 +48,8 @@ pub fn find(description: &Description, workload: &WorkloadSpec, nodes: u16) -> B
     }
     needs.extend(kinds_with_several_objects(&examples).map(|kind| (kind, KEY)));
 
+    needs.sort_unstable();
+    needs.dedup();
     needs.retain(|(kind, need)| {
         let request = description.client.http.get(kind);
         request
@@ -56,11 +58,19 @@ pub fn find(description: &Description, workload: &WorkloadSpec, nodes: u16) -> B
     needs.into_iter().map(|(kind, need)| Omission { kind, placeholder: need[0] }).collect()
 }
 
-/// Returns whether the request for `op` is the same for every key.
-pub fn ignores_key(description: &Description, op: &Op) -> bool {
-    let encoded = queue::encoded(op);
-    let request = request_of(description, encoded.as_ref().unwrap_or(op));
-    request.is_some_and(|request| lacks(description, request, KEY))
+/// Returns the first operation whose request is the same for every key.
+pub fn first_without_key<'a>(
+    description: &Description,
+    operations: impl IntoIterator<Item = &'a Op>,
+) -> Option<&'a Op> {
+    // Hundreds of operations share a few requests, and parsing a request's templates is slow.
+    let mut examined = BTreeSet::new();
+    operations.into_iter().find(|op| {
+        let encoded = queue::encoded(op);
+        request_of(description, encoded.as_ref().unwrap_or(op)).is_some_and(|request| {
+            examined.insert(std::ptr::from_ref(request)) && lacks(description, request, KEY)
+        })
+    })
 }
 
 fn sent_kind(op: &Op) -> OpKind {

@@ -15,6 +15,7 @@ use super::like::inline_files;
 use super::spec::TargetSpec;
 use crate::description::merge::merge;
 use crate::description::{Description, to_json};
+use crate::resolved::Intent;
 use crate::{KnownTargets, Target, embedded};
 
 /// The built-in store's name.
@@ -78,6 +79,19 @@ pub fn open(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
 
 /// Like [`open`], but for a service, whose processes are numbered after `offset` other processes.
 pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnostic> {
+    open_with(spec, offset, Intent::Start)
+}
+
+/// Like [`open`], but executes nothing. The target is only fit for printing its commands.
+pub fn open_to_show(spec: &TargetSpec) -> Result<Arc<Target>, Diagnostic> {
+    open_with(spec, 0, Intent::Show)
+}
+
+pub(crate) fn open_with(
+    spec: &TargetSpec,
+    offset: u16,
+    intent: Intent,
+) -> Result<Arc<Target>, Diagnostic> {
     let description = spec.kind_in(&EMBEDDED).ok_or_else(|| Diagnostic {
         message: format!("unknown target {}", spec.kind),
         help: "`splitbrain list targets` prints all targets".to_string(),
@@ -87,7 +101,7 @@ pub fn open_after(spec: &TargetSpec, offset: u16) -> Result<Arc<Target>, Diagnos
     for value in spec.settings.values_mut() {
         super::anchor::anchor_program(value, Path::new(""));
     }
-    Ok(Arc::new(Target::open(&spec, description, offset)?))
+    Ok(Arc::new(Target::open(&spec, description, offset, intent)?))
 }
 
 /// Returns the embedded descriptions, including the built-in store's profiles, bugs and switches.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use serde_json::Value as Json;
 use splitbrain_config::{Document, DocumentError, Problem, from_json, similar};
+use splitbrain_results::input;
 use splitbrain_results::nofollow::{Access, Dir};
 
 use super::anchor::anchor_files;
@@ -256,15 +257,34 @@ pub fn in_file(
         return Ok(None);
     }
 
-    let text = std::fs::read_to_string(file).unwrap_or_default();
-    let (own, document) =
-        splitbrain_config::parse::<Description>(&file.display().to_string(), &text)?;
+    let name = file.display().to_string();
+    let text = input::read_to_string(file).map_err(|error| {
+        DocumentError::about_file(
+            &name,
+            format!("cannot read the target: {error}"),
+            "expected a YAML file in UTF-8",
+        )
+    })?;
+    reject_suite(&Document::parse(&name, &text)?)?;
+
+    let (own, document) = splitbrain_config::parse::<Description>(&name, &text)?;
     let source = Source { document: &document, at: splitbrain_config::Path::root(), own: &own };
     let mut whole = source.resolve(kinds, including)?;
 
     let stem = file.file_stem().map(|stem| stem.to_string_lossy().into_owned());
     whole.general.name = own.general.name.or(stem);
     Ok(Some(whole))
+}
+
+/// Fails if a file that was named as a target is a suite, such as the one that `init` writes.
+fn reject_suite(document: &Document) -> Result<(), DocumentError> {
+    let mut suite_keys = ["suite", "tests", "target"].into_iter();
+    let Some(key) = suite_keys.find(|key| document.root.get(key).is_some()) else { return Ok(()) };
+
+    let message = format!("{} is a suite, not a target", document.file);
+    let help =
+        "add your tests to this suite, or move the keys under its `target` to a file of their own";
+    Err(document.error(Problem::at(&[key], message).with_help(help)))
 }
 
 /// Replaces `include` with entries in `files`, so that a saved plan depends on no other file.

@@ -11,6 +11,7 @@
 //! - `problems` validates the resulting keys, and `placeholders` validates the names in templates.
 
 pub mod anchor;
+pub mod builtin_check;
 pub mod by_url;
 pub mod catalog;
 pub(crate) mod known_targets;

@@ -4,9 +4,10 @@
 //! For example, `value: $.data.value` isn't a JSON pointer, so we report it at that key and suggest
 //! `/data/value`. We collect all problems rather than stopping at the first.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 
+use parking_lot::Mutex;
 use serde_json::Value as Json;
 use splitbrain_history::operation::{NodeId, OpKind};
 use splitbrain_record::Leaders;
@@ -26,12 +27,51 @@ use crate::template::{self, operators, shell};
 use splitbrain_config::Problem;
 use splitbrain_results::nofollow;
 
+/// How many results [`VALIDATED`] holds.
+const VALIDATED_MAX: usize = 16;
+
+/// The latest results, newest first. Every test that we consider is validated with its target, and
+/// a target with many patches takes longer than all the rest.
+static VALIDATED: Mutex<VecDeque<Validated>> = Mutex::new(VecDeque::new());
+
+/// The arguments and the result of a call to [`problems`].
+struct Validated {
+    spec: TargetSpec,
+    description: Description,
+    switches: Vec<String>,
+    problems: Vec<Problem>,
+}
+
 /// Validates a description with the target's settings, and again with each of its patches.
 ///
 /// For example, `when: { sync: { "0": PATCH } }` changes the description if the `sync` setting is
 /// 0, so we validate it again with that value. `switches` names the built-in store's switches,
 /// which also count as settings.
 pub fn problems(spec: &TargetSpec, description: &Description, switches: &[String]) -> Vec<Problem> {
+    let mut validated = VALIDATED.lock();
+    let is_same = |known: &&Validated| {
+        known.spec == *spec && known.description == *description && known.switches == switches
+    };
+    if let Some(known) = validated.iter().find(is_same) {
+        return known.problems.clone();
+    }
+
+    let problems = problems_with_each_patch(spec, description, switches);
+    validated.truncate(VALIDATED_MAX - 1);
+    validated.push_front(Validated {
+        spec: spec.clone(),
+        description: description.clone(),
+        switches: switches.to_vec(),
+        problems: problems.clone(),
+    });
+    problems
+}
+
+fn problems_with_each_patch(
+    spec: &TargetSpec,
+    description: &Description,
+    switches: &[String],
+) -> Vec<Problem> {
     let problems_with = |settings: &BTreeMap<String, String>| match description.with(settings) {
         Ok(patched) => {
             let mut found = validate(&patched, spec, switches);

@@ -17,6 +17,7 @@ use rand::rngs::SysRng;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::{temporary, url_password};
 use splitbrain_targets::{Endpoints, Port, ProcessRole, Target, Topology, template};
 use tempfile::TempDir;
 use tokio::task::spawn_blocking;
@@ -56,11 +57,14 @@ impl<'a> Site<'a> {
     ) -> anyhow::Result<Site<'a>> {
         let (root, link_directory) = plain_path(std::path::absolute(directory.path())?)?;
         let is_in_sandbox = sandbox::is_entered();
+        let password = if is_in_sandbox { sandbox::PASSWORD.to_string() } else { password()? };
+        url_password::exempt(&password);
+
         Ok(Site {
             proxies,
             placement,
             token: if is_in_sandbox { sandbox::TOKEN.into() } else { token },
-            password: if is_in_sandbox { sandbox::PASSWORD.to_string() } else { password()? },
+            password,
             root,
             link_directory,
             keeps_usual_ports: !target.services().is_empty(),
@@ -302,6 +306,7 @@ fn plain_path(directory: PathBuf) -> anyhow::Result<(PathBuf, Option<TempDir>)> 
     }
 
     let (link, holder) = link_temporarily(&directory)
+        .map_err(temporary::unusable)
         .with_context(|| format!("cannot create a temporary link to {}", directory.display()))?;
     Ok((link, Some(holder)))
 }

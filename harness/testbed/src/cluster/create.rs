@@ -6,6 +6,7 @@
 //! runs yet; `launch.rs` starts them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -17,6 +18,7 @@ use splitbrain_results::log_index::Indexer;
 use splitbrain_targets::ProcessList;
 use splitbrain_targets::ProcessRole;
 use splitbrain_targets::client::Driver;
+use splitbrain_targets::ipv6_of;
 use splitbrain_targets::loading::{TargetSpec, catalog};
 use splitbrain_targets::{COMMANDS, Target, Topology};
 use tokio::sync::RwLock;
@@ -162,16 +164,45 @@ async fn assign_addresses(
     let has_proxies = target.description().external.urls.is_empty();
     services::connect(&site, &mut topology, &mut services, has_proxies)?;
 
+    let mut hosts = BTreeSet::from([site.proxies.address().ip().to_string()]);
     if site.placement.0 == Kind::Namespaces && !services.is_empty() {
         let file = site.root.join("hosts");
-        fixed_addresses::write_hosts(&file, target, &topology, &services)?;
+        hosts.extend(fixed_addresses::write_hosts(&file, target, &topology, &services)?);
         for commands in services.iter_mut().filter(|service| service.runs_commands()) {
             commands.topology.hosts_file = Some(file.clone());
         }
         topology.hosts_file = Some(file);
     }
+
+    visit_topologies(&mut topology, &mut services, &mut |each| hosts.extend(addresses_in(each)));
+    visit_topologies(&mut topology, &mut services, &mut |each| each.hosts.clone_from(&hosts));
+
     topology.link_directory = site.link_directory;
     Ok((topology, services))
+}
+
+/// Calls `visit` for `main`, and for its services at any depth.
+fn visit_topologies(
+    main: &mut Topology,
+    services: &mut [Service],
+    visit: &mut dyn FnMut(&mut Topology),
+) {
+    visit(main);
+    for Service { topology, services, .. } in services {
+        visit_topologies(topology, services, visit);
+    }
+}
+
+/// Returns the IP addresses of a cluster's processes, in both families.
+fn addresses_in(topology: &Topology) -> BTreeSet<String> {
+    let mut addresses = BTreeSet::new();
+    for ip in topology.nodes.values().flat_map(|node| [node.client.ip(), node.peer.ip()]) {
+        addresses.insert(ip.to_string());
+        if let IpAddr::V4(ip) = ip {
+            addresses.insert(ipv6_of(ip).to_string());
+        }
+    }
+    addresses
 }
 
 /// Returns the proxies, and a packet switch if the processes have network namespaces.

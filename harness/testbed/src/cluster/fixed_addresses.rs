@@ -34,13 +34,13 @@ const ADDRESS_WIDTH: usize = "255.255.255.255".len();
 type Destination = watch::Receiver<SocketAddr>;
 
 /// Writes a hosts file that names every process, followed by this machine's own entries. A name
-/// that stands for several nodes resolves to the first node.
+/// that stands for several nodes resolves to the first node. Returns the names.
 pub(super) fn write_hosts(
     file: &Path,
     target: &Target,
     main: &Topology,
     services: &[Service],
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
     let ip = |topology: &Topology, process| topology.nodes[&process].client.ip();
 
     let mut hosts: Vec<(String, IpAddr)> = Vec::new();
@@ -64,7 +64,10 @@ pub(super) fn write_hosts(
         text += &hosts_line(name, *ip);
     }
     text += &std::fs::read_to_string("/etc/hosts").unwrap_or_default();
-    std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
+    std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))?;
+
+    let spellings = hosts.into_iter().flat_map(|(name, _)| [without_hyphen(&name), Some(name)]);
+    Ok(spellings.flatten().collect())
 }
 
 fn hosts_line(name: &str, ip: IpAddr) -> String {

@@ -37,6 +37,13 @@ pub(super) fn directory(site: &Site<'_>, name: &str) -> PathBuf {
     site.root.join("services").join(name)
 }
 
+fn cannot_link(link: &Path, error: &std::io::Error) -> Diagnostic {
+    Diagnostic::new(
+        format!("cannot create the symbolic link {}: {error}", link.display()),
+        "services and commands need symbolic links; use --out on a file system that has them",
+    )
+}
+
 impl Service {
     /// Assigns a service's addresses, and creates its directory.
     pub(super) async fn assign(
@@ -51,7 +58,7 @@ impl Service {
         std::fs::create_dir_all(directory.join("nodes"))?;
         for (process, endpoints) in &topology.nodes {
             symlink(Path::new("../../../nodes").join(process.to_string()), &endpoints.folder)
-                .with_context(|| format!("cannot create {}", endpoints.folder.display()))?;
+                .map_err(|error| cannot_link(&endpoints.folder, &error))?;
         }
         let mut services = Vec::new();
         for (inner, target) in target.services() {

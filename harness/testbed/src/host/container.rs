@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use splitbrain_results::temporary;
 use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender, Timed, next_marked_line};
 use splitbrain_tracer::channel::{Channel, Message, NumberedCall, Observer};
 use tokio::task::spawn_blocking;
@@ -33,7 +34,7 @@ pub(crate) async fn connect<C: Serialize + Send + 'static>(
     mut command: Command,
 ) -> anyhow::Result<Connection<C>> {
     let (ours, theirs) = UnixStream::pair()?;
-    let mut errors = tempfile::tempfile().context("cannot create a temporary file")?;
+    let mut errors = temporary::file().context("cannot create a temporary file")?;
     command.stdin(OwnedFd::from(theirs.try_clone()?)).stdout(OwnedFd::from(theirs));
     // Ctrl-C must not reach the agent, because we still need it afterwards to heal faults and save
     // logs.

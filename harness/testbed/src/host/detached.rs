@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use splitbrain_results::temporary;
 use splitbrain_results::{logs, secret};
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +51,7 @@ impl Drop for Running {
 /// Runs a command in the working directory. Returns its exit code, as a shell would, and its output.
 pub(crate) async fn run(argv: &[String], timeout: Duration) -> anyhow::Result<(u16, String)> {
     // Use a file, because a server that the command starts would keep a pipe open forever.
-    let mut output = tempfile::tempfile().context("cannot create a file for a command's output")?;
+    let mut output = temporary::file().context("cannot create a file for a command's output")?;
     let mut command = Command::new(&argv[0]);
     command.args(&argv[1..]).stdin(Stdio::null());
     command.stdout(output.try_clone()?).stderr(output.try_clone()?);

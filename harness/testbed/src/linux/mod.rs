@@ -5,6 +5,7 @@
 pub(crate) mod address;
 pub(crate) mod cpu_time;
 pub(crate) mod descriptor;
+pub mod dispositions;
 pub(crate) mod interfaces;
 pub(crate) mod ipc_cleanup;
 pub mod limits;

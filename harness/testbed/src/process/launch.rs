@@ -19,6 +19,8 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::getppid;
 
+use crate::linux::dispositions;
+
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__launch";
 
@@ -69,6 +71,9 @@ fn launch(
     if socket.read(&mut go).context("wait for the start")? == 0 {
         bail!("the supervising process has exited");
     }
+
+    // The node must not inherit the signals that the harness was told to ignore.
+    Signal::iterator().for_each(dispositions::reset);
 
     let error = Command::new(&program).args(args).stdin(Stdio::null()).exec();
     Err(anyhow!("exec {}: {error}", program.display()))

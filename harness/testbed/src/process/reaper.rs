@@ -42,7 +42,7 @@ use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::host::local::intercept;
 use crate::linux::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
-use crate::linux::{ipc_cleanup, namespace};
+use crate::linux::{dispositions, ipc_cleanup, namespace};
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
@@ -57,6 +57,9 @@ const DEFERRED_TIMEOUT: Duration = Duration::from_secs(3);
 /// process is none of them. `main` must call it first, before any thread, runtime or open file
 /// exists.
 pub fn main() -> Option<ExitCode> {
+    // While SIGCHLD is ignored, the kernel discards the exit status of every child.
+    dispositions::reset(Signal::SIGCHLD);
+
     let mut args = std::env::args_os().skip(1);
     let command = args.next()?;
 
@@ -107,8 +110,7 @@ fn reap() -> io::Result<()> {
 /// Blocks SIGCHLD and the signals that would kill the reaper, and returns a descriptor that
 /// receives them.
 fn block_signals() -> io::Result<SignalFd> {
-    // Block the signals instead of ignoring them: the launcher unblocks them for the node, whereas
-    // an ignored signal would stay ignored there.
+    // A descriptor only receives signals that are blocked.
     let signals = SigSet::from_iter([
         Signal::SIGCHLD,
         Signal::SIGINT,

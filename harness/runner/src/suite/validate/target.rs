@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_config::{Path, Problems, one_of, similar};
 use splitbrain_faults::Feature;
+use splitbrain_targets::KnownTargets;
 use splitbrain_targets::description::{Description, Quantity, Scope, Setting, keys};
-use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, like, problems};
+use splitbrain_targets::loading::{NameChecker, SPARES, TargetSpec, builtin_check, like, problems};
 use splitbrain_targets::template::operators;
-use splitbrain_targets::{KnownTargets, resolved};
 
 use super::names::{Clusters, Configured, all_faults};
 use crate::suite::fault::FaultSpec;
@@ -51,13 +51,15 @@ pub(super) fn check(problems: &mut Problems, path: &Path, spec: &TargetSpec, kin
     check_switches(problems, &keys_path, spec, description);
     check_services(problems, &keys_path, spec, kinds);
 
-    // A target can name a `check` command that validates its settings. The suite may be untrusted,
-    // so we only run commands that ship with Splitbrain.
-    let has_trusted_check = description.general.check.is_some()
-        && kinds.iter().any(|shipped| shipped.general.check == description.general.check);
     let is_valid_so_far = problems.0.len() == problems_before;
-    if is_valid_so_far && has_trusted_check {
-        run_check_command(problems, &keys_path, &spec.with_defaults(kinds), description);
+    if is_valid_so_far {
+        check_with_builtin_store(
+            problems,
+            &keys_path,
+            &spec.with_defaults(kinds),
+            description,
+            kinds,
+        );
     }
 }
 
@@ -196,10 +198,16 @@ fn check_services(problems: &mut Problems, path: &Path, spec: &TargetSpec, kinds
     }
 }
 
-/// Runs the target's own `check` command, which knows the valid values and their combinations.
-fn run_check_command(problems: &mut Problems, path: &Path, spec: &TargetSpec, kind: &Description) {
-    let Err(why) = resolved::check(spec, kind) else { return };
-    let output = why.to_string();
+/// Asks the built-in store, which knows its valid values and their combinations. Any other target's
+/// `check` is a program from the suite, and must wait until a cluster is about to start.
+fn check_with_builtin_store(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &TargetSpec,
+    kind: &Description,
+    kinds: &KnownTargets,
+) {
+    let Some(output) = builtin_check::refusal(spec, kind, kinds) else { return };
     let (why, help) =
         output.split_once('\n').unwrap_or((&output, "`splitbrain list switches` explains each"));
 

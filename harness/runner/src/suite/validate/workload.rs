@@ -131,8 +131,7 @@ pub fn interference(
     first.validate().and(second.validate()).ok()?;
     let operations = [first.first_operations(), second.first_operations()];
 
-    if let Some(op) = operations.iter().flatten().find(|op| omissions::ignores_key(description, op))
-    {
+    if let Some(op) = omissions::first_without_key(description, operations.iter().flatten()) {
         return Some(format!("the request for `{}` does not contain the key", op.kind()));
     }
 

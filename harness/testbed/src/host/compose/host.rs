@@ -19,6 +19,7 @@ use nix::sys::signal::Signal as UnixSignal;
 use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ProcessChange, TargetFailure};
+use splitbrain_results::temporary;
 use splitbrain_results::{directory, secret};
 use splitbrain_targets::{Launcher as _, Target, Topology};
 use tempfile::TempDir;
@@ -150,7 +151,11 @@ impl ComposeHost {
         let plan = ProjectPlan::new(&target, &topology)?;
         // Other users must not read the derived Compose file, which may contain secrets.
         let mode = std::fs::Permissions::from_mode(0o700);
-        let private = tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir()?;
+        let private = tempfile::Builder::new()
+            .prefix("splitbrain-")
+            .permissions(mode)
+            .tempdir()
+            .map_err(temporary::unusable)?;
         // This process removes the project and the directory when we call `finish`, or when the
         // harness is killed.
         let cleanup = Cleanup::start(&plan.creator, private.path())?;

@@ -12,6 +12,7 @@ use object::Endianness;
 use object::elf::{DT_SONAME, FileHeader64};
 use object::read::elf::{Dyn as _, FileHeader as _};
 use splitbrain_record::Diagnostic;
+use splitbrain_results::temporary;
 use tokio::task::spawn_blocking;
 
 use super::agent::{COMMAND, PodCall};
@@ -90,7 +91,8 @@ async fn add_container(
     Container { session, node, pod, .. }: &Container,
     name: &str,
 ) -> anyhow::Result<()> {
-    let profile = tempfile::Builder::new().suffix(".json").tempfile()?;
+    let profile =
+        tempfile::Builder::new().suffix(".json").tempfile().map_err(temporary::unusable)?;
     std::fs::write(&profile, PROFILE)?;
     let image = session.spec.image.as_deref().unwrap_or(DEFAULT_IMAGE);
     let options = [
@@ -140,7 +142,7 @@ async fn add_container(
 /// Copies this program and its libraries into a container. This blocks.
 fn upload(kubectl: &Kubectl, pod: &str, container: &str) -> anyhow::Result<()> {
     let program = std::env::current_exe()?;
-    let files = tempfile::tempdir()?;
+    let files = tempfile::tempdir().map_err(temporary::unusable)?;
     symlink(&program, files.path().join("splitbrain"))?;
 
     // The agent needs the same libraries that this process has loaded.

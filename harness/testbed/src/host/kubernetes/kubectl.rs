@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use serde::de::DeserializeOwned;
+use splitbrain_results::temporary;
 use splitbrain_targets::description::Kubernetes;
 
 use super::pod::{List, Pod};
@@ -64,7 +65,7 @@ impl Kubectl {
     }
 
     pub(super) fn stream(&self, arguments: &[&str]) -> anyhow::Result<Stream> {
-        let errors = tempfile::tempfile()?;
+        let errors = temporary::file()?;
         let mut command = self.shell(LEASH, arguments);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
 

@@ -120,7 +120,8 @@ fn trial_limit(plan: &PlannedRun, target: &Target) -> Duration {
 /// counter, lock or log. Registers always need a key, which their trial verifies.
 fn would_be_visible(target: &Target, probes: &[Probe]) -> bool {
     let description = target.description();
-    probes.iter().any(|(op, _)| !is_register_op(op) && omissions::ignores_key(description, op))
+    let others = probes.iter().map(|(op, _)| op).filter(|op| !is_register_op(op));
+    omissions::first_without_key(description, others).is_some()
 }
 
 /// Returns the error for a trial that never succeeded.
