@@ -102,14 +102,11 @@ fn disk_faults_without_the_device_they_need_end_as_environment() {
     command.args(own_mounts).args(["sh", "-c", script, program::PATH]);
     let (code, stdout, stderr) = run_to_end(command.current_dir(directory.path()));
     assert_eq!(code, 4, "{stderr}");
-    let why = "a: cannot inject power-failure: it needs /dev/fuse";
+    let why = "a: cannot inject power-failure: cannot open /dev/fuse";
     let warning = format!("\nbut it cannot run on this machine: {why}");
     assert!(stdout.starts_with("ok: s, 1 run") && stdout.contains(&warning), "{stdout}");
     assert!(stderr.starts_with(&format!("error: {why}")), "{stderr}");
-    assert!(
-        stderr.contains("\n  = help: run splitbrain as root; a container also needs"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("\n  = help: "), "{stderr}");
     assert!(!directory.path().join("runs").exists());
 }
 

@@ -534,5 +534,5 @@ fn links_between_nodes_in_namespaces_can_be_cut() {
     let why = "links: `links: namespaces` needs a separate network for each node: ";
     assert!(text.contains(&format!("but it cannot run on this machine: {why}")), "{text}");
     assert!(text.contains(&format!("error: {why}")), "{text}");
-    assert_eq!(text.matches("run as root, or let users create namespaces").count(), 2, "{text}");
+    assert_eq!(text.matches("sysctl user.max_net_namespaces=10000").count(), 2, "{text}");
 }

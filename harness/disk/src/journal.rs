@@ -7,14 +7,17 @@
 //! overwriting `abc` with `xyz` first logs a `Writes` event that holds `abc`. A power failure
 //! restores those bytes, unless a `Synced` event for the file follows.
 //!
+//! The store can write to its data directory, so it could forge a journal. We therefore resolve
+//! every path through [`Journal::locate`], which never leaves that directory.
+//!
 //! ```text
 //!  0  "SPLITUND"   8  version u32 little-endian
 //! 12  events: length u32, crc32c u32 of the body; body: number and event in postcard
 //! ```
 
 use std::fs;
-use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::io::{self, Read as _};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -22,6 +25,7 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::file_id::FileId;
 use super::if_found;
+use super::nofollow::{Access, Dir, Entry};
 use super::pending::{Event, KeptLink, PAGE, Pending};
 
 /// The journal's file name in a data directory.
@@ -51,7 +55,10 @@ const CLEARED_AT: u64 = 1 << 20;
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Flock<fs::File>,
-    kept: PathBuf,
+    /// The data directory, and its absolute path.
+    data: Dir,
+    root: PathBuf,
+    kept: Dir,
     end: u64,
     next: u64,
     /// The total [`OVERHEAD`] for all events.
@@ -62,16 +69,27 @@ pub(super) struct Journal {
 impl Journal {
     /// Opens or creates a data directory's journal, and locks it. Changes that earlier processes
     /// left unsynced become pending again.
-    pub(super) fn open(data: &Path) -> Result<Journal> {
-        let kept = data.join(KEPT_DIRECTORY);
-        fs::create_dir_all(&kept).with_context(|| format!("cannot create {}", kept.display()))?;
+    pub(super) fn open(root: &Path) -> Result<Journal> {
+        let data = Dir::open(root).with_context(|| format!("cannot open {}", root.display()))?;
+        let kept = open_kept(&data)
+            .with_context(|| format!("cannot create {}", root.join(KEPT_DIRECTORY).display()))?;
 
-        let path = data.join(JOURNAL_FILE);
+        let path = root.join(JOURNAL_FILE);
         let context = || format!("cannot open {}", path.display());
-        let file = open_locked(&path).with_context(context)?;
-        let bytes = fs::read(&path).with_context(context)?;
-        let mut journal =
-            Journal { file, kept, end: HEADER, next: 1, overhead: 0, pending: Pending::default() };
+        let mut file = open_locked(&data).with_context(context)?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).with_context(context)?;
+
+        let mut journal = Journal {
+            file,
+            data,
+            root: root.into(),
+            kept,
+            end: HEADER,
+            next: 1,
+            overhead: 0,
+            pending: Pending::default(),
+        };
 
         let expected_header = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
         if bytes.is_empty() {
@@ -121,8 +139,25 @@ impl Journal {
         self.end + self.overhead
     }
 
-    pub(super) fn path_of(&self, kept: KeptLink) -> PathBuf {
-        self.kept.join(kept.number.to_string())
+    pub(super) fn data(&self) -> &Dir {
+        &self.data
+    }
+
+    /// Returns an absolute path relative to the data directory. Fails if it lies elsewhere.
+    pub(super) fn relative<'a>(&self, path: &'a Path) -> io::Result<&'a Path> {
+        path.strip_prefix(&self.root).map_err(|_| {
+            io::Error::other(format!("{} is outside {}", path.display(), self.root.display()))
+        })
+    }
+
+    /// Resolves an absolute path. Fails if it lies outside the data directory, or if it leads
+    /// through `..` or a symbolic link.
+    pub(super) fn locate(&self, path: impl AsRef<Path>) -> io::Result<Entry> {
+        self.data.entry(self.relative(path.as_ref())?)
+    }
+
+    pub(super) fn kept_entry(&self, kept: KeptLink) -> io::Result<Entry> {
+        self.kept.entry(kept.number.to_string())
     }
 
     /// Appends an event and applies it to the pending changes.
@@ -132,7 +167,7 @@ impl Journal {
         self.end += frame.len() as u64;
 
         for kept in self.apply(event) {
-            if remove_link(&self.path_of(kept))? {
+            if remove_link(&self.kept_entry(kept)?)? {
                 self.forget_file(kept.file)?;
             }
         }
@@ -148,8 +183,8 @@ impl Journal {
     /// Drops all pending changes, and the files that were kept for them.
     pub(super) fn make_all_durable(&mut self) -> io::Result<()> {
         self.clear()?;
-        for entry in fs::read_dir(&self.kept)? {
-            remove_link(&entry?.path())?;
+        for (name, _) in self.kept.list()? {
+            remove_link(&self.kept.entry(name)?)?;
         }
         Ok(())
     }
@@ -172,19 +207,25 @@ impl Journal {
     }
 }
 
-/// Opens or creates a file. Fails if it is locked already.
-fn open_locked(path: &Path) -> io::Result<Flock<fs::File>> {
-    let mut options = fs::File::options();
-    options.read(true).write(true).create(true).truncate(false);
-    let file = options.open(path)?;
+/// Opens or creates the directory for kept links, which only its owner may enter.
+fn open_kept(data: &Dir) -> io::Result<Dir> {
+    match fs::DirBuilder::new().mode(0o700).create(data.entry(KEPT_DIRECTORY)?.path()) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => data.dir(KEPT_DIRECTORY),
+    }
+}
+
+/// Opens or creates the journal's file. Fails if it is locked already.
+fn open_locked(data: &Dir) -> io::Result<Flock<fs::File>> {
+    let file = data.file(JOURNAL_FILE, Access::UpdatePrivate)?;
     Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| io::Error::from(errno))
 }
 
 /// Removes a kept link, if it exists. Returns whether it was the file's last link.
-fn remove_link(path: &Path) -> io::Result<bool> {
-    match if_found(fs::symlink_metadata(path))? {
-        Some(found) if found.is_dir() => fs::remove_dir(path).map(|()| true),
-        Some(found) => fs::remove_file(path).map(|()| found.nlink() == 1),
+fn remove_link(link: &Entry) -> io::Result<bool> {
+    match if_found(link.metadata())? {
+        Some(found) if found.is_dir() => fs::remove_dir(link.path()).map(|()| true),
+        Some(found) => fs::remove_file(link.path()).map(|()| found.nlink() == 1),
         None => Ok(false),
     }
 }

@@ -38,6 +38,7 @@ mod journal;
 mod json_file;
 mod loss;
 pub mod memory;
+pub mod nofollow;
 mod orders;
 mod pending;
 mod report;

@@ -3,14 +3,15 @@
 //! The harness uses the counts as evidence that a fault worked. We replace the file atomically
 //! after each fault.
 
-use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::json_file;
+use super::nofollow::Dir;
 
+const FILE: &str = "report";
 const VERSION: u32 = 1;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -67,19 +68,13 @@ impl Report {
     /// Reads the report, or returns an empty one if there is no file. Fails with `InvalidData` if
     /// the file is malformed or has a different version.
     pub(super) fn read(dir: &Path) -> io::Result<Report> {
-        let path = path_in(dir);
+        let path = dir.join(FILE);
         let report: Report = json_file::read_or_default(&path)?;
         json_file::check_version(&path, VERSION, report.version)?;
         Ok(report)
     }
 
     pub(super) fn write(&self, dir: &Path) -> io::Result<()> {
-        let unfinished = dir.join("report.tmp");
-        fs::write(&unfinished, serde_json::to_vec(self)?)?;
-        fs::rename(unfinished, path_in(dir))
+        Dir::open(dir)?.write_private(FILE, &serde_json::to_vec(self)?)
     }
-}
-
-fn path_in(dir: &Path) -> PathBuf {
-    dir.join("report")
 }

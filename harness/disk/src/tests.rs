@@ -389,3 +389,59 @@ fn a_full_journal_makes_the_earlier_changes_durable() {
 
     assert_eq!((machine.read("early"), machine.read("late")), (Some("kept".into()), None));
 }
+
+/// Appends a forged change to the journal, and then lets the power fail.
+fn undo_forged(machine: &mut Machine, change: pending::DirectoryChange) -> anyhow::Error {
+    let mut journal = journal::Journal::open(&machine.data()).expect("a journal");
+    journal.write(pending::Event::Names(change)).expect("written");
+    fs::write(machine.data().join(KEPT_DIRECTORY).join("1"), "planted").expect("written");
+    drop(journal);
+
+    machine.cut_power(None);
+    Disk::faulty(&machine.orders_dir(), &machine.data()).expect_err("the journal is refused")
+}
+
+#[test]
+fn a_forged_journal_cannot_touch_a_file_outside_the_data_directory() {
+    use pending::DirectoryChange::{Created, Removed, Renamed};
+
+    for detour in ["outside", "data/../outside", "data/link"] {
+        for kind in 0..3 {
+            let mut machine = Machine::new();
+            let outside = machine.data().with_file_name("outside");
+            fs::create_dir(&outside).expect("a directory");
+            fs::write(outside.join("file"), "theirs").expect("written");
+            std::os::unix::fs::symlink(&outside, machine.data().join("link")).expect("a link");
+
+            let path = machine.data().with_file_name(detour).join("file").into_os_string();
+            let file = FileId::from(&outside.metadata().expect("it exists"));
+            let change = match kind {
+                0 => Created { path },
+                1 => Removed { path, kept: pending::KeptLink { number: 1, file } },
+                _ => {
+                    Renamed { from: machine.data().join("stolen").into(), to: path, replaced: None }
+                }
+            };
+
+            let error = undo_forged(&mut machine, change);
+            let found = fs::read_to_string(outside.join("file")).ok();
+            assert_eq!(found.as_deref(), Some("theirs"), "{detour} {kind}: {error:#}");
+        }
+    }
+}
+
+#[test]
+fn the_journal_is_not_opened_through_a_link() {
+    for name in [JOURNAL_FILE, KEPT_DIRECTORY] {
+        let machine = Machine::new();
+        let outside = tempfile::tempdir().expect("a directory");
+        let file = outside.path().join("file");
+        fs::write(&file, "").expect("written");
+
+        let target = if name == JOURNAL_FILE { &file } else { outside.path() };
+        std::os::unix::fs::symlink(target, machine.data().join(name)).expect("a link");
+
+        assert!(Disk::faulty(&machine.orders_dir(), &machine.data()).is_err(), "{name}");
+        assert_eq!(fs::read(&file).expect("it still exists"), b"");
+    }
+}

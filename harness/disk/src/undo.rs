@@ -1,20 +1,21 @@
 //! Simulates a power failure on a real directory, by applying a [`Rollback`] to its files.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use rustix::fs::{CWD, RenameFlags, XattrFlags, fremovexattr, fsetxattr, renameat_with};
+use rustix::fs::{XattrFlags, fremovexattr, fsetxattr};
 use rustix::io::Errno;
 
 use super::file_id::FileId;
 use super::if_found;
 use super::journal::Journal;
 use super::loss::Loss;
+use super::nofollow::{Access, Dir, Entry};
 use super::pending::{DirectoryChange, Event, Pending};
 use super::rollback::{Contents, Rollback};
 
@@ -23,7 +24,7 @@ use super::rollback::{Contents, Rollback};
 pub(super) struct Damage {
     /// The number of bytes rolled back.
     pub(super) bytes: u64,
-    /// The files that lost bytes or their name.
+    /// The files that lost bytes or their name, relative to the data directory.
     pub(super) files: BTreeSet<PathBuf>,
     /// The directory changes that were undone.
     pub(super) names: u64,
@@ -33,23 +34,22 @@ pub(super) struct Damage {
 
 /// Simulates a power failure. If the process is killed partway through, the next process can safely
 /// run this again.
-pub(super) fn undo(journal: &mut Journal, data: &Path, loss: Loss) -> Result<Damage> {
+pub(super) fn undo(journal: &mut Journal, loss: Loss) -> Result<Damage> {
     let mut rollback = Rollback::new(journal.pending(), loss);
 
     // We undo names first, so that we visit only the surviving files, under their surviving names.
     let mut damage = undo_names(&rollback, journal).context("cannot undo the directory changes")?;
 
     let mut files = BTreeMap::new();
-    find_changed(data, journal.pending(), &mut files)
-        .with_context(|| format!("cannot search {}", data.display()))?;
+    find_changed(journal.data(), Path::new(""), journal.pending(), &mut files)
+        .context("cannot search the data directory")?;
 
     // Inode numbers differ between runs, and a seed should not depend on them.
     for (path, file) in
         files.into_iter().map(|(file, path)| (path, file)).collect::<BTreeMap<_, _>>()
     {
         let lost_before = rollback.lost_bytes;
-        let opened = fs::File::options().read(true).write(!path.is_dir()).open(&path);
-        opened
+        open(journal.data(), &path)
             .and_then(|mut real| rollback.undo_file(journal.pending(), file, &mut real))
             .with_context(|| format!("cannot undo the changes of {}", path.display()))?;
         if rollback.lost_bytes > lost_before {
@@ -61,25 +61,38 @@ pub(super) fn undo(journal: &mut Journal, data: &Path, loss: Loss) -> Result<Dam
     Ok(Damage { bytes: rollback.lost_bytes, kept_sectors: rollback.kept_sectors, ..damage })
 }
 
-/// Searches `path` recursively, and finds one name for each file with pending changes.
+/// Opens a directory for reading, or a file for writing.
+fn open(data: &Dir, path: &Path) -> io::Result<fs::File> {
+    match data.dir(path) {
+        Ok(directory) => directory.as_file().try_clone(),
+        Err(_) => data.file(path, Access::UpdateLinked),
+    }
+}
+
+/// Searches the directory at `path` recursively, and finds one name for each file with pending
+/// changes.
 fn find_changed(
+    directory: &Dir,
     path: &Path,
     pending: &Pending,
     found: &mut BTreeMap<FileId, PathBuf>,
 ) -> io::Result<()> {
-    // A process outside the layer may be deleting files.
-    let Some(metadata) = if_found(fs::metadata(path))? else { return Ok(()) };
-    if pending.has_file(FileId::from(&metadata)) {
-        found.insert(FileId::from(&metadata), path.into());
+    let own = FileId::from(&directory.as_file().metadata()?);
+    if pending.has_file(own) {
+        found.insert(own, path.into());
     }
 
-    if metadata.is_dir() {
-        for entry in if_found(fs::read_dir(path))?.into_iter().flatten() {
-            let entry = entry?;
-            let kind = entry.file_type()?;
-            if (kind.is_dir() || kind.is_file()) && entry.file_name() != crate::KEPT_DIRECTORY {
-                find_changed(&entry.path(), pending, found)?;
+    // A process outside the layer may be deleting files.
+    for (name, kind) in if_found(directory.list())?.unwrap_or_default() {
+        if kind.is_dir() && name != crate::KEPT_DIRECTORY {
+            if let Some(inner) = if_found(directory.dir(&name))? {
+                find_changed(&inner, &path.join(name), pending, found)?;
             }
+        } else if kind.is_file()
+            && let Some(metadata) = if_found(directory.entry(&name)?.metadata())?
+            && pending.has_file(FileId::from(&metadata))
+        {
+            found.insert(FileId::from(&metadata), path.join(name));
         }
     }
     Ok(())
@@ -91,14 +104,14 @@ fn undo_names(rollback: &Rollback, journal: &mut Journal) -> io::Result<Damage> 
     // We journal each step, because repeating a step after a kill could hit a different file with
     // the same name.
     for change in rollback.lost_names(journal.pending()) {
-        undo_directory_change(&change, journal)?;
+        if_found(undo_directory_change(&change, journal))?;
         journal.write(Event::NamesReverted)?;
 
         damage.names += 1;
         if let DirectoryChange::Created { path } | DirectoryChange::Renamed { to: path, .. } =
             change
         {
-            damage.files.insert(path.into());
+            damage.files.insert(journal.relative(path.as_ref())?.into());
         }
     }
     Ok(damage)
@@ -134,32 +147,38 @@ impl Contents for fs::File {
     }
 }
 
-/// Undoes a directory change, which the process may have only partly made.
+/// Undoes a directory change, which the process may have only partly made. Fails with `NotFound`
+/// if there is nothing left to undo.
 fn undo_directory_change(change: &DirectoryChange, journal: &Journal) -> io::Result<()> {
-    let inspect = |path: &OsString| if_found(fs::symlink_metadata(path));
     match change {
-        DirectoryChange::Created { path } => match inspect(path)? {
-            Some(found) if !found.is_dir() => fs::remove_file(path)?,
-            // A process outside the layer may have put files into the directory.
-            Some(_) if fs::read_dir(path)?.next().is_none() => fs::remove_dir(path)?,
-            _ => {}
-        },
+        DirectoryChange::Created { path } => remove_created(&journal.locate(path)?),
         DirectoryChange::Removed { path, kept } => {
-            if_found(fs::rename(journal.path_of(*kept), path))?;
+            journal.kept_entry(*kept)?.rename(&journal.locate(path)?)
         }
         DirectoryChange::Renamed { from, to, replaced } => {
-            if inspect(from)?.is_none() {
-                if_found(fs::rename(to, from))?;
+            let to = journal.locate(to)?;
+            if let Some(from) = if_found(journal.locate(from))?
+                && if_found(from.metadata())?.is_none()
+            {
+                if_found(to.rename(&from))?;
             }
-            if let Some(kept) = replaced {
-                if_found(fs::rename(journal.path_of(*kept), to))?;
-            }
+            replaced.map_or(Ok(()), |kept| journal.kept_entry(kept)?.rename(&to))
         }
         DirectoryChange::Exchanged { from, to, moved } => {
-            if inspect(to)?.is_some_and(|found| FileId::from(&found) == *moved) {
-                renameat_with(CWD, from, CWD, to, RenameFlags::EXCHANGE)?;
+            let to = journal.locate(to)?;
+            if FileId::from(&to.metadata()?) == *moved {
+                to.exchange(&journal.locate(from)?)?;
             }
+            Ok(())
         }
     }
-    Ok(())
+}
+
+fn remove_created(entry: &Entry) -> io::Result<()> {
+    if !entry.metadata()?.is_dir() {
+        return fs::remove_file(entry.path());
+    }
+
+    // A process outside the layer may have put files into the directory.
+    if entry.dir()?.list()?.is_empty() { fs::remove_dir(entry.path()) } else { Ok(()) }
 }

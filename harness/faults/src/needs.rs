@@ -6,12 +6,13 @@
 //! run starts.
 
 use splitbrain_config::units::Time;
+use splitbrain_record::Diagnostic;
 use splitbrain_record::{FaultClass, OnData, OnLinks};
 use splitbrain_targets::Settings;
 use splitbrain_targets::description::{Description, FileRole};
-use splitbrain_targets::disk;
+use splitbrain_testbed::machine::KernelFeature;
 use splitbrain_testbed::{Instrument, Placement};
-use splitbrain_tracer::{self as tracer, Skew};
+use splitbrain_tracer::Skew;
 
 use super::schedule::Schedule;
 use super::trigger::Trigger;
@@ -235,21 +236,18 @@ impl Needs {
         if self.task.is_some() { Resource::Task } else { self.holds }
     }
 
-    /// Returns why this machine can't run the fault against `target`, or `None` if it can.
-    pub fn unavailable_here(&self, target: &Description) -> Option<String> {
+    /// Checks that this machine can run the fault against `target`.
+    pub fn check_machine(&self, target: &Description) -> Result<(), Diagnostic> {
         if self.has(Feature::Packets) {
-            return Placement::choose(target, &[])
-                .require_switch("it")
-                .err()
-                .map(|error| error.message);
+            return Placement::choose(target, &[]).require_switch("it");
         }
         if self.is_traced() {
-            return tracer::unavailable().map(String::from);
+            return KernelFeature::Tracing.check();
         }
         if self.has(Feature::FileLayer) && target.launch.disk.is_none() {
-            return disk::cannot_mount().map(String::from);
+            return KernelFeature::FileLayer.check();
         }
-        None
+        Ok(())
     }
 
     /// Returns why `target` doesn't meet these needs, or `None` if it does. A missing leader is

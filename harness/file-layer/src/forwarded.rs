@@ -14,6 +14,7 @@ use std::thread;
 
 use nix::errno::Errno;
 use serde::{Deserialize, Serialize};
+use splitbrain_disk::nofollow::Dir;
 
 use crate::inodes::path_to;
 use crate::layer::{Layer, is_killed};
@@ -53,9 +54,9 @@ impl LayerCall {
 
 /// Starts serving forwarded calls. Each call gets its own thread, because a sync may be stalled.
 pub(crate) fn serve(orders: &Path, layer: Arc<Layer>) -> io::Result<()> {
-    let orders = File::open(orders)?;
-    fs::remove_file(socket_in(&orders)).ok();
-    let listener = UnixListener::bind(socket_in(&orders))?;
+    let orders = Dir::open(orders)?;
+    fs::remove_file(socket_in(orders.as_file())).ok();
+    let listener = UnixListener::bind(socket_in(orders.as_file()))?;
 
     thread::spawn(move || {
         for harness in listener.incoming().map_while(Result::ok) {

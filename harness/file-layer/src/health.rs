@@ -9,7 +9,9 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use splitbrain_disk::nofollow::{self, Access, Dir, Entry};
 
 /// The file that lists the unsupported calls, one per line.
 const UNSUPPORTED: &str = "unsupported";
@@ -18,25 +20,26 @@ const UNSUPPORTED: &str = "unsupported";
 pub struct Log {
     /// The locked file.
     pub file: File,
-    path: PathBuf,
+    entry: Entry,
 }
 
 impl Log {
     /// Creates this process's log in the control directory `orders`.
     pub fn create(orders: &Path) -> io::Result<Log> {
-        let path = orders.join(format!("layer-{}.log", std::process::id()));
+        let orders = Dir::open(orders)?;
+        let entry = orders.entry(format!("layer-{}.log", std::process::id()))?;
 
         // Lock the file under a temporary name, so that the harness never sees it unlocked.
-        let unfinished = path.with_extension("tmp");
-        let file = File::create(&unfinished)?;
+        let unfinished = format!("layer-{}.tmp", std::process::id());
+        let file = orders.file(&unfinished, Access::UpdatePrivate)?;
         file.lock()?;
-        fs::rename(unfinished, &path)?;
-        Ok(Log { file, path })
+        fs::rename(orders.entry(unfinished)?.path(), entry.path())?;
+        Ok(Log { file, entry })
     }
 
     /// Reports a normal exit.
     pub fn remove(self) -> io::Result<()> {
-        fs::remove_file(&self.path)
+        fs::remove_file(self.entry.path())
     }
 }
 
@@ -45,7 +48,7 @@ pub fn failure(orders: &Path) -> Option<String> {
     let paths = fs::read_dir(orders).ok()?.flatten().map(|entry| entry.path());
     let messages =
         paths.filter(|path| path.extension() == Some("log".as_ref())).filter_map(|path| {
-            let log = File::open(path).ok()?;
+            let log = nofollow::open(&path, Access::Read).ok()?;
             log.try_lock_shared().ok()?;
             if log.metadata().ok()?.nlink() == 0 {
                 return None;
@@ -64,7 +67,7 @@ pub fn failure(orders: &Path) -> Option<String> {
 /// Records a call that the layer cannot support. This must happen before the program gets its error.
 pub fn record_unsupported(orders: &Path, call: &str) {
     if !unsupported(orders).contains(call) {
-        let file = File::options().append(true).create(true).open(orders.join(UNSUPPORTED));
+        let file = Dir::open(orders).and_then(|orders| orders.file(UNSUPPORTED, Access::Append));
         // Ignore errors: the harness detects a full disk on its own.
         file.and_then(|mut file| file.write_all(format!("{call}\n").as_bytes())).ok();
     }
@@ -72,6 +75,7 @@ pub fn record_unsupported(orders: &Path, call: &str) {
 
 /// Returns the unsupported calls that the program made, across all its restarts.
 pub fn unsupported(orders: &Path) -> BTreeSet<String> {
-    let text = fs::read_to_string(orders.join(UNSUPPORTED)).unwrap_or_default();
+    let file = nofollow::open(&orders.join(UNSUPPORTED), Access::Read);
+    let text = file.and_then(io::read_to_string).unwrap_or_default();
     text.lines().map(String::from).collect()
 }

@@ -69,8 +69,8 @@ pub fn serve(
     is_absent: bool,
     recording: Option<&Path>,
 ) -> Result<()> {
-    // The kernel has already applied the program's umask.
-    umask(rustix::fs::Mode::empty());
+    // Our own files are private. The program's files get their modes after we create them.
+    umask(rustix::fs::Mode::from(0o077));
     let descriptors = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: descriptors, maximum: descriptors })?;
 

@@ -4,12 +4,13 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 use procfs::process::Process;
+use splitbrain_disk::nofollow::Dir;
 use splitbrain_disk::{JOURNAL_FILE, KEPT_DIRECTORY};
 
 /// Returns whether a path, relative to the data directory, belongs to the undo journal and not to the store.
@@ -49,8 +50,9 @@ impl Root {
         let caller = Process::new(thread as i32).and_then(|process| process.status());
         let caller = caller.map_err(io::Error::other)?;
         let mode = mode & !caller.umask.unwrap_or(0);
-        std::os::unix::fs::lchown(&self.path, Some(caller.fuid), Some(caller.fgid))?;
-        fs::set_permissions(&self.path, fs::Permissions::from_mode(mode))?;
+        let root = Dir::open(&self.path)?;
+        fchown(root.as_file(), Some(caller.fuid), Some(caller.fgid))?;
+        root.as_file().set_permissions(fs::Permissions::from_mode(mode))?;
 
         self.is_created.store(true, Ordering::SeqCst);
         Ok(())

@@ -22,7 +22,7 @@
 //! All links are relative, so the directory can be copied to another machine.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{DirBuilderExt as _, FileTypeExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -37,7 +37,7 @@ use super::abandoned::{self, InUseGuard};
 use super::logs::LOGS;
 use super::nofollow::{self, Dir};
 use super::sparse::{self, shrink};
-use super::{compressed, latest, secret};
+use super::{compressed, latest, private, secret};
 
 const NODES: &str = "nodes";
 /// The subdirectory for the assertion files in a node's directory.
@@ -111,7 +111,8 @@ impl SuiteDirectory {
         // Two harnesses may start within the same second.
         let mut name = format!("{stamp}-{suite}");
         let mut attempt = 2;
-        while let Err(error) = fs::create_dir(out.join(&name)) {
+        let mode = private::directory_mode();
+        while let Err(error) = fs::DirBuilder::new().mode(mode).create(out.join(&name)) {
             if error.kind() != io::ErrorKind::AlreadyExists {
                 return Err(error);
             }
@@ -422,6 +423,11 @@ impl RunDirectory {
         remove_data(&self.location.open()?)
     }
 
+    /// Removes the sockets that processes have left behind, because archivers can't pack them.
+    pub fn remove_sockets(&self) -> io::Result<()> {
+        remove_sockets(&self.location.open()?)
+    }
+
     /// Trims very long logs, keeping only the end.
     pub fn trim_logs(&self) -> io::Result<()> {
         let nodes = self.location.join(NODES).open()?;
@@ -434,6 +440,17 @@ impl RunDirectory {
         let run = self.location.open()?;
         all_data(&run)?.iter().try_for_each(|data| shrink(&run.dir(data)?))
     }
+}
+
+fn remove_sockets(dir: &Dir) -> io::Result<()> {
+    for (name, kind) in dir.list()? {
+        if kind.is_dir() {
+            remove_sockets(&dir.dir(name)?)?;
+        } else if kind.is_socket() {
+            dir.remove(name)?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether the store, the user's commands or the driver wrote this file. Its path is

@@ -16,7 +16,7 @@ pub mod input;
 pub mod latest;
 pub mod log_index;
 pub mod logs;
-pub mod nofollow;
+pub mod private;
 pub mod secret;
 pub mod space;
 pub mod sparse;
@@ -25,3 +25,5 @@ pub mod summary;
 pub mod temporary;
 pub mod url_password;
 pub mod write_behind;
+
+pub use splitbrain_disk::nofollow;

@@ -1,8 +1,9 @@
 //! Copes with a machine that has no usable temporary directory, such as a container with a
 //! read-only root.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 use splitbrain_record::Diagnostic;
@@ -19,4 +20,10 @@ pub fn unusable(error: io::Error) -> Diagnostic {
         format!("cannot use the temporary directory {}: {error}", directory.display()),
         "set TMPDIR to a directory that you can write to",
     )
+}
+
+/// Creates a temporary directory that is as private as a run's directory.
+pub fn directory() -> Result<tempfile::TempDir, Diagnostic> {
+    let mode = Permissions::from_mode(crate::private::directory_mode());
+    tempfile::Builder::new().prefix("splitbrain-").permissions(mode).tempdir().map_err(unusable)
 }

@@ -182,9 +182,7 @@ impl Search<'_> {
         let (explorer, log) =
             Explorer::new(subject, options, self.seed, self.resume.as_deref(), &progress)?;
 
-        for limit in explorer.limits_of_machine() {
-            args.output.note(&format!("Warning: {limit}"));
-        }
+        super::output::warn_about_machine(&explorer.untestable(), &args.waive);
 
         let batch = self.start_batch("explore", &explorer.targets(), &log)?;
         let (report, result) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;

@@ -301,6 +301,7 @@ pub fn command() -> clap::Command {
 /// Parses the command line and runs the command.
 pub fn main() -> std::process::ExitCode {
     panic::install_hook();
+    splitbrain_results::private::restrict_umask();
 
     // Arguments end up in plans, reports and replay commands, which are all text.
     if let Some(argument) = std::env::args_os().find(|argument| argument.to_str().is_none()) {

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{Diagnostic, RunRecord, RunResult, SuiteRecord, Untested, Waiver};
 use splitbrain_reports::export::svg;
 use splitbrain_reports::text::{self, Style};
 use splitbrain_results::directory::{self, SuiteDirectory};
@@ -215,4 +215,13 @@ pub(super) fn command_line(arguments: impl IntoIterator<Item = String>) -> anyho
     let mut words = vec!["splitbrain".to_string()];
     words.extend(arguments.into_iter().map(|argument| url_password::masked(&argument)));
     shlex::try_join(words.iter().map(String::as_str)).context("an argument has a zero byte")
+}
+
+/// Says at once if this machine rules out a pass, unless the user has accepted its limits.
+pub(super) fn warn_about_machine(untestable: &[Untested], waived: &[Waiver]) {
+    if !waived.contains(&Waiver::Machine)
+        && let Some(warning) = text::machine_warning(untestable)
+    {
+        eprint(&warning);
+    }
 }

@@ -399,6 +399,7 @@ fn run_standard(
 ) -> anyhow::Result<SuiteRecord> {
     let progress = args.output.progress();
     progress.expect_names(&standard.names());
+    super::output::warn_about_machine(&standard.untestable(), &args.waive);
 
     // The summary must not pass if this process is killed between two stages.
     let mut summary = batch.summary(SuitePlan::default(), Vec::new());

@@ -7,13 +7,10 @@
 //! The built-in store has its own layer. We start any other store on splitbrain's FUSE file system,
 //! which uses the same protocol.
 
+use std::io;
 use std::path::Path;
-use std::process::Command;
-use std::sync::OnceLock;
-use std::{fs, io};
 
 use nix::fcntl::{Flock, FlockArg};
-use nix::unistd::geteuid;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
@@ -21,64 +18,6 @@ pub use splitbrain_file_layer::belongs_to_layer;
 use splitbrain_file_layer::{JOURNAL_FILE, KEPT_DIRECTORY};
 
 use splitbrain_results::nofollow::{Access, Dir};
-
-/// Returns why the FUSE layer cannot be mounted on this machine, or `None` if it can. The result is
-/// cached.
-pub fn cannot_mount() -> Option<&'static str> {
-    static WHY: OnceLock<Option<String>> = OnceLock::new();
-    WHY.get_or_init(find_mount_obstacle).as_deref()
-}
-
-fn find_mount_obstacle() -> Option<String> {
-    let device = "/dev/fuse";
-    if let Err(error) = fs::File::options().read(true).write(true).open(device) {
-        return Some(format!("it needs {device}, which cannot be opened here: {error}"));
-    }
-
-    // Containers and some distributions forbid mount namespaces.
-    let user = if geteuid().is_root() { None } else { Some("--user") };
-    let tried = Command::new("unshare").args(user).args(["--mount", "true"]).output().ok()?;
-    if tried.status.success() {
-        return None;
-    }
-
-    let stderr = String::from_utf8_lossy(&tried.stderr);
-    let why = format!("it needs a mount namespace, which cannot be created here: {stderr}");
-    Some(why.trim_end().to_string())
-}
-
-/// Wraps a node's command line so that it runs with the FUSE layer mounted on `data`. Returns it
-/// unchanged if the layer cannot be mounted. `forwards_calls` says whether the harness intercepts
-/// the calls that never reach FUSE. If `recording` is given, the layer appends all changes to it.
-pub fn wrap_command(
-    data: &Path,
-    orders: &Path,
-    recording: Option<&Path>,
-    forwards_calls: bool,
-    words: Vec<String>,
-) -> io::Result<Vec<String>> {
-    if cannot_mount().is_some() {
-        return Ok(words);
-    }
-
-    let mut line = vec![
-        std::env::current_exe()?.display().to_string(),
-        "disk".to_string(),
-        "--data".to_string(),
-        data.display().to_string(),
-        "--orders".to_string(),
-        orders.display().to_string(),
-    ];
-    if forwards_calls && !data.exists() {
-        line.push("--absent".to_string());
-    }
-    if let Some(recording) = recording {
-        line.extend(["--record".to_string(), recording.display().to_string()]);
-    }
-    line.push("--".to_string());
-    line.extend(words);
-    Ok(line)
-}
 
 /// Waits for a killed node's layer to exit, and marks all its data as synced. Call this before
 /// another process changes the files, which would invalidate the undo log.

@@ -34,6 +34,7 @@ mod processes;
 pub mod program;
 pub mod programs;
 mod remote;
+mod replaced;
 pub mod resolved;
 pub mod role;
 mod status;
@@ -42,6 +43,7 @@ pub mod template;
 mod topology;
 
 use async_trait::async_trait;
+pub use replaced::OWN_PROGRAM;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::{NodeId, Op, Outcome};
 pub use splitbrain_record::GroupId;

@@ -66,7 +66,7 @@ impl Names<'_> {
             "member" => self.member.map(|node| self.topology.own_name(node).to_string()),
             "backup" => Some(self.topology.backup().display().to_string()),
             "user" => Some(user()),
-            "splitbrain" => Some(std::env::current_exe().ok()?.display().to_string()),
+            "splitbrain" => crate::replaced::own_path(),
             _ => self.service_value(name).or_else(|| self.process_value(name)),
         }
     }

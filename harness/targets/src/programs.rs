@@ -10,6 +10,7 @@ use super::description::{Description, keys, to_json};
 use super::installed::{self, Installation, Package};
 use super::loading::spec::TargetSpec;
 use super::program::{find_program_in, output};
+use super::replaced::FirstBuilds;
 use super::template;
 use crate::embedded;
 
@@ -22,6 +23,7 @@ pub(super) struct Programs {
     /// The environment variables that let a process find the installed programs and libraries.
     environment: BTreeMap<String, String>,
     remedy: Remedy,
+    pub(super) first_builds: FirstBuilds,
     /// The wanted release, if we don't know yet whether the installation has it.
     unconfirmed: Option<Package>,
 }
@@ -81,7 +83,13 @@ impl Programs {
         }
 
         let environment = installation.as_ref().map(Installation::environment).unwrap_or_default();
-        Ok(Programs { installation, environment, remedy, unconfirmed })
+        Ok(Programs {
+            installation,
+            environment,
+            remedy,
+            first_builds: FirstBuilds::default(),
+            unconfirmed,
+        })
     }
 
     /// Checks that a store that reports this version is the release that the target asks for.

@@ -363,7 +363,12 @@ impl Target {
         }
 
         let program = words.first_mut().context("there is no command that starts a node")?;
-        *program = self.programs.find(program)?.display().to_string();
+        let mut path = self.programs.find(program)?;
+        // We rewrite the scripts in the run's directory ourselves, whenever a setting changes.
+        if !path.starts_with(topology.run_directory()) {
+            path = self.programs.first_builds.same_build(path)?;
+        }
+        *program = path.display().to_string();
         Ok(words)
     }
 

@@ -25,9 +25,13 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{dup2_stderr, getegid, geteuid};
 use splitbrain_file_layer::health::Log;
+use splitbrain_results::nofollow::Dir;
+use splitbrain_targets::OWN_PROGRAM;
 
-use super::linux::descriptor;
-use super::linux::namespace::gain_namespace_privileges;
+use super::linux::{descriptor, privileges};
+
+/// The device through which the kernel talks to a FUSE server.
+pub(crate) const DEVICE: &str = "/dev/fuse";
 
 /// The arguments of `splitbrain disk`.
 #[derive(Args, Clone, Debug)]
@@ -52,6 +56,30 @@ pub struct DiskArgs {
     program: Vec<String>,
 }
 
+/// Wraps a node's command line so that it runs with the file layer mounted on `data`.
+/// `forwards_calls` says whether the harness intercepts the calls that never reach FUSE. If
+/// `recording` is given, the layer appends all changes to it.
+pub(crate) fn wrap(
+    data: &Path,
+    orders: &Path,
+    recording: Option<&Path>,
+    forwards_calls: bool,
+    argv: Vec<String>,
+) -> Vec<String> {
+    let mut line = vec![OWN_PROGRAM.to_string(), "disk".to_string()];
+    line.extend(["--data".to_string(), data.display().to_string()]);
+    line.extend(["--orders".to_string(), orders.display().to_string()]);
+    if forwards_calls && !data.exists() {
+        line.push("--absent".to_string());
+    }
+    if let Some(recording) = recording {
+        line.extend(["--record".to_string(), recording.display().to_string()]);
+    }
+    line.push("--".to_string());
+    line.extend(argv);
+    line
+}
+
 /// Runs the command. This only returns on failure, except in the server process.
 pub fn run(arguments: DiskArgs) -> ExitCode {
     let done = if arguments.serve { serve(&arguments) } else { start(&arguments) };
@@ -73,17 +101,14 @@ fn start(arguments: &DiskArgs) -> Result<()> {
         fs::create_dir_all(directory)
             .with_context(|| format!("cannot create {}", directory.display()))?;
     }
+    // A store could replace its data directory with a link, to make us undo changes elsewhere.
+    Dir::open(&arguments.data)
+        .with_context(|| format!("cannot open {}", arguments.data.display()))?;
     let data = fs::canonicalize(&arguments.data)?;
     let server = start_server(arguments, &data).context("cannot start the server")?;
 
     // Only the server may keep the device open, so that calls fail instead of hanging if it dies.
-    gain_namespace_privileges()?;
-    let fuse = fs::File::options()
-        .read(true)
-        .write(true)
-        .open("/dev/fuse")
-        .context("cannot open /dev/fuse")?;
-    mount_privately(&data, &fuse)?;
+    let fuse = mount_privately(&data)?;
     descriptor::send(&server, fuse.as_fd()).context("the server has exited")?;
     drop(fuse);
 
@@ -96,8 +121,11 @@ fn start(arguments: &DiskArgs) -> Result<()> {
 /// input.
 fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
     let (ours, theirs) = UnixStream::pair()?;
-    let mut server = Command::new(std::env::current_exe()?);
-    server.args(["disk", "--serve", "--orders"]).arg(std::path::absolute(&arguments.orders)?);
+    let mut server = Command::new(OWN_PROGRAM);
+    server
+        .arg0("splitbrain")
+        .args(["disk", "--serve", "--orders"])
+        .arg(std::path::absolute(&arguments.orders)?);
     server.arg("--data").arg(data).args(arguments.absent.then_some("--absent"));
     if let Some(recording) = &arguments.record {
         server.arg("--record").arg(std::path::absolute(recording)?);
@@ -111,12 +139,18 @@ fn start_server(arguments: &DiskArgs, data: &Path) -> Result<UnixStream> {
     Ok(ours)
 }
 
-/// Moves this process into a new mount namespace, and mounts the file system over `data` there.
-fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
+/// Moves this process into a new mount namespace, and mounts a FUSE file system over `data` there.
+/// Returns the device from which a server reads its requests.
+pub(crate) fn mount_privately(data: &Path) -> Result<fs::File> {
+    privileges::gain(privileges::MOUNTS)?;
+    let opened = fs::File::options().read(true).write(true).open(DEVICE);
+    let fuse = opened.with_context(|| format!("cannot open {DEVICE}"))?;
+
     unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
     // Otherwise the mount could propagate to the harness's namespace.
     let none: Option<&str> = None;
-    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)
+        .context("cannot change mounts")?;
 
     let options = format!(
         "fd={},rootmode=40000,user_id={},group_id={},allow_other,default_permissions",
@@ -126,7 +160,8 @@ fn mount_privately(data: &Path, fuse: &fs::File) -> Result<()> {
     );
     let flags = MsFlags::MS_NODEV | MsFlags::MS_NOSUID;
     mount(Some("splitbrain"), data, Some("fuse"), flags, Some(options.as_str()))
-        .with_context(|| format!("cannot mount a file system over {}", data.display()))
+        .with_context(|| format!("cannot mount a file system over {}", data.display()))?;
+    Ok(fuse)
 }
 
 /// The environment variable that marks the server as already detached from its parent.
@@ -140,8 +175,8 @@ const DETACHED: &str = "SPLITBRAIN_DISK_DETACHED";
 fn serve(arguments: &DiskArgs) -> Result<()> {
     let is_detached = std::env::var_os(DETACHED).is_some();
     if !is_detached {
-        let mut detached = Command::new(std::env::current_exe()?);
-        detached.args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
+        let mut detached = Command::new(OWN_PROGRAM);
+        detached.arg0("splitbrain").args(std::env::args_os().skip(1)).env(DETACHED, "1").spawn()?;
         return Ok(());
     }
 
@@ -158,7 +193,7 @@ fn serve(arguments: &DiskArgs) -> Result<()> {
     }));
 
     // The privileges let the journal read write-only files, and restore read-only ones.
-    gain_namespace_privileges()?;
+    privileges::gain(privileges::FILES)?;
 
     // Keep the device open until we have logged any error, because the node fails as soon as it is
     // closed.

@@ -21,6 +21,7 @@ pub mod file_layer;
 pub mod host;
 mod interface;
 pub mod linux;
+pub mod machine;
 pub mod network;
 mod placement;
 pub mod process;

@@ -9,7 +9,7 @@ use splitbrain_record::{Diagnostic, NetworkPath};
 use splitbrain_targets::description::Description;
 
 use super::host::ssh::HostName;
-use super::linux::namespace;
+use super::machine::KernelFeature;
 
 /// Where a run's nodes are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl Placement {
             Kind::External
         } else if let Some(why) = description.needs_shared_network() {
             Kind::Loopback(why)
-        } else if let Some(why) = namespace::refusal_of_kernel() {
-            Kind::Loopback(why.to_string())
+        } else if let Err(Diagnostic { message, help }) = KernelFeature::Networks.check() {
+            Kind::Loopback(format!("{message}; to get namespaces, {help}"))
         } else {
             Kind::Namespaces
         })
@@ -85,14 +85,17 @@ impl Placement {
     ///
     /// If there is no switch. The error says why, and how to get one.
     pub fn require_switch(&self, subject: &str) -> Result<(), Diagnostic> {
-        let why = match self.path() {
+        let help = "see \"The network\" in docs/reference/targets.md";
+        let Diagnostic { message, help } = match self.path() {
             Some(NetworkPath::Switch) => return Ok(()),
-            Some(NetworkPath::Proxies { why }) => why,
-            Some(NetworkPath::Pods) | None => "splitbrain does not start the nodes".to_string(),
+            Some(NetworkPath::Proxies { why }) => {
+                KernelFeature::Networks.check().err().unwrap_or(Diagnostic::new(why, help))
+            }
+            Some(NetworkPath::Pods) | None => {
+                Diagnostic::new("splitbrain does not start the nodes", help)
+            }
         };
-        Err(Diagnostic {
-            message: format!("{subject} needs a separate network for each node: {why}"),
-            help: namespace::HELP.to_string(),
-        })
+        let message = format!("{subject} needs a separate network for each node: {message}");
+        Err(Diagnostic { message, help })
     }
 }

@@ -4,12 +4,11 @@
 //! breakpoints there, and poll until a thread hits one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -84,17 +83,13 @@ pub struct Stall {
     pub stopped: usize,
 }
 
-/// Returns why this machine cannot trace nodes, or `None` if it can. The result is cached.
-pub fn unavailable() -> Option<&'static str> {
-    static WHY: OnceLock<Option<String>> = OnceLock::new();
-    WHY.get_or_init(|| {
-        #[cfg(target_arch = "x86_64")]
-        return super::x86_64::check_machine().err().map(|error| format!("{error:#}"));
+/// Checks that this machine lets us trace a process.
+pub fn check_machine() -> anyhow::Result<()> {
+    #[cfg(target_arch = "x86_64")]
+    return super::x86_64::check_machine();
 
-        #[cfg(not(target_arch = "x86_64"))]
-        Some(format!("the tracer supports only x86_64, and this is {}", std::env::consts::ARCH))
-    })
-    .as_deref()
+    #[cfg(not(target_arch = "x86_64"))]
+    anyhow::bail!("the tracer supports only x86-64, and this is {}", std::env::consts::ARCH)
 }
 
 /// A tracer process. Dropping this kills the tracer, along with everything that it traces.
@@ -125,11 +120,10 @@ impl Tracer {
     }
 
     /// Wraps a command line, so that its program is traced from the first instruction.
-    pub fn wrap(&self, argv: Vec<String>) -> io::Result<Vec<String>> {
-        let own = std::env::current_exe()?.display().to_string();
+    pub fn wrap(&self, argv: Vec<String>) -> Vec<String> {
         let tracer = self.process.id().to_string();
-        let wrapper = [own, WRAPPER.to_string(), tracer];
-        Ok(wrapper.into_iter().chain(argv).collect())
+        let wrapper = ["/proc/self/exe".to_string(), WRAPPER.to_string(), tracer];
+        wrapper.into_iter().chain(argv).collect()
     }
 
     /// Tells the tracer which process is about to run a wrapped command line.
@@ -288,7 +282,7 @@ impl Observer<TracerCommand> for Failures {
         bail!(why.0)
     }
 
-    fn closed(self, _: io::Error) -> String {
+    fn closed(self, _: std::io::Error) -> String {
         "was it killed? The kernel then kills the node too".to_string()
     }
 }

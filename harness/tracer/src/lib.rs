@@ -25,11 +25,9 @@ mod skew;
 mod x86_64;
 
 use std::ffi::OsString;
-use std::io::Write as _;
-use std::process::ExitCode;
 
 pub use client::Tracer;
-pub use client::{ClocksRead, Stall, TraceCall, unavailable};
+pub use client::{ClocksRead, Stall, TraceCall, check_machine};
 pub use functions::FunctionPattern;
 pub use skew::{ClockKind, Skew};
 
@@ -44,18 +42,14 @@ const TRACER: &str = "__tracer";
 const WRAPPER: &str = "__trace";
 
 /// Runs a hidden subcommand, or returns `None` if `command` isn't one of ours.
-pub fn main(command: &str, arguments: &[OsString]) -> Option<ExitCode> {
-    let result = match command {
+pub fn main(command: &str, arguments: &[OsString]) -> Option<anyhow::Result<()>> {
+    match command {
         #[cfg(target_arch = "x86_64")]
-        TRACER => x86_64::serve(),
+        TRACER => Some(x86_64::serve()),
         #[cfg(target_arch = "x86_64")]
-        WRAPPER => x86_64::exec_traced(arguments),
+        WRAPPER => Some(x86_64::exec_traced(arguments)),
         #[cfg(not(target_arch = "x86_64"))]
-        TRACER | WRAPPER => Err(anyhow::anyhow!("tracing needs x86-64: {arguments:?}")),
-        _ => return None,
-    };
-
-    let Err(error): anyhow::Result<()> = result else { return Some(ExitCode::SUCCESS) };
-    writeln!(std::io::stderr(), "splitbrain: {error:#}").ok();
-    Some(ExitCode::from(127))
+        TRACER | WRAPPER => Some(Err(anyhow::anyhow!("tracing needs x86-64: {arguments:?}"))),
+        _ => None,
+    }
 }

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 /// An error with a message and a help text. It prints as the message, followed by `= help: ...` on
 /// the next line.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error,
+)]
 #[error("{message}\n  = help: {help}")]
 pub struct Diagnostic {
     /// What is wrong, and where.

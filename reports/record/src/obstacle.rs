@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Diagnostic;
+
 /// A test or a workload that did not run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -20,8 +22,8 @@ pub struct Untested {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Obstacle {
-    /// This machine lacks something.
-    Machine(String),
+    /// This machine lacks something. The help says how to get it.
+    Machine(Diagnostic),
     /// The failover is too slow, or none was seen.
     Failover(String),
     /// The target lacks something, or does not guarantee it.
@@ -33,7 +35,7 @@ pub enum Obstacle {
 impl Obstacle {
     /// Returns the explanation.
     pub fn why(&self) -> &str {
-        let (Obstacle::Machine(why)
+        let (Obstacle::Machine(Diagnostic { message: why, .. })
         | Obstacle::Failover(why)
         | Obstacle::Target(why)
         | Obstacle::NotApplicable(why)) = self;

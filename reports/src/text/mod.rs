@@ -55,6 +55,7 @@ pub use screens::shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
 pub use screens::stall_points::{
     STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
 };
+pub use sections::standard::machine_warning;
 pub(crate) use sections::timeline::window as load_and_heal;
 pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};
 

@@ -67,7 +67,7 @@ impl FaultyDisk {
         if let Some(cut) = cut
             && cut.number > state.report.power_failures
         {
-            state.simulate_power_failure(cut, &data)?;
+            state.simulate_power_failure(cut)?;
         }
         Ok(disk)
     }
@@ -233,15 +233,14 @@ impl DiskState {
     }
 
     /// Undoes the changes that are not durable, and adds the loss to the report.
-    fn simulate_power_failure(&mut self, cut: PowerFailure, data: &Path) -> Result<()> {
+    fn simulate_power_failure(&mut self, cut: PowerFailure) -> Result<()> {
         let torn = cut.torn.map(|seed| Loss::Torn { seed, only_contents: cut.only_contents });
-        let loss = undo(&mut self.journal, data, torn.unwrap_or(Loss::Everything))?;
+        let loss = undo(&mut self.journal, torn.unwrap_or(Loss::Everything))?;
 
         let report = &mut self.report;
         report.power_failures = cut.number;
         report.lost_bytes += loss.bytes;
-        let files = loss.files.iter().flat_map(|file| file.strip_prefix(data));
-        report.lost_files = files.map(|file| file.display().to_string()).collect();
+        report.lost_files = loss.files.iter().map(|file| file.display().to_string()).collect();
         report.lost_names += loss.names;
         report.kept_sectors += loss.kept_sectors;
         report.write(&self.report_directory).context("cannot write the report")?;

@@ -5,11 +5,11 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, absolute};
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 
 use super::{DiskState, FaultyDisk};
 use crate::file_id::FileId;
+use crate::nofollow::Entry;
 use crate::pending::{DirectoryChange, Event, KeptLink};
 use crate::{if_found, open_options};
 
@@ -23,8 +23,8 @@ impl FaultyDisk {
     pub fn add<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let created = self.link(path, make)?;
 
-        let metadata = fs::symlink_metadata(path)?;
         let mut state = self.state.lock();
+        let metadata = state.locate(path)?.metadata()?;
         state.note_new_file(&metadata)?;
         state.journal.write(Event::Linked {
             directories: Vec::new(),
@@ -44,30 +44,35 @@ impl FaultyDisk {
         Ok(file)
     }
 
-    /// Calls `make` to link a file at `path`, and journals the new name.
+    /// Calls `make` to link a file at `path`, and journals the new name. `make` gets another path to
+    /// the same place, and must not follow its last component.
     pub fn link<T>(&self, path: &Path, make: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let (mut state, orders) = self.begin_change()?;
         state.check_space(&orders, true)?;
 
+        let entry = state.locate(path)?;
         let change = DirectoryChange::Created { path: absolute(path)?.into() };
-        state.change_names(change, || make(path))
+        state.change_names(change, || make(&entry.path()))
     }
 
     /// Removes a file or an empty directory.
     pub fn remove(&self, path: &Path) -> io::Result<()> {
         let (mut state, _) = self.begin_change()?;
-        let kept = state.plan_kept_link(path)?;
-        let hidden = state.journal.path_of(kept);
+        let entry = state.locate(path)?;
+        let kept = state.plan_kept_link(&entry)?;
+        let hidden = state.journal.kept_entry(kept)?;
 
         let change = DirectoryChange::Removed { path: absolute(path)?.into(), kept };
-        state.change_names(change, || fs::rename(path, hidden))
+        state.change_names(change, || entry.rename(&hidden))
     }
 
     /// Renames a file or directory, replacing whatever is at `to`.
     pub fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (mut state, _) = self.begin_change()?;
-        let replaced = if_found(state.plan_kept_link(to))?;
-        let hidden = replaced.map(|kept| state.journal.path_of(kept));
+        let source = state.locate(from)?;
+        let destination = state.locate(to)?;
+        let replaced = if_found(state.plan_kept_link(&destination))?;
+        let hidden = replaced.map(|kept| state.journal.kept_entry(kept)).transpose()?;
 
         let change = DirectoryChange::Renamed {
             from: absolute(from)?.into(),
@@ -77,25 +82,27 @@ impl FaultyDisk {
         state.change_names(change, || {
             match hidden {
                 // Directories can't be hard-linked, so we move this one aside.
-                Some(hidden) if fs::symlink_metadata(to)?.is_dir() => fs::rename(to, hidden)?,
-                Some(hidden) => fs::hard_link(to, hidden)?,
+                Some(hidden) if destination.metadata()?.is_dir() => destination.rename(&hidden)?,
+                Some(hidden) => fs::hard_link(destination.path(), hidden.path())?,
                 None => {}
             }
-            fs::rename(from, to)
+            source.rename(&destination)
         })
     }
 
     /// Swaps two names atomically (`RENAME_EXCHANGE`).
     pub fn exchange(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (mut state, _) = self.begin_change()?;
-        let moved = FileId::from(&fs::symlink_metadata(from)?);
+        let source = state.locate(from)?;
+        let destination = state.locate(to)?;
+        let moved = FileId::from(&source.metadata()?);
 
         let change = DirectoryChange::Exchanged {
             from: absolute(from)?.into(),
             to: absolute(to)?.into(),
             moved,
         };
-        state.change_names(change, || Ok(renameat_with(CWD, from, CWD, to, RenameFlags::EXCHANGE)?))
+        state.change_names(change, || source.exchange(&destination))
     }
 
     /// Returns a file's metadata, and its link count without the journal's hidden links.
@@ -112,6 +119,10 @@ impl FaultyDisk {
 }
 
 impl DiskState {
+    fn locate(&self, path: &Path) -> io::Result<Entry> {
+        self.journal.locate(absolute(path)?)
+    }
+
     /// Journals a directory change, then makes it. If the change fails, we mark it as reverted,
     /// because undoing a change that never happened could destroy an existing file.
     fn change_names<T>(
@@ -127,11 +138,10 @@ impl DiskState {
         result
     }
 
-    /// Chooses the hidden link that will preserve the file at `path` when the next event removes
-    /// that name.
-    fn plan_kept_link(&self, path: &Path) -> io::Result<KeptLink> {
-        let metadata = fs::symlink_metadata(path)?;
-        if metadata.is_dir() && fs::read_dir(path)?.next().is_some() {
+    /// Chooses the hidden link that will preserve a file when the next event removes its name.
+    fn plan_kept_link(&self, entry: &Entry) -> io::Result<KeptLink> {
+        let metadata = entry.metadata()?;
+        if metadata.is_dir() && !entry.dir()?.list()?.is_empty() {
             return Err(Errno::NOTEMPTY.into());
         }
         Ok(KeptLink { number: self.journal.next(), file: FileId::from(&metadata) })

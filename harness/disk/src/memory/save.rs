@@ -11,6 +11,7 @@ use rustix::fs::{CWD, FileType, Mode, XattrFlags, fsetxattr, mknodat};
 use super::file::{File, Owner, Page};
 use super::tree::Tree;
 use crate::if_found;
+use crate::nofollow::Dir;
 use crate::pending::PAGE;
 
 /// The most pages that we copy or compare at a time.
@@ -18,21 +19,30 @@ const PAGES_AT_ONCE: usize = 32;
 
 impl Tree {
     /// Writes the tree to `root`, which must be missing or empty. `recording` holds its bytes.
+    ///
+    /// Fails if a name leads out of `root`, through `..` or a symbolic link.
     pub fn save(&self, recording: &fs::File, root: &Path) -> io::Result<()> {
+        if self.names.is_empty() {
+            return Ok(());
+        }
+        fs::create_dir_all(root)?;
+        let root = Dir::open(root)?;
+
+        // The first path is the root's own.
         let mut first_names = HashMap::new();
         let mut buffer = vec![0; PAGES_AT_ONCE * PAGE as usize];
-        for (name, id) in self.names.iter() {
-            let path = root.join(name);
+        for (name, id) in self.names.iter().skip(1) {
+            let entry = root.entry(name)?;
             match first_names.insert(id, name) {
-                Some(other) => fs::hard_link(root.join(other), path)?,
-                None => create(&self.files[id], recording, &path, &mut buffer)?,
+                Some(other) => fs::hard_link(root.entry(other)?.path(), entry.path())?,
+                None => create(&self.files[id], recording, &entry.path(), &mut buffer)?,
             }
         }
 
         // A directory may be read-only, and its timestamp changes with every entry.
         for (name, file) in self.entries().rev().filter(|(_, file)| file.owner.file_type().is_dir())
         {
-            set_metadata(&fs::File::open(root.join(name))?, file)?;
+            set_metadata(root.dir(name)?.as_file(), file)?;
         }
         Ok(())
     }
@@ -67,7 +77,7 @@ impl Tree {
 
 fn create(file: &File, recording: &fs::File, path: &Path, buffer: &mut [u8]) -> io::Result<()> {
     match (file.owner.file_type(), &file.target) {
-        (FileType::Directory, _) => return fs::create_dir_all(path),
+        (FileType::Directory, _) => return fs::create_dir(path),
         (FileType::RegularFile, _) => {
             let real = fs::File::create_new(path)?;
             write_pages(file, recording, &real, buffer)?;

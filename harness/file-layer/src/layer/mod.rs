@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use splitbrain_disk::FaultyDisk;
+use splitbrain_disk::nofollow::Dir;
 
 pub(crate) use self::attributes::AttributeChanges;
 pub(crate) use self::names::{Entry, NewFile};
@@ -50,7 +51,7 @@ impl Layer {
     ) -> io::Result<Layer> {
         Ok(Layer {
             disk,
-            inodes: Mutex::new(Inodes::new(File::open(&root.path)?)),
+            inodes: Mutex::new(Inodes::new(Dir::open(&root.path)?.as_file().try_clone()?)),
             root,
             recorder,
             changing_names: Mutex::default(),

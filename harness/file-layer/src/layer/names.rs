@@ -9,7 +9,7 @@ use std::os::unix::fs::{MetadataExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
 use fuser::{FileAttr, FileHandle, FileType, INodeNo, Owner, RenameFlags, ReplyDirectory};
-use nix::libc::{PATH_MAX, S_ISGID, S_ISUID};
+use nix::libc::{PATH_MAX, S_ISGID};
 use rustix::fs::{
     AtFlags, CWD, Mode, OFlags, RawDir, SeekFrom, chmod, linkat, mkdir, mknodat, openat, seek,
 };
@@ -90,15 +90,16 @@ impl Layer {
         let make = |path: &Path| match new {
             NewFile::Directory { mode } => Ok(mkdir(path, Mode::from_raw_mode(mode))?),
             NewFile::Symlink { target } => symlink(target, path),
-            // This path is short enough for a socket address.
-            NewFile::Node { mode, device } => {
-                self.make_node(&path_to(&directory).join(entry.1), mode, device)
-            }
+            NewFile::Node { mode, device } => self.make_node(path, mode, device),
         };
         let create = || {
-            self.disk.add(&path, make)?;
-            let file = open_path(&path)?;
-            give_to(owner, &file, &directory).map(|()| file)
+            let file = self.disk.add(&path, |path| make(path).and_then(|()| open_path(path)))?;
+            give_to(owner, &file, &directory)?;
+            match new {
+                NewFile::Directory { mode } | NewFile::Node { mode, .. } => set_mode(&file, mode)?,
+                NewFile::Symlink { .. } => {}
+            }
+            Ok(file)
         };
 
         let file = self.recorder.change(create, |recording, _| recording.add_new(&path))?;
@@ -107,11 +108,10 @@ impl Layer {
 
     fn make_node(&self, path: &Path, mode: u32, device: u32) -> io::Result<()> {
         let kind = rustix::fs::FileType::from_raw_mode(mode);
-        let permissions = Mode::from_raw_mode(mode);
         if kind.is_socket() && self.sockets.create(path).is_ok() {
-            return Ok(chmod(path, permissions)?);
+            return Ok(());
         }
-        Ok(mknodat(CWD, path, kind, permissions, device.into())?)
+        Ok(mknodat(CWD, path, kind, Mode::from_raw_mode(mode), device.into())?)
     }
 
     /// Creates a file without a name (`O_TMPFILE`).
@@ -127,7 +127,7 @@ impl Layer {
             Ok(openat(&directory, ".", flags, Mode::from_raw_mode(mode))?.into())
         })?;
 
-        let give = || give_to(owner, &file, &directory);
+        let give = || give_to(owner, &file, &directory).and_then(|()| set_mode(&file, mode));
         self.recorder.change(give, |recording, ()| {
             let owner = (&file.metadata()?).into();
             recording.add(Change::Create {
@@ -241,10 +241,13 @@ fn give_to(owner: Owner, file: &File, directory: &File) -> io::Result<()> {
         return Ok(());
     }
 
-    // chown(2) clears the set-user-ID and set-group-ID bits, so we restore them.
-    chown(path_to(file), Some(owner.uid), Some(group))?;
-    if created.mode() & (S_ISUID | S_ISGID) != 0 {
-        fs::set_permissions(path_to(file), created.permissions())?;
-    }
-    Ok(())
+    chown(path_to(file), Some(owner.uid), Some(group))
+}
+
+/// Gives a new file the mode that the program asked for, without our own umask. The kernel has
+/// already applied the program's umask.
+fn set_mode(file: &File, mode: u32) -> io::Result<()> {
+    let created = file.metadata()?;
+    let inherited = if created.is_dir() { created.mode() & S_ISGID } else { 0 };
+    Ok(chmod(path_to(file), Mode::from_raw_mode(mode | inherited))?)
 }

@@ -12,6 +12,7 @@ use std::time::UNIX_EPOCH;
 use parking_lot::Mutex;
 use rustix::fs::{lgetxattr, llistxattr};
 use splitbrain_disk::is_zeros;
+use splitbrain_disk::nofollow::{self, Access};
 
 use super::file::{HEADER, encode};
 use super::{Change, Entry, Inode, now};
@@ -43,7 +44,7 @@ impl Recorder {
     /// new and the program sees `root` (`exists`), we first record the files that are already
     /// there.
     pub(crate) fn start(path: &Path, root: &Path, exists: bool) -> io::Result<Recorder> {
-        let mut file = File::options().append(true).create(true).open(path)?;
+        let mut file = nofollow::open(path, Access::Append)?;
         let size = file.metadata()?.len();
         if size == 0 {
             file.write_all(HEADER)?;

@@ -128,6 +128,9 @@ fn clean_up_data(
     record: &mut RunRecord,
     keep_data: bool,
 ) -> anyhow::Result<()> {
+    // This is only tidiness, so its errors don't count.
+    directory.remove_sockets().ok();
+
     if keep_data || record.result != RunResult::Pass {
         // This only saves space, and fails for a run without nodes.
         directory.shrink_data().ok();

@@ -15,7 +15,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::RunSetup;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::input;
-use splitbrain_targets::disk;
+use splitbrain_targets::{OWN_PROGRAM, disk};
 use splitbrain_testbed::linux::sandbox;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -45,8 +45,13 @@ pub(crate) async fn execute(
     directory: &RunDirectory,
     mut interrupt: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let mut command = Command::new(std::env::current_exe()?);
-    command.arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut command = Command::new(OWN_PROGRAM);
+    command
+        .arg0("splitbrain")
+        .arg(COMMAND)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
     // Use a separate process group, so that signals from the terminal only reach us.
     let mut child = command.process_group(0).spawn().context("cannot start a sandbox")?;
 

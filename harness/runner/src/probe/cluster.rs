@@ -59,8 +59,7 @@ pub(super) fn with_running<T>(
 
     let plans = std::slice::from_ref(plan);
     let target = Targets::open(plans, 1)?.get(plan).target.clone();
-    let mut directory =
-        tempfile::TempDir::with_prefix("splitbrain-probe-").map_err(temporary::unusable)?;
+    let mut directory = temporary::directory()?;
     let mut interrupt = pool.signals.interrupt.subscribe();
     let context = RunContext {
         target,

@@ -52,8 +52,7 @@ pub fn probe(
     command: &[String],
     node: Option<SocketAddr>,
 ) -> anyhow::Result<Result<Vec<String>, Defect>> {
-    let directory =
-        tempfile::TempDir::with_prefix("splitbrain-driver-").map_err(temporary::unusable)?;
+    let directory = temporary::directory()?;
     // The driver runs in the temporary directory, so paths must be absolute.
     let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
 
@@ -90,8 +89,7 @@ pub(super) async fn write_and_read(
     nodes: &[SocketAddr],
     limit: Duration,
 ) -> anyhow::Result<Result<(), Defect>> {
-    let directory =
-        tempfile::TempDir::with_prefix("splitbrain-driver-").map_err(temporary::unusable)?;
+    let directory = temporary::directory()?;
     let argv: Vec<String> = command.iter().map(|argument| absolute_if_file(argument)).collect();
     let commands =
         Commands::new(pool.worker().clone(), directory.path().into(), environment(nodes));

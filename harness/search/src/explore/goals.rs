@@ -204,8 +204,14 @@ pub(super) fn offer_with_observed_obstacles(log: &Log) -> Offer {
 
         let why = format!("no such run started: {}", own[0].why.lines().next().unwrap_or_default());
         let is_optional = part.dimension == Dimension::Size && !part.is_guaranteed;
-        part.obstacle =
-            Some(if is_optional { Obstacle::Target(why) } else { Obstacle::Machine(why) });
+        part.obstacle = Some(if is_optional {
+            Obstacle::Target(why)
+        } else {
+            Obstacle::Machine(splitbrain_record::Diagnostic::new(
+                why,
+                "fix the error that keeps these runs from starting",
+            ))
+        });
         plans.retain(|trial| !trial.has_part(&part.name));
     }
     offer

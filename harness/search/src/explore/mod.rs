@@ -28,12 +28,12 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Obstacle, RunResult, Waiver};
+use splitbrain_record::{RunResult, Untested, Waiver};
 use splitbrain_reports::text::{ExploreReport, ExploreStep, Offer};
 
 use self::images::{ImageSearch, is_recording};
@@ -150,19 +150,15 @@ impl<'a> Explorer<'a> {
         self.planner.space.targets().into_iter().chain(repeatable).collect()
     }
 
-    /// Returns a sentence for each reason why this machine cannot run some of the plans.
-    pub fn limits_of_machine(&self) -> Vec<String> {
-        let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    /// Returns the parts of plans that cannot run, as far as we know before the first run.
+    pub fn untestable(&self) -> Vec<Untested> {
+        let mut all = Vec::new();
         for part in self.planner.offer().parts {
-            if let Some(Obstacle::Machine(why)) = part.obstacle {
-                by_reason.entry(why).or_default().push(part.name);
+            if let Some(obstacle) = part.obstacle {
+                all.push(Untested { name: part.name, is_partial: false, obstacle });
             }
         }
-
-        let sentence = |(why, names): (String, Vec<String>)| {
-            format!("this machine cannot run {}: {why}", names.join(", "))
-        };
-        by_reason.into_iter().map(sentence).collect()
+        all
     }
 
     /// Runs plans until a limit is reached.

@@ -200,7 +200,7 @@ fn a_workload_with_many_keys_goes_without_optional_snapshots() {
 fn a_slow_election_removes_no_part() {
     let mut search = Search::opened(full(), 1, with_election(12_000));
     let mut removed = search.planner.offer().parts;
-    removed.retain(|part| matches!(part.obstacle, Some(Obstacle::Failover(_))));
+    removed.retain(|part| matches!(part.obstacle, Some(splitbrain_record::Obstacle::Failover(_))));
     assert_eq!(removed, []);
 
     let mut missing = BTreeSet::from(["figure-8", "diverged-log", "late-answers"]);

@@ -13,9 +13,7 @@ use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::template;
-use splitbrain_targets::disk;
-use splitbrain_testbed::host::local::intercept;
-use splitbrain_testbed::linux::sandbox;
+use splitbrain_testbed::machine::KernelFeature;
 use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
@@ -163,8 +161,7 @@ impl<'a> FaultContext<'a> {
             ));
         }
 
-        let why = disk::cannot_mount().map(String::from).or_else(sandbox::unavailable);
-        why.map_or(Ok(()), |why| Err(Refusal::Machine(why)))
+        KernelFeature::CrashImages.check().map_err(Refusal::Machine)
     }
 
     pub(super) fn crashes(&self) -> Vec<Crash> {
@@ -350,13 +347,10 @@ impl<'a> FaultContext<'a> {
 
         let awaits_call =
             schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
-        if awaits_call && let Some(why) = intercept::unavailable() {
-            return Err(Refusal::Machine(why.to_string()));
+        if awaits_call {
+            KernelFeature::HeldCalls.check().map_err(Refusal::Machine)?;
         }
-        fault
-            .needs()
-            .unavailable_here(&self.variant.description)
-            .map_or(Ok(()), |why| Err(Refusal::Machine(why)))
+        fault.needs().check_machine(&self.variant.description).map_err(Refusal::Machine)
     }
 }
 

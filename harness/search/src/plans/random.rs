@@ -51,7 +51,7 @@ fn is_usable(fault: &AnyFault, target: &Description, nodes: u16) -> bool {
     };
 
     fault.refusal(&Schedule::default(), target).is_none()
-        && needs.unavailable_here(target).is_none()
+        && needs.check_machine(target).is_ok()
         && fault.problems(nodes).is_empty()
         && may_be_drawn
         && (needs.links.is_none() || nodes > 1)

@@ -22,7 +22,7 @@ use glob::Pattern;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, Diagnostic, RunRecord, SuitePlan, Untested, Waiver};
+use splitbrain_record::{Cause, Diagnostic, RunRecord, StandardScope, SuitePlan, Untested, Waiver};
 use splitbrain_runner::batch::selection::numbered_names;
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
@@ -100,8 +100,7 @@ impl StandardSuite {
     /// Returns the tests as an ordinary suite. We assume that the store uses every resource, and
     /// that its failover takes [`FAILOVER_ASSUMED`].
     pub fn preview(&self, name: &str) -> Suite {
-        let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed())).collect();
-        let surveys = self.surveys(&outcomes, Some(FAILOVER_ASSUMED));
+        let surveys = self.assumed_surveys();
         let mut tests: Vec<Run> =
             surveys.into_iter().flat_map(|survey| survey.tests).map(|test| test.run).collect();
 
@@ -110,6 +109,16 @@ impl StandardSuite {
             test.target.take_if(|target| *target == base.target);
         }
         Suite { target: Some(base.target.clone()), tests, ..base.to_suite(name) }
+    }
+
+    /// Returns the selected tests that cannot run, as far as we know before the first run.
+    pub fn untestable(&self) -> Vec<Untested> {
+        let mut all = Vec::new();
+        for Survey { mut scope, .. } in self.assumed_surveys() {
+            self.retain_selected(&mut scope);
+            all.extend(scope.untested);
+        }
+        all
     }
 
     /// Returns the plans that can start now that the `finished` runs have ended. There are none
@@ -166,11 +175,8 @@ impl StandardSuite {
         plan: &mut SuitePlan,
     ) {
         for Survey { mut scope, .. } in self.surveys(&self.outcomes(finished), None) {
-            let prefix =
-                scope.guarantee.as_ref().map(|name| format!("{name}.")).unwrap_or_default();
-            scope
-                .untested
-                .retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
+            let prefix = prefix(&scope);
+            self.retain_selected(&mut scope);
             scope.untested.extend(
                 without_images.iter().filter(|test| test.name.starts_with(&prefix)).cloned(),
             );
@@ -194,6 +200,17 @@ impl StandardSuite {
         }
     }
 
+    /// Drops the untested items that `only` does not select.
+    fn retain_selected(&self, scope: &mut StandardScope) {
+        let prefix = prefix(scope);
+        scope.untested.retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
+    }
+
+    fn assumed_surveys(&self) -> Vec<Survey> {
+        let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed())).collect();
+        self.surveys(&outcomes, Some(FAILOVER_ASSUMED))
+    }
+
     fn surveys(&self, outcomes: &Outcomes, failover: Option<Time>) -> Vec<Survey> {
         let variants = self.space.subject.variants.iter();
         variants.map(|variant| Survey::new(&self.space, variant, outcomes, failover)).collect()
@@ -215,6 +232,11 @@ impl StandardSuite {
         }
         numbered_names(test, self.repeat).collect()
     }
+}
+
+/// Returns the start of all test names for a guarantee.
+fn prefix(scope: &StandardScope) -> String {
+    scope.guarantee.as_ref().map(|name| format!("{name}.")).unwrap_or_default()
 }
 
 impl ReadyTest {

@@ -7,7 +7,7 @@
 
 use std::fs::Permissions;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -58,13 +58,14 @@ fn directory_of(start: usize) -> PathBuf {
 pub(crate) fn create_for_start(node: &Dir) -> io::Result<PathBuf> {
     let starts = node.create_dir_all(Path::new(ASSERTIONS))?.subdirectories()?.len();
     let directory = directory_of(starts + 1);
-    let file = node.create_dir_all(&directory)?.file(FILE, Access::Append)?;
+    let created = node.create_dir_all(&directory)?;
+    let file = created.file(FILE, Access::Append)?;
 
-    // If we run as root, the node may switch to any other user, who must still be able to write.
-    if nix::unistd::geteuid().is_root() {
-        file.set_permissions(Permissions::from_mode(0o666))?;
-        let entry = node.create_dir_all(Path::new(ASSERTIONS))?.entry((starts + 1).to_string())?;
-        std::fs::set_permissions(entry.path(), Permissions::from_mode(0o1777))?;
+    // A node that runs as another user owns its directory, and must be able to write here too.
+    let owner = node.as_file().metadata()?;
+    if owner.uid() != file.metadata()?.uid() {
+        fchown(&file, Some(owner.uid()), None)?;
+        fchown(created.as_file(), Some(owner.uid()), None)?;
     }
     Ok(directory)
 }

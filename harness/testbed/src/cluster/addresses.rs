@@ -17,6 +17,7 @@ use rand::rngs::SysRng;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
+use splitbrain_results::private;
 use splitbrain_results::{temporary, url_password};
 use splitbrain_targets::{Endpoints, Port, ProcessRole, Target, Topology, template};
 use tempfile::TempDir;
@@ -318,8 +319,7 @@ fn link_temporarily(directory: &Path) -> std::io::Result<(PathBuf, TempDir)> {
     let parent = if is_usable { temporary.as_path() } else { Path::new("/tmp") };
 
     let holder = tempfile::Builder::new().prefix("splitbrain-").tempdir_in(parent)?;
-    // Some stores run as their own user.
-    std::fs::set_permissions(holder.path(), Permissions::from_mode(0o755))?;
+    std::fs::set_permissions(holder.path(), Permissions::from_mode(private::directory_mode()))?;
 
     let link = holder.path().join("run");
     symlink(directory, &link)?;

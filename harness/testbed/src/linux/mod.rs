@@ -13,6 +13,7 @@ pub(crate) mod namespace;
 pub(crate) mod netlink;
 pub(crate) mod packet_socket;
 pub(crate) mod pidfd;
+pub(crate) mod privileges;
 pub(crate) mod process_table;
 pub(crate) mod run_queue;
 pub mod sandbox;

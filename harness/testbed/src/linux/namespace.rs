@@ -10,29 +10,28 @@
 //! over a Unix socket, and the proxies use them like any other socket. The helper exits when the
 //! harness does, and the namespace disappears with its last process and socket.
 
-use std::convert::Infallible;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
-use nix::unistd::{getegid, geteuid};
 use parking_lot::Mutex;
-use splitbrain_targets::ipv6_of;
+use splitbrain_targets::{OWN_PROGRAM, ipv6_of};
 
 use super::address::RunAddress;
 use super::interfaces::{Interface, Mac};
-use super::{descriptor, packet_socket, sandbox};
+use super::{descriptor, packet_socket, privileges};
 
 /// The hidden subcommand that runs the helper.
 pub(crate) const COMMAND: &str = "__namespace";
@@ -43,30 +42,12 @@ pub(crate) const ENTER: &str = "__enter";
 /// The [`ENTER`] option that names a hosts file.
 const HOSTS_OPTION: &str = "--hosts";
 
-/// The advice to give if the kernel refuses to create a namespace.
-pub(crate) const HELP: &str = "run as root, or let users create namespaces, for example with \
-     `sysctl kernel.unprivileged_userns_clone=1` or `sysctl \
-     kernel.apparmor_restrict_unprivileged_userns=0`; `user.max_net_namespaces` must not be 0";
-
-/// The running program, even if its file has been replaced. A node's launcher is the same program.
-const OWN_PROGRAM: &str = "/proc/self/exe";
-
 pub(crate) const LOOPBACK: Interface = Interface { name: "lo", index: 1 };
 
 /// The veth pair's two ends. If their indices were equal, the kernel would take a second to
 /// activate them.
 const NODE_END: Interface = Interface { name: "eth0", index: 100 };
 const SWITCH_END: Interface = Interface { name: "port", index: 101 };
-
-/// Returns why the kernel won't let this user create a namespace, or `None` if it will. We only try
-/// once, and cache the result.
-pub(crate) fn refusal_of_kernel() -> Option<&'static str> {
-    static REFUSAL: OnceLock<Option<String>> = OnceLock::new();
-    if sandbox::is_entered() {
-        return None;
-    }
-    REFUSAL.get_or_init(|| Some(Namespace::make().err()?.to_string())).as_deref()
-}
 
 /// A kind of socket that the helper can create.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +161,7 @@ impl Namespace {
     ///
     /// # Errors
     ///
-    /// If the kernel refuses; see `HELP`.
+    /// If the kernel refuses.
     pub fn make() -> Result<Namespace> {
         Namespace::with_address(RunAddress::take()?)
     }
@@ -267,27 +248,13 @@ pub(crate) fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Lets an unprivileged process create namespaces and mounts, by moving it into a new user namespace
-/// (user_namespaces(7)). The process keeps its user and group IDs.
-pub(crate) fn gain_namespace_privileges() -> Result<()> {
-    let user = geteuid();
-    let group = getegid();
-    if !user.is_root() {
-        unshare(CloneFlags::CLONE_NEWUSER).context("cannot create a user namespace")?;
-        fs::write("/proc/self/setgroups", "deny")?;
-        fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
-        fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
-    }
-    Ok(())
-}
-
 /// Moves this process into a new namespace, and returns its port.
 fn make(harness: &mut UnixStream) -> Result<OwnedFd> {
     let mut octets = [0; 4];
     harness.read_exact(&mut octets)?;
     let address = Ipv4Addr::from(octets);
 
-    gain_namespace_privileges()?;
+    privileges::gain(privileges::NETWORKS)?;
     unshare(CloneFlags::CLONE_NEWNET).context("cannot create a network namespace")?;
     let node_namespace = File::open("/proc/self/ns/net")?;
 
@@ -344,19 +311,9 @@ fn serve(harness: &mut UnixStream, port: OwnedFd) -> io::Result<()> {
 }
 
 /// Execs a program in a helper's namespace. `args` are the helper's PID, the program and its
-/// arguments.
-pub(crate) fn enter(args: Vec<OsString>) -> ExitCode {
-    let error = match exec_in_namespace(args) {
-        Ok(never) => match never {},
-        Err(error) => error,
-    };
-    // Standard error is the node's log, where the user will look.
-    let _ = writeln!(io::stderr(), "splitbrain: {error:#}");
-    ExitCode::FAILURE
-}
-
-fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
-    let (process, hosts, program, rest) = match &args[..] {
+/// arguments. Returns only if it fails.
+pub(crate) fn enter(args: &[OsString]) -> Result<()> {
+    let (process, hosts, program, rest) = match args {
         [process, option, hosts, program, rest @ ..] if option == HOSTS_OPTION => {
             (process, Some(hosts), program, rest)
         }
@@ -372,7 +329,8 @@ fn exec_in_namespace(args: Vec<OsString>) -> Result<Infallible> {
     let user = open("user")?;
     let network = open("net")?;
 
-    if !geteuid().is_root() {
+    // The helper only created a user namespace if it needed one.
+    if user.metadata()?.ino() != fs::metadata("/proc/self/ns/user")?.ino() {
         setns(user, CloneFlags::CLONE_NEWUSER).context("cannot enter a user namespace")?;
     }
     setns(network, CloneFlags::CLONE_NEWNET).context("cannot enter a network namespace")?;

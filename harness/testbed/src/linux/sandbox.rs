@@ -17,10 +17,11 @@ use anyhow::{Context as _, Result};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use super::namespace::{self, LOOPBACK};
+use super::namespace::LOOPBACK;
+use super::privileges;
 
 /// The directory that is private to each sandbox. Outside a sandbox, any user can write to it too.
-const PRIVATE: &str = "/dev/shm";
+pub(crate) const PRIVATE: &str = "/dev/shm";
 
 /// The run directory's path inside a sandbox.
 pub const ROOT: &str = "/dev/shm/splitbrain";
@@ -33,19 +34,11 @@ pub(crate) const PASSWORD: &str = "5b117b4a10000000000000000000c0de";
 /// The run directory's real path outside the sandbox. Set once this process has entered a sandbox.
 static OUTER_ROOT: OnceLock<PathBuf> = OnceLock::new();
 
-/// Returns why this machine can't create sandboxes, or `None` if it can.
-pub fn unavailable() -> Option<String> {
-    if let Some(why) = namespace::refusal_of_kernel() {
-        return Some(format!("it needs namespaces: {why}"));
-    }
-    (!Path::new(PRIVATE).is_dir()).then(|| format!("it needs the directory {PRIVATE}"))
-}
-
 /// Moves this process into a new sandbox for the run in `directory`. It must not have started a thread yet.
 pub fn enter(directory: &Path) -> Result<()> {
     const NONE: Option<&str> = None;
 
-    namespace::gain_namespace_privileges()?;
+    privileges::gain(privileges::NETWORKS)?;
     unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC)
         .context("cannot create namespaces")?;
     LOOPBACK.set_up().context("cannot configure a network namespace")?;

@@ -24,12 +24,14 @@ const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
     None
 };
 
-/// Without `WAIT_KILLABLE_RECV` (Linux 5.19), any signal interrupts a held call, and Go programs
-/// signal themselves all the time. `SPEC_ALLOW` keeps the kernel from enabling mitigations that
-/// slow the node down.
-const FLAGS: c_ulong = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
-    | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV
-    | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+/// `SPEC_ALLOW` keeps the kernel from enabling mitigations that slow the node down.
+const FLAGS: c_ulong =
+    libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+
+/// Without this flag (Linux 5.19), any signal interrupts a waiting call. That is harmless if we
+/// respond at once, but a fault can't hold a call, because Go programs signal themselves all the
+/// time.
+const UNINTERRUPTIBLE: c_ulong = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
 
 /// `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` from linux/seccomp.h: the caller and the listener wake each
 /// other on the same processor.
@@ -51,6 +53,33 @@ impl Subcall {
 /// Installs a filter in this thread and all its future children. System calls that match `numbers`
 /// or `subcalls` then wait for the returned listener. This cannot be undone.
 pub(crate) fn install(numbers: &[c_long], subcalls: &[Subcall]) -> Result<Listener, Errno> {
+    match install_with(FLAGS | UNINTERRUPTIBLE, numbers, subcalls) {
+        Err(Errno::EINVAL) => install_with(FLAGS, numbers, subcalls),
+        installed => installed,
+    }
+}
+
+/// Checks that the kernel can notify us of system calls.
+pub(crate) fn try_notification() -> Result<(), Errno> {
+    try_flags(FLAGS)
+}
+
+/// Checks that we can also hold a call for as long as we like.
+pub(crate) fn try_holding() -> Result<(), Errno> {
+    try_flags(FLAGS | UNINTERRUPTIBLE)
+}
+
+/// Installs a filter that matches no call, and that ends with its thread.
+fn try_flags(flags: c_ulong) -> Result<(), Errno> {
+    let thread = std::thread::spawn(move || install_with(flags, &[], &[]).map(drop));
+    thread.join().expect("it does not panic")
+}
+
+fn install_with(
+    flags: c_ulong,
+    numbers: &[c_long],
+    subcalls: &[Subcall],
+) -> Result<Listener, Errno> {
     let architecture = ARCHITECTURE.ok_or(Errno::ENOSYS)?;
     let mut steps = build_filter(architecture, numbers, subcalls);
 
@@ -58,7 +87,7 @@ pub(crate) fn install(numbers: &[c_long], subcalls: &[Subcall]) -> Result<Listen
     let program = sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
     // SAFETY: `program` and the steps that it points to outlive the call, which copies them.
     let result = unsafe {
-        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, FLAGS, &raw const program)
+        libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program)
     };
     let descriptor = Errno::result(result)?;
 

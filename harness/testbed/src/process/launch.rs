@@ -19,13 +19,11 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::getppid;
 
+use super::wrapper::NOT_STARTED;
 use crate::linux::dispositions;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__launch";
-
-/// The exit code if the launcher can't exec its program, as in a shell.
-const NOT_STARTED: u8 = 127;
 
 /// Waits for a byte on standard input, then execs the program. `args` are the reaper's PID, the
 /// program and its arguments. We write any error back to the same socket; a successful exec just

@@ -17,6 +17,7 @@ pub(crate) mod output;
 pub mod reaper;
 pub(crate) mod reaper_client;
 pub(crate) mod stopping;
+pub(crate) mod wrapper;
 
 pub use self::command::{Commands, TimedOut};
 pub use self::command_host::Invocation;

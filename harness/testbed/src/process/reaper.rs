@@ -13,6 +13,7 @@
 //! forked it (prctl(2), PR_SET_PDEATHSIG). The other threads copy the children's output.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
@@ -37,12 +38,13 @@ use super::lifeline::Lifeline;
 use super::message::{ProcessSpec, ReaperCall, Report};
 use super::output::OutputPipe;
 use super::stopping::StopRequest;
-use super::{command_host, launch};
+use super::{command_host, launch, wrapper};
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::host::local::intercept;
 use crate::linux::process_table::{DIRECTORY_VARIABLE, ProcessStat, ProcessTable, Root};
-use crate::linux::{dispositions, ipc_cleanup, namespace};
+use crate::linux::{dispositions, ipc_cleanup, namespace, privileges};
+use crate::machine;
 
 /// The hidden subcommand.
 pub(crate) const COMMAND: &str = "__reaper";
@@ -62,26 +64,20 @@ pub fn main() -> Option<ExitCode> {
 
     let mut args = std::env::args_os().skip(1);
     let command = args.next()?;
+    let args: Vec<OsString> = args.collect();
 
-    if command == launch::COMMAND {
-        return Some(launch::main(args.collect()));
-    }
-    if command == splitbrain_targets::COMMAND_HOST {
-        return Some(command_host::main(args.collect()));
-    }
-    if command == intercept::COMMAND {
-        return Some(intercept::main(args.collect()));
-    }
-    if command == namespace::COMMAND {
-        return Some(namespace::main());
-    }
-    if command == namespace::ENTER {
-        return Some(namespace::enter(args.collect()));
-    }
-    if command == COMMAND {
-        return Some(if reap().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
-    }
-    tracer::main(command.to_str()?, &args.collect::<Vec<_>>())
+    let result = match command.to_str()? {
+        launch::COMMAND => return Some(launch::main(args)),
+        splitbrain_targets::COMMAND_HOST => return Some(command_host::main(args)),
+        namespace::COMMAND => return Some(namespace::main()),
+        namespace::ENTER => namespace::enter(&args),
+        intercept::COMMAND => intercept::exec_under_filter(&args),
+        privileges::MAP_IDS => privileges::map_ids_for_parent(),
+        machine::TRY_MOUNT => return Some(machine::try_mount_main()),
+        COMMAND => reap().map_err(anyhow::Error::from),
+        other => tracer::main(other, &args)?,
+    };
+    Some(result.map_or_else(|error| wrapper::fail(&error), |()| ExitCode::SUCCESS))
 }
 
 /// Runs the reaper. Its standard input is the socket to the harness.

@@ -320,7 +320,7 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
     });
     match unwaived {
         Some(Obstacle::Machine(why)) => all.push(format!(
-            "this machine cannot test some faults: {why}. Fix that, or accept it with `--waive machine`."
+            "this machine cannot test some faults: {}. To test them, {}. To go without them, use `--waive machine`.", why.message, why.help
         )),
         Some(Obstacle::Failover(_)) => {
             all.extend(report.offer.failover.clone());
@@ -406,7 +406,9 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
         }
 
         let reason = match (&part.obstacle, report.coverage[&part.name]) {
-            (Some(Obstacle::Machine(why)), _) => format!("not possible on this machine: {why}"),
+            (Some(Obstacle::Machine(why)), _) => {
+                format!("not possible on this machine: {}", why.message)
+            }
             (Some(obstacle), _) => obstacle.why().to_string(),
             (None, PartCoverage { plans: 0, .. }) => "the search ended first".to_string(),
             (None, PartCoverage { passed: 0, failed: 0, .. }) => {

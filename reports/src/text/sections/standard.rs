@@ -7,6 +7,8 @@
 //!   - clock-skew: not applicable, because no node read its wall clock
 //! ```
 
+use std::collections::BTreeSet;
+
 use splitbrain_record::{
     Obstacle, Resources, RunResult, StandardScope, SuiteRecord, Untested, Use,
 };
@@ -72,7 +74,7 @@ pub(crate) fn untested(all: &[Untested]) -> Vec<String> {
         let alike = all.iter().filter(|other| other.obstacle == *obstacle);
         let names: Vec<String> = alike.map(name).collect();
         let reason = match obstacle {
-            Obstacle::Machine(why) => format!("not possible on this machine: {why}"),
+            Obstacle::Machine(why) => format!("not possible on this machine: {}", why.message),
             Obstacle::NotApplicable(why) => format!("not applicable, because {why}"),
             Obstacle::Failover(why) | Obstacle::Target(why) => why.clone(),
         };
@@ -82,7 +84,37 @@ pub(crate) fn untested(all: &[Untested]) -> Vec<String> {
     if !lines.is_empty() {
         lines.insert(0, "Not tested:".to_string());
     }
+    lines.extend(remedies(all));
     lines
+}
+
+/// Says how to get what this machine lacks, with each remedy once.
+fn remedies(all: &[Untested]) -> Vec<String> {
+    let mut helps = BTreeSet::new();
+    for untested in all {
+        if let Obstacle::Machine(missing) = &untested.obstacle {
+            helps.insert(&missing.help);
+        }
+    }
+    helps.into_iter().map(|help| format!("  = help: {help}")).collect()
+}
+
+/// Warns, before the first test, that this machine rules out a pass. Returns `None` if it doesn't.
+pub fn machine_warning(untestable: &[Untested]) -> Option<String> {
+    let is_machine = |test: &&Untested| matches!(test.obstacle, Obstacle::Machine(_));
+    let impossible: Vec<Untested> = untestable.iter().filter(is_machine).cloned().collect();
+    if impossible.is_empty() {
+        return None;
+    }
+
+    let mut lines = table::wrapped(
+        "warning: ",
+        "this machine cannot run every test. Splitbrain can still find a failure, but it will not \
+         report a pass while a test that applies to your store is missing.",
+    );
+    lines.extend(untested(&impossible).into_iter().skip(1));
+    lines.push("  = help: or accept the missing tests with `--waive machine`".to_string());
+    Some(lines.join("\n"))
 }
 
 fn name(untested: &Untested) -> String {

@@ -13,8 +13,8 @@ use splitbrain_record::Purpose;
 use splitbrain_record::Restart;
 use splitbrain_targets::Target;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::disk::cannot_mount;
 use splitbrain_testbed::clock::micros;
+use splitbrain_testbed::machine::KernelFeature;
 
 /// Returns whether the healed store must accept writes without an operator's help.
 pub(crate) fn may_write(target: &Target) -> bool {
@@ -86,5 +86,5 @@ fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
     let needs = |feature| plan.faults.iter().any(|planned| planned.fault.needs().has(feature));
     let is_local = description.has_own_processes() && plan.hosts.is_empty();
     needs(Feature::FileLayer)
-        || (needs(Feature::FailingWrites) && is_local && cannot_mount().is_none())
+        || (needs(Feature::FailingWrites) && is_local && KernelFeature::FileLayer.is_available())
 }

@@ -1,12 +1,12 @@
 //! Prevents two runs on one machine from using the same fixed localhost port. Otherwise, one run's
 //! nodes would fail to bind the port, or would join the other run's cluster.
 
-use std::io::ErrorKind;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use nix::errno::Errno;
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, bind, socket};
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::host::ssh::HostName;
@@ -37,7 +37,7 @@ pub(crate) async fn lock(
 /// A lock on one port, across all users. It's a socket name in the unix(7) abstract namespace,
 /// which has the same scope as the port. The kernel releases it no matter how the process ends.
 pub(crate) struct PortLock {
-    _socket: UnixDatagram,
+    _socket: OwnedFd,
 }
 
 impl PortLock {
@@ -57,10 +57,12 @@ impl PortLock {
     }
 
     fn try_acquire(port: u16) -> anyhow::Result<Option<PortLock>> {
-        let name = SocketAddr::from_abstract_name(format!("splitbrain-port-{port}"))?;
-        match UnixDatagram::bind_addr(&name) {
-            Ok(socket) => Ok(Some(PortLock { _socket: socket })),
-            Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(None),
+        // We never listen, so nobody can connect.
+        let name = UnixAddr::new_abstract(format!("splitbrain-port-{port}").as_bytes())?;
+        let socket = socket(AddressFamily::Unix, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?;
+        match bind(socket.as_raw_fd(), &name) {
+            Ok(()) => Ok(Some(PortLock { _socket: socket })),
+            Err(Errno::EADDRINUSE) => Ok(None),
             Err(error) => Err(error).with_context(|| format!("cannot lock port {port}")),
         }
     }

@@ -4,14 +4,15 @@
 //! Each start needs a new file, but a container's environment variables are fixed. So they point to
 //! the symlink `/.splitbrain/current`, and the agent repoints that link before each start.
 
-use std::os::unix::fs::symlink;
+use std::fs::Permissions;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::nofollow::Dir;
+use splitbrain_results::nofollow::{Access, Dir};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -64,7 +65,15 @@ impl Volume {
         let volume = Dir::trusted(Path::new(MOUNT))?;
         files::write_stop_faults(Path::new(MOUNT))?;
         volume.remove(LINK)?;
-        symlink(files::create_for_start(&volume)?, volume.entry(LINK)?.path())
+        let directory = files::create_for_start(&volume)?;
+
+        // A container may run as any user, and only the container sees this volume.
+        let created = volume.dir(&directory)?;
+        created.as_file().set_permissions(Permissions::from_mode(0o1777))?;
+        for (name, _) in created.list()? {
+            created.file(name, Access::Append)?.set_permissions(Permissions::from_mode(0o666))?;
+        }
+        symlink(directory, volume.entry(LINK)?.path())
     }
 
     pub(super) fn next_chunk(&mut self) -> Option<Chunk> {

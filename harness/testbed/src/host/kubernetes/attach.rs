@@ -142,7 +142,7 @@ async fn add_container(
 /// Copies this program and its libraries into a container. This blocks.
 fn upload(kubectl: &Kubectl, pod: &str, container: &str) -> anyhow::Result<()> {
     let program = std::env::current_exe()?;
-    let files = tempfile::tempdir().map_err(temporary::unusable)?;
+    let files = temporary::directory()?;
     symlink(&program, files.path().join("splitbrain"))?;
 
     // The agent needs the same libraries that this process has loaded.

@@ -1,6 +1,7 @@
 //! Node files on this machine, in the run directory.
 
 use std::fs;
+use std::io::Read as _;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::nofollow::{self, Dir};
+use splitbrain_results::nofollow::{self, Access, Dir};
 use splitbrain_results::sparse::{self, Links};
 use splitbrain_results::{logs, secret};
 use splitbrain_targets::description::FilePattern;
@@ -31,10 +32,15 @@ pub struct LocalFiles(pub RunDirectory);
 impl NodeFiles for LocalFiles {
     async fn read(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<Option<Vec<u8>>> {
         let path = self.path(node, file);
+        let name = self.name(node, file)?;
+        let run = self.0.clone();
         let read = move || {
-            if_found(fs::read(&path)).with_context(|| format!("cannot read {}", path.display()))
+            let mut bytes = Vec::new();
+            run.open_node(node)?.file(name, Access::Read)?.read_to_end(&mut bytes)?;
+            Ok(bytes)
         };
-        spawn_blocking(read).await?
+        if_found(spawn_blocking(read).await?)
+            .with_context(|| format!("cannot read {}", path.display()))
     }
 
     async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()> {

@@ -10,15 +10,15 @@
 
 use std::ffi::{CStr, OsStr, OsString};
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
-use std::sync::{Arc, OnceLock};
+use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -26,7 +26,7 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, seccomp_notif};
 use splitbrain_file_layer::{LayerCall, health};
 use splitbrain_history::operation::NodeId;
-use splitbrain_targets::disk;
+use splitbrain_targets::{OWN_PROGRAM, disk};
 
 use crate::host::breakpoints::{Breakpoints, FileCall, HeldCall, Waiting};
 use crate::linux::descriptor;
@@ -114,37 +114,16 @@ const UNSUPPORTED: [(Subcall, &str); 3] = [
     (Subcall(libc::SYS_ioctl, 0xc020_660b), "ioctl(FS_IOC_FIEMAP)"),
 ];
 
-/// Returns why this machine cannot intercept system calls, if it cannot.
-pub fn unavailable() -> Option<&'static str> {
-    static WHY: OnceLock<Option<String>> = OnceLock::new();
-    WHY.get_or_init(|| {
-        // The filter matches no call, and ends with its thread.
-        let error = std::thread::spawn(|| seccomp::install(&[], &[]).err()).join().ok()??;
-        Some(format!("it needs seccomp user notification of Linux 5.19, which fails here: {error}"))
-    })
-    .as_deref()
-}
-
 /// Wraps a node's command line. `directory` is the absolute path to the node's directory.
-pub(crate) fn wrap(
-    directory: &Path,
-    calls: &[FileCall],
-    argv: Vec<String>,
-) -> io::Result<Vec<String>> {
+pub(crate) fn wrap(directory: &Path, calls: &[FileCall], argv: Vec<String>) -> Vec<String> {
     let calls: Vec<&str> = calls.iter().map(|call| call.name()).collect();
-    let own = std::env::current_exe()?.display().to_string();
-    let wrapper = [own, COMMAND.to_string(), directory.display().to_string(), calls.join(",")];
-    Ok(wrapper.into_iter().chain(argv).collect())
+    let wrapper =
+        [OWN_PROGRAM, COMMAND, &directory.to_string_lossy(), &calls.join(",")].map(String::from);
+    wrapper.into_iter().chain(argv).collect()
 }
 
 /// Runs the wrapper. Returns only if it fails.
-pub(crate) fn main(args: Vec<OsString>) -> ExitCode {
-    let Err(error) = exec_under_filter(&args);
-    writeln!(io::stderr(), "splitbrain: cannot intercept system calls: {error:#}").ok();
-    ExitCode::from(127)
-}
-
-fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallible> {
+pub(crate) fn exec_under_filter(args: &[OsString]) -> anyhow::Result<()> {
     let [directory, families, program, arguments @ ..] = args else {
         bail!("expected a directory, calls and a program")
     };
@@ -155,17 +134,18 @@ fn exec_under_filter(args: &[OsString]) -> anyhow::Result<std::convert::Infallib
         CALLS.iter().filter(|(_, call, _)| wanted(*call)).map(|(number, ..)| *number).collect();
     numbers.extend(TWO_PATHS.iter().map(|(number, ..)| number));
 
-    let harness = UnixStream::connect(socket_in(&File::open(directory)?)).context("connect")?;
+    let harness = UnixStream::connect(socket_in(&File::open(directory)?))
+        .context("cannot connect to the harness")?;
     let listener =
         seccomp::install(&[&numbers, LAYER_CALLS].concat(), &UNSUPPORTED.map(|(call, _)| call))
-            .context("install the filter")?;
-    descriptor::send(&harness, listener.0.as_fd()).context("send the listener")?;
+            .context("cannot install a seccomp filter")?;
+    descriptor::send(&harness, listener.0.as_fd()).context("cannot send the seccomp listener")?;
     // Close our copy of the listener. Otherwise, if the harness died, the node's calls would hang
     // instead of failing.
     drop(listener);
 
     let error = Command::new(program).args(arguments).exec();
-    Err(error).with_context(|| format!("exec {}", program.display()))
+    Err(error).with_context(|| format!("cannot run {}", program.display()))
 }
 
 /// Returns a short path to the socket. The real path could exceed the 108-byte limit (unix(7)).

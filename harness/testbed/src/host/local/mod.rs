@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use splitbrain_file_layer::health;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, ProcessChange, TargetFailure};
-use splitbrain_targets::{Launcher as _, Target, Topology, disk};
+use splitbrain_targets::{Launcher as _, Target, Topology};
 use splitbrain_tracer::{TraceCall, Tracer};
 
 use self::files::LocalFiles;
@@ -32,14 +32,17 @@ use self::observer::Observer;
 use self::tracers::Tracers;
 use crate::assertions;
 use crate::events::EventLog;
+use crate::file_layer;
 use crate::host::breakpoints::{Breakpoints, FileCall};
 use crate::host::files::NodeFiles;
 use crate::host::{ExitStatus, Host, Instrument, ProcessInfo, Program, Signal, Start};
 use crate::linux::limits;
 use crate::linux::namespace::Namespace;
 use crate::linux::process_table::{ProcessStat, Root};
+use crate::machine::KernelFeature;
 use crate::process::command::Commands;
 use crate::process::handle::{Process, ProcessError, ProcessSpec, Processes, Purpose};
+use crate::process::wrapper;
 use crate::watchdog::{self, Watchdog};
 
 /// A callback that runs before a node executes its program. It gets the node, its PID, and the
@@ -80,7 +83,7 @@ impl Host for LocalHost {
     }
 
     fn has_file_layer(&self) -> bool {
-        self.needs_file_layer() && (self.has_own_layer() || disk::cannot_mount().is_none())
+        self.needs_file_layer() && (self.has_own_layer() || KernelFeature::FileLayer.is_available())
     }
 
     async fn start(&self, node: NodeId, start: &Start) -> anyhow::Result<()> {
@@ -214,14 +217,21 @@ impl Host for LocalHost {
 }
 
 impl LocalHost {
-    /// Fails if a tracer or a file layer has died.
+    /// Fails if a wrapper could not start a program, or if a tracer or a file layer has died.
     fn check_instruments(&self) -> anyhow::Result<()> {
         self.state.watchdog.check(&self.events, || {
+            self.topology.nodes.keys().try_for_each(|node| self.check_wrappers(*node))?;
             if self.needs_file_layer() {
                 self.topology.nodes.keys().try_for_each(|node| self.check_file_layer(*node))?;
             }
             self.state.tracers.check()
         })
+    }
+
+    fn check_wrappers(&self, node: NodeId) -> anyhow::Result<()> {
+        let Some(why) = wrapper::failure(&self.files.0.node(node)) else { return Ok(()) };
+        let help = "check that the program can be executed; the store's own code did not run";
+        bail!(Diagnostic::new(format!("cannot start {node}: {why}"), help))
     }
 
     /// Fails if a node's file layer has died. We only report unsupported calls, because many stores
@@ -331,11 +341,11 @@ impl LocalHost {
         FileCall::ALL.into_iter().filter(is_needed).collect()
     }
 
-    /// Returns whether a process runs on the FUSE layer, and we can forward the calls that FUSE
-    /// doesn't pass on.
+    /// Returns whether a process runs on the FUSE layer. We then forward the calls that FUSE doesn't
+    /// pass on.
     fn forwards_calls(&self, node: NodeId) -> bool {
         let uses_fuse = self.has_file_layer() && !self.has_own_layer();
-        self.is_instrumented(node) && uses_fuse && intercept::unavailable().is_none()
+        self.is_instrumented(node) && uses_fuse
     }
 
     /// Prepares to handle the system calls from a node's next start, if we intercept any.
@@ -382,7 +392,7 @@ impl LocalHost {
 
         // The tracer is innermost, so that the file layer's server isn't traced.
         if let Some(tracer) = self.tracer(node)? {
-            argv = tracer.wrap(argv)?;
+            argv = tracer.wrap(argv);
         }
 
         // The filter intercepts the calls that faults wait for, and the calls that we forward to
@@ -391,10 +401,10 @@ impl LocalHost {
         let calls = self.intercepted(node);
         let forwards_calls = self.forwards_calls(node);
         if forwards_calls || !calls.is_empty() {
-            argv = intercept::wrap(&absolute(run.node(node))?, &calls, argv)?;
+            argv = intercept::wrap(&absolute(run.node(node))?, &calls, argv);
         }
 
-        if self.needs_file_layer() && self.is_instrumented(node) {
+        if self.has_file_layer() && self.is_instrumented(node) {
             // The directory through which the harness tells the layer which faults to inject.
             let orders = absolute(run.disk(node))?;
             std::fs::create_dir_all(&orders)
@@ -407,13 +417,13 @@ impl LocalHost {
                 None => {
                     let recording = absolute(run.recording_of(node))?;
                     let recording = self.is_recorded().then_some(recording.as_path());
-                    disk::wrap_command(
+                    file_layer::wrap(
                         &absolute(run.data(node))?,
                         &orders,
                         recording,
                         forwards_calls,
                         argv,
-                    )?
+                    )
                 }
             };
         }
@@ -422,13 +432,8 @@ impl LocalHost {
         if self.is_recorded() && self.target.spec().runs_commands() {
             let recording = absolute(run.recording_of_scratch())?;
             let orders = recording.with_extension("orders");
-            argv = disk::wrap_command(
-                &absolute(run.scratch())?,
-                &orders,
-                Some(&recording),
-                false,
-                argv,
-            )?;
+            argv =
+                file_layer::wrap(&absolute(run.scratch())?, &orders, Some(&recording), false, argv);
         }
 
         if let Some(namespace) = self.namespaces.get(&self.topology.parent(node)) {

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::machine::KernelFeature;
 use anyhow::{Context as _, anyhow, ensure};
 use nix::errno::Errno;
 use parking_lot::Mutex;
@@ -27,8 +28,7 @@ use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
 use splitbrain_results::hash::hash;
 use splitbrain_results::space;
 use splitbrain_targets::Settings;
-use splitbrain_targets::{Target, Topology, disk, template};
-use splitbrain_tracer as tracer;
+use splitbrain_targets::{Target, Topology, template};
 use splitbrain_tracer::channel::frame::{self, Heartbeat, MARKER, Sender, Timed};
 use splitbrain_tracer::channel::{Message, NumberedCall};
 use tempfile::TempDir;
@@ -43,7 +43,7 @@ use crate::events::{EventLog, Subscription};
 use crate::host::breakpoints::HeldCall;
 use crate::host::files::NodeFile;
 use crate::host::local::files::LocalFiles;
-use crate::host::local::{LocalHost, OnFork, intercept};
+use crate::host::local::{LocalHost, OnFork};
 use crate::host::{Host as _, Instrument, Signal};
 use crate::linux::address::RunAddress;
 use crate::linux::limits;
@@ -506,9 +506,9 @@ fn inspect(target: PortableTarget, changes: &[Settings]) -> anyhow::Result<Inspe
     Ok(Inspection {
         version: target.version().to_string(),
         sha256,
-        cannot_mount: disk::cannot_mount().map(String::from),
-        cannot_intercept: intercept::unavailable().map(String::from),
-        cannot_trace: tracer::unavailable().map(String::from),
+        cannot_mount: KernelFeature::FileLayer.check().err().map(|why| why.message),
+        cannot_intercept: KernelFeature::HeldCalls.check().err().map(|why| why.message),
+        cannot_trace: KernelFeature::Tracing.check().err().map(|why| why.message),
     })
 }
 

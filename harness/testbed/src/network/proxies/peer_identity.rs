@@ -275,7 +275,7 @@ pub(crate) async fn is_own_user(local: SocketAddrV4, remote: SocketAddrV4) -> io
     let Some(socket) = look_up(local, remote)? else { return Ok(false) };
     let user = nix::unistd::geteuid();
     let is_own = [0, user.as_raw()].contains(&socket.uid);
-    if is_own || !user.is_root() {
+    if is_own || !splitbrain_results::private::can_switch_user() {
         return Ok(is_own);
     }
 

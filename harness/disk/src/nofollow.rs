@@ -13,7 +13,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{CWD, Mode, OFlags, openat};
+use rustix::fs::{CWD, Mode, OFlags, RenameFlags, openat, renameat_with};
 use rustix::io::Errno;
 
 /// An open directory. It keeps referring to the same directory even if its path is renamed or
@@ -28,6 +28,10 @@ pub enum Access {
     Read,
     /// Read and write in place. Fails if the file has other hard links.
     Update,
+    /// Like `Update`, but for a file that may have several names.
+    UpdateLinked,
+    /// Like `Update`, but creates the file if needed, so that only its owner can access it.
+    UpdatePrivate,
     /// Append, creating the file if needed. Fails if the file has other hard links.
     Append,
     /// Write a new file. Fails if it already exists.
@@ -45,8 +49,11 @@ impl Dir {
 
     /// Opens a directory whose last path component may have been replaced by a link.
     pub fn open(path: &Path) -> io::Result<Dir> {
-        let (parent, name) = split(path)?;
-        Dir::trusted(parent)?.dir(name)
+        match split(path) {
+            Ok((parent, name)) => Dir::trusted(parent)?.dir(name),
+            // A path that ends in `.` or `..` is never a link.
+            Err(_) => Dir::trusted(path),
+        }
     }
 
     /// Opens a directory below this one. Fails for a link, `..` or an absolute path.
@@ -58,7 +65,7 @@ impl Dir {
                 Component::CurDir => continue,
                 _ => return Err(outside_error(below.as_ref())),
             };
-            dir = Dir(dir.open_entry(name, OFlags::RDONLY | OFlags::DIRECTORY)?);
+            dir = Dir(dir.open_entry(name, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty())?);
         }
         Ok(dir)
     }
@@ -81,20 +88,23 @@ impl Dir {
         let (parent, name) = split(below)?;
         let flags = match access {
             Access::Read => OFlags::RDONLY,
-            Access::Update => OFlags::RDWR,
+            Access::Update | Access::UpdateLinked => OFlags::RDWR,
+            Access::UpdatePrivate => OFlags::RDWR | OFlags::CREATE,
             Access::Append => OFlags::WRONLY | OFlags::APPEND | OFlags::CREATE,
             Access::Create => OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL,
         };
+        let mode = Mode::from(if access == Access::UpdatePrivate { 0o600 } else { 0o666 });
 
         // Without NONBLOCK a FIFO in the file's place would block forever.
-        let file = self.dir(parent)?.open_entry(name, flags | OFlags::NONBLOCK)?;
+        let file = self.dir(parent)?.open_entry(name, flags | OFlags::NONBLOCK, mode)?;
         rustix::fs::fcntl_setfl(&file, flags & OFlags::APPEND)?;
 
         let metadata = file.metadata()?;
         if !metadata.is_file() {
             return Err(io::Error::other(format!("{} is not a regular file", below.display())));
         }
-        if access != Access::Read && metadata.nlink() > 1 {
+        let may_be_linked = matches!(access, Access::Read | Access::UpdateLinked);
+        if !may_be_linked && metadata.nlink() > 1 {
             let what = format!("{} has other hard links, which would change too", below.display());
             return Err(io::Error::new(io::ErrorKind::TooManyLinks, what));
         }
@@ -162,7 +172,7 @@ impl Dir {
     }
 
     /// The descriptor, for `fstat`, `fchmod` and `fchown`.
-    pub(crate) fn as_file(&self) -> &File {
+    pub fn as_file(&self) -> &File {
         &self.0
     }
 
@@ -170,9 +180,9 @@ impl Dir {
         PathBuf::from(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
     }
 
-    fn open_entry(&self, name: &Path, flags: OFlags) -> io::Result<File> {
+    fn open_entry(&self, name: &Path, flags: OFlags, mode: Mode) -> io::Result<File> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        match openat(&self.0, name, flags, Mode::from(0o666)) {
+        match openat(&self.0, name, flags, mode) {
             Err(Errno::LOOP | Errno::NOTDIR) if self.path().join(name).is_symlink() => {
                 let name = name.display();
                 Err(io::Error::other(format!("`{name}` is a symbolic link, which is not followed")))
@@ -198,8 +208,23 @@ impl Entry {
     }
 
     /// Returns the entry's metadata, without following links.
-    pub(crate) fn metadata(&self) -> io::Result<Metadata> {
+    pub fn metadata(&self) -> io::Result<Metadata> {
         fs::symlink_metadata(self.path())
+    }
+
+    /// Renames the entry, replacing any file at `to`.
+    pub(crate) fn rename(&self, to: &Entry) -> io::Result<()> {
+        fs::rename(self.path(), to.path())
+    }
+
+    /// Swaps two entries atomically.
+    pub(crate) fn exchange(&self, other: &Entry) -> io::Result<()> {
+        Ok(renameat_with(CWD, self.path(), CWD, other.path(), RenameFlags::EXCHANGE)?)
+    }
+
+    /// Opens the entry, which must be a directory.
+    pub(crate) fn dir(&self) -> io::Result<Dir> {
+        self.parent.dir(&self.name)
     }
 
     fn remove(&self) -> io::Result<()> {
@@ -271,7 +296,7 @@ mod tests {
     fn nothing_is_changed_through_a_link_or_outside_the_directory() {
         let (_root, ours, file) = linked();
         for path in ["dir/file", "soft", "hard", "../theirs/file", file.to_str().unwrap()] {
-            for access in [Access::Update, Access::Append, Access::Create] {
+            for access in [Access::Update, Access::UpdatePrivate, Access::Append, Access::Create] {
                 assert!(ours.file(path, access).is_err(), "{access:?} {path}");
             }
             let is_own_name = !path.contains('/');

@@ -1,0 +1,99 @@
+//! Tests that other users, and upgrades of the programs involved, cannot spoil a run.
+
+use std::fs;
+use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::broken_stores::{COMMAND, ENVIRONMENT, Toy};
+use crate::program;
+
+const KILL: &str = "faults: [{ kill: { node: n1, at: 700ms, for: 100ms } }]";
+const POWER_FAILURE: &str = "faults: [{ power-failure: { node: n1, at: 700ms, for: 100ms } }]";
+
+/// Returns a store whose every start first runs the shell command `line`.
+pub(crate) fn store_after(line: &str) -> Toy {
+    let script = serde_json::to_string(&format!("{line}\nexec \"$@\"")).unwrap();
+    Toy::new()
+        .command(&format!("sh {{folder}}/start.sh {COMMAND}"))
+        .target(&format!("files: {{ start.sh: {script} }}"))
+}
+
+/// Runs a store's suite from a shell script, in which `$0` is Splitbrain.
+pub(crate) fn run_in_shell(toy: Toy, directory: &tempfile::TempDir, script: &str) -> Command {
+    fs::write(directory.path().join("suite.yaml"), toy.write_to(directory)).unwrap();
+    let mut command = Command::new("sh");
+    command.args(["-c", script, program::PATH]).current_dir(directory);
+    command
+}
+
+fn all_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        if entry.file_type().unwrap().is_dir() {
+            files.extend(all_files(&entry.path()));
+        }
+        files.push(entry.path());
+    }
+    files
+}
+
+#[test]
+fn what_a_run_creates_is_private_under_any_umask() {
+    needs!(Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let toy = store_after("stat -c %a disk/layer.sock >socket-mode")
+        .flaw("data-directory")
+        .run(POWER_FAILURE);
+
+    let script = r#"umask 0; "$0" run suite.yaml --keep-data"#;
+    let output = run_in_shell(toy, &directory, script).output().unwrap();
+
+    let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
+    for file in all_files(&directory.path().join("runs")) {
+        assert_eq!(mode(&file) & 0o022, 0, "{}", file.display());
+        assert!(!file.metadata().unwrap().file_type().is_socket(), "{}", file.display());
+    }
+
+    let node = directory.path().join("runs/latest/only/nodes/n1");
+    assert_eq!(fs::read_to_string(node.join("socket-mode")).unwrap(), "700\n", "{output:?}");
+    assert_eq!(mode(&node.join("data/splitbrain-unsynced")), 0o600);
+    assert_eq!(mode(&node.join("data/splitbrain-unsynced.kept")), 0o700);
+}
+
+#[test]
+fn a_run_goes_on_when_splitbrain_is_replaced() {
+    needs!(Fuse);
+    let directory = tempfile::tempdir().unwrap();
+    let copy = directory.path().join("splitbrain");
+    let toy = store_after(&format!("rm -f {}", copy.display())).run(POWER_FAILURE);
+
+    let script = r#"cp "$0" splitbrain && ./splitbrain run suite.yaml --verbose"#;
+    let output = run_in_shell(toy, &directory, script).output().unwrap();
+
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(!copy.exists() && report.contains("no-crash held"), "{output:?}");
+}
+
+/// Returns a store whose program is a script in `directory`. Its first start runs `line`, in which
+/// `$0` is that script.
+fn store_that_changes_itself(directory: &Path, line: &str) -> Toy {
+    let script = directory.join("server");
+    fs::write(&script, format!("#!/bin/sh\n{line}\nexec \"$@\"\n")).unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    Toy::new().command(&format!("{} {COMMAND}", script.display())).run(KILL)
+}
+
+#[test]
+fn a_program_that_is_replaced_is_not_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    store_that_changes_itself(directory.path(), r#"cp -p "$0" "$0.new"; mv "$0.new" "$0""#)
+        .ends(ENVIRONMENT, &["was replaced while it was being tested"]);
+}
+
+#[test]
+fn a_program_that_cannot_be_executed_is_not_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    store_that_changes_itself(directory.path(), r#"chmod a-x "$0""#)
+        .ends(ENVIRONMENT, &["Permission denied"]);
+}
