@@ -1,5 +1,5 @@
 //! Tests the commands that build on a recorded run, on real clusters: `replay`, `shrink`,
-//! `explore`, `merge` and `compare`.
+//! `explore` and `merge`.
 //!
 //! The tests share one short run that reliably fails: an isolated leader with asynchronous
 //! replication keeps acknowledging writes, which are lost when the partition heals.
@@ -96,26 +96,12 @@ fn a_replay_needs_no_summary() {
 }
 
 #[test]
-fn junit_names_the_anomaly_and_gate_fails_for_a_failed_suite() {
+fn junit_names_the_anomaly() {
     let arguments = ["report", "first/latest", "--format", "junit"];
     let (code, stdout, _) = program::run(directory(), &arguments);
     assert_eq!(code, 0);
     assert!(stdout.starts_with("<?xml"), "{stdout}");
     assert!(stdout.contains("<failure ") && stdout.contains(" type=\"lost-write\""), "{stdout}");
-
-    for copy in ["before-1", "before-2"] {
-        let mut copying = Command::new("cp");
-        copying.args(["-r", "first/latest/.", copy]).current_dir(directory());
-        assert!(copying.status().unwrap().success());
-    }
-    let arguments = ["compare", "first/latest", "--baseline", "before-1", "before-2"];
-    let (code, stdout, _) = program::run(directory(), &arguments);
-    assert_eq!(code, 1, "{stdout}: no regression, but the suite failed");
-    assert!(line(&stdout, "regressions").contains("none in"), "{stdout}");
-    assert!(line(&stdout, "results").contains("FAIL"), "{stdout}");
-    let (code, _, stderr) =
-        program::run(directory(), &["compare", "first/latest", "--baseline", "nowhere"]);
-    assert_eq!(code, 2, "{stderr}");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::broken_stores::{PASS, Toy, USAGE};
 use crate::program;
 
 /// Every subcommand, with the command lines that only read. `SUITE` stands for a suite or a target.
-const READING: [(&str, &[&str]); 19] = [
+const READING: [(&str, &[&str]); 18] = [
     ("validate", &["SUITE"]),
     ("plan", &["SUITE", "SUITE --standard"]),
     ("cluster", &["show SUITE"]),
@@ -26,7 +26,6 @@ const READING: [(&str, &[&str]); 19] = [
     ("logs", &[""]),
     ("merge", &["runs/latest --out merged"]),
     ("prune", &["--keep-last 0 --keep-days 0"]),
-    ("compare", &[]),
     ("run", &[]),
     ("explore", &[]),
     ("init", &[]),

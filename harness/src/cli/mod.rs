@@ -9,7 +9,6 @@
 
 mod check;
 mod cluster;
-mod compare;
 mod conform;
 mod database;
 mod driver;
@@ -108,7 +107,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Test a store", &["install", "run", "explore", "cluster", "check"]),
     ("Write a suite", &["init", "validate", "plan", "schema", "driver"]),
     ("Investigate a failure", &["report", "logs", "replay", "shrink"]),
-    ("Manage results", &["compare", "merge", "prune"]),
+    ("Manage results", &["merge", "prune"]),
     ("Look up a name", &["list", "explain"]),
     ("Built-in store", &["node"]),
 ];
@@ -151,9 +150,6 @@ enum Action {
     /// Start a store and break it by hand, or print its nodes' commands
     #[command(subcommand)]
     Cluster(cluster::ClusterAction),
-    /// Compare a run with earlier ones, and fail if it got worse
-    #[command(override_usage = "splitbrain compare [OPTIONS] <RUN> --baseline <RUN>...")]
-    Compare(compare::Args),
     /// Merge the results of `run --part` into one report
     Merge(merge::Args),
     /// Remove old runs; failed ones are kept longest
@@ -392,7 +388,6 @@ fn dispatch(Cli { verbose, command }: Cli) -> CommandResult {
         Action::Shrink(args) => shrink::main(&args),
         Action::Cluster(cluster::ClusterAction::Up(args)) => cluster::up::main(&args, verbose > 0),
         Action::Cluster(cluster::ClusterAction::Show(args)) => cluster::show(&args),
-        Action::Compare(args) => compare::main(&args),
         Action::Merge(args) => merge::main(&args),
         Action::Prune(args) => prune::main(&args),
         Action::List(args) => list::main(&args),

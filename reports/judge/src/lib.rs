@@ -39,7 +39,6 @@ use std::borrow::Cow;
 
 pub use applicable::not_applicable;
 pub use checks::assertions::assertion_coverage;
-pub use checks::baseline::against_baseline;
 pub use checks::evidence::successes_required;
 use consistency_checker::check::summary;
 pub use exit_code::ExitCode;

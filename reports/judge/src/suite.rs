@@ -1,6 +1,6 @@
 //! The single function that turns a command's plan and its recorded runs into a result.
 //!
-//! `run`, `check`, `merge`, `explore` and `compare` differ only in the goals that they list. The
+//! `run`, `check`, `merge` and `explore` differ only in the goals that they list. The
 //! rule is:
 //!
 //! 1. Any failed run fails the suite, regardless of what other runs showed.

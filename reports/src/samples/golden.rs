@@ -6,8 +6,7 @@ use std::path::PathBuf;
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{Micros, OperationId, Operations};
-use splitbrain_judge::measure::regression;
-use splitbrain_record::{Effect, FaultId, FaultRecord, Interval, Purpose, RunRecord};
+use splitbrain_record::{Effect, FaultId, FaultRecord, Purpose, RunRecord};
 
 use super::suites::{self, Sample};
 use crate::text::{self, Charset, Style, UnfinishedSuite};
@@ -199,37 +198,6 @@ fn a_fault_without_effect_is_undecided_and_says_why() {
 }
 
 #[test]
-fn the_report_of_a_regression_matches_its_sample() {
-    let earlier = |percent: u64| {
-        let (mut suite, _) = suites::release_gate();
-        let run = &mut suite.runs[0];
-        let vary = |time: Option<Interval>| {
-            Some(Interval::exactly(Micros(time?.at_most?.0 * percent / 100)))
-        };
-        run.recovery = vary(run.recovery);
-        run.unavailability = vary(run.unavailability);
-        suite
-    };
-    let baseline = [80, 90, 100, 105, 125].map(earlier);
-    let mut now = baseline[2].clone();
-    now.directory = "runs/20261122-091500-release-gate".into();
-    now.host.processors = 2;
-    now.runs[0].recovery = Some(Interval::exactly(Micros(9_100_000)));
-    now.runs[1].name = "leader-cut".into();
-    let gated = text::regression_report(
-        &text::RegressionReport {
-            now: &now,
-            baseline: &baseline,
-            comparison: &regression::compare(&now, &baseline, 0.2),
-            exit_code: 1,
-            exit_reason: "a result or a measurement got worse than in the baseline",
-        },
-        &PLAIN,
-    );
-    golden("gate.txt", &gated);
-}
-
-#[test]
 fn the_ascii_report_matches_its_sample() {
     let ascii = Style { charset: Charset::Ascii, color: false };
     let text = render(&suites::lost_write_on_raft(), &ascii);
@@ -290,7 +258,6 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
         "fail.txt",
         "undecided.txt",
         "check.txt",
-        "gate.txt",
         "screen-pass-80.txt",
         "screen-fail-80.txt",
         "screen-findings-80.txt",

@@ -49,7 +49,6 @@ pub use screens::history_report::{HistoryReport, history_report};
 pub use screens::key::key_report;
 pub use screens::model_report::{ModelReport, model_report};
 pub use screens::progress;
-pub use screens::regression::{RegressionReport, regression_report};
 pub use screens::replay::{Replay, ReplayedFault, replay};
 pub use screens::shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
 pub use screens::stall_points::{

@@ -7,7 +7,6 @@
 
 pub(crate) mod assertions;
 pub(crate) mod audit;
-pub(crate) mod baseline;
 pub(crate) mod built_in;
 pub(crate) mod checkers;
 pub(crate) mod command_evidence;

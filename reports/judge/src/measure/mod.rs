@@ -29,7 +29,6 @@ pub mod progress;
 pub mod rate;
 pub mod recovery;
 pub mod regions;
-pub mod regression;
 pub(crate) mod repeated_write;
 pub mod schedule;
 pub mod serving;

@@ -11,7 +11,6 @@ pub(crate) mod history_report;
 pub(crate) mod key;
 pub(crate) mod model_report;
 pub mod progress;
-pub(crate) mod regression;
 pub(crate) mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;
