@@ -1,5 +1,5 @@
 //! The entry point. One binary plays several roles: the reaper, a built-in store node, the file
-//! layer, the agent on a host, and the CLI.
+//! layer, the agent in a container, and the CLI.
 //!
 //! For example, `splitbrain run` goes to `cli`. To test the built-in store, the harness then starts
 //! this same binary again as `splitbrain node`, once per node.
@@ -13,7 +13,6 @@ use clap::Parser;
 use splitbrain_node::NodeArgs;
 use splitbrain_runner::pool::sandbox;
 use splitbrain_testbed::file_layer::{self, DiskArgs};
-use splitbrain_testbed::host::ssh::agent;
 use splitbrain_testbed::host::{compose, kubernetes};
 
 /// Run one node of the built-in store.
@@ -43,7 +42,6 @@ fn main() -> ExitCode {
         Some("node") => splitbrain_node::run(Node::parse_from(arguments).arguments),
         Some("disk") => file_layer::run(Disk::parse_from(arguments).arguments),
         Some(sandbox::COMMAND) => sandbox::main(),
-        Some(agent::COMMAND) => agent::main(std::io::stdout()),
         Some(compose::agent::COMMAND) => {
             compose::agent::main(std::io::stdin(), std::io::stdout(), std::io::stderr())
         }

@@ -29,7 +29,6 @@ pub(crate) enum Requirement {
     Namespaces,
     Ptrace,
     Seccomp,
-    Ssh,
 }
 
 impl Requirement {
@@ -71,14 +70,6 @@ impl Requirement {
                 ],
             ),
             Self::Seccomp => ("Linux 5.19", &["{ echo 5.19; uname -r; } | sort -CV"]),
-            Self::Ssh => (
-                "root, sshd and ip",
-                &[
-                    r#"[ -x "${SSHD:-/usr/sbin/sshd}" ]"#,
-                    "command -v ssh",
-                    "unshare --net ip link add type bridge",
-                ],
-            ),
         }
     }
 

@@ -34,7 +34,6 @@ mod explore;
 mod faults;
 mod file_layer;
 mod groups;
-mod hosts;
 mod installer;
 mod isolation;
 mod key_reference;

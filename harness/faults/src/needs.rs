@@ -239,7 +239,7 @@ impl Needs {
     /// Checks that this machine can run the fault against `target`.
     pub fn check_machine(&self, target: &Description) -> Result<(), Diagnostic> {
         if self.has(Feature::Packets) {
-            return Placement::choose(target, &[]).require_switch("it");
+            return Placement::choose(target).require_switch("it");
         }
         if self.is_traced() {
             return KernelFeature::Tracing.check();

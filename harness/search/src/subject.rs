@@ -175,7 +175,7 @@ impl Subject {
     /// Returns whether several clusters can run at the same time.
     pub fn allows_parallel_runs(&self) -> bool {
         let Variant { description, base, .. } = &self.variants[0];
-        description.has_own_processes() && base.hosts.is_empty()
+        description.has_own_processes()
     }
 
     /// Returns a hash over the target descriptions, settings, levels and known bugs, and the user's

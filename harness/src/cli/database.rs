@@ -34,7 +34,7 @@ const SECRET_OPTIONS: [&str; 3] = ["--url", "--inject", "--heal"];
 #[command(next_help_heading = "A database that you already run")]
 pub(super) struct Args {
     #[arg(long = "url", value_name = "URL", help = url_help(),
-          conflicts_with_all = ["only", "part", "repeat", "set", "hosts", "stop_on_violation"])]
+          conflicts_with_all = ["only", "part", "repeat", "set", "stop_on_violation"])]
     pub(super) urls: Vec<String>,
     /// Also run the commands in this directory, which get the URLs as SPLITBRAIN_URL_1 and so on
     #[arg(long, value_name = "DIR", requires = "urls")]

@@ -27,7 +27,6 @@ use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Suite, scenarios};
 use splitbrain_search::standard::StandardSuite;
 use splitbrain_targets::KnownTargets;
-use splitbrain_testbed::host::ssh::HostName;
 
 use super::output::Output;
 use super::sources::{self, HashedSuite};
@@ -70,9 +69,6 @@ pub(super) struct Args {
     /// Pass even if the `machine`, or a missing `failover`, ruled out some standard tests
     #[arg(long, value_name = "OBSTACLE", value_delimiter = ',', help_heading = "Run")]
     waive: Vec<Waiver>,
-    /// Run the nodes on these hosts instead of the suite's; ssh must connect without a prompt
-    #[arg(long, value_name = "A,B,C", value_delimiter = ',', help_heading = "Run")]
-    hosts: Vec<HostName>,
     /// Seed for the plans, such as 42 or 0x5eed; by default the seed in the suite, or a random one
     #[arg(long, value_name = "SEED", help_heading = "Run")]
     seed: Option<Seed>,
@@ -202,10 +198,7 @@ fn prepare(
     pool: &Pool,
     kinds: &KnownTargets,
 ) -> Result<PlannedSuite, Failure> {
-    let HashedSuite { mut suite, sha256 } = loaded;
-    if !args.hosts.is_empty() {
-        suite.hosts = args.hosts.clone();
-    }
+    let HashedSuite { suite, sha256 } = loaded;
     let fixed_seed = args.seed.or(suite.seed);
     let seed = fixed_seed.unwrap_or_else(sources::random_seed);
 

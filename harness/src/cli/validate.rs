@@ -13,7 +13,6 @@ use splitbrain_runner::suite::Suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::standalone;
-use splitbrain_testbed::host::ssh::HostName;
 
 use super::sources::{self, HashedSuite};
 use super::{CommandResult, Failure, print, style, subject};
@@ -22,9 +21,6 @@ use super::{CommandResult, Failure, print, style, subject};
 pub(super) struct Args {
     /// Suite or target files, or `-` for a suite on stdin; by default the built-in release suite
     suite: Vec<PathBuf>,
-    /// Validate the suites for these machines, as in `run --hosts`, without connecting to them
-    #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
-    hosts: Vec<HostName>,
 }
 
 /// What the command prints when it finishes.
@@ -54,10 +50,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     if !has_only_descriptions {
         let loaded = sources::load_valid(&suite_paths)?;
         report.errors.extend(loaded.errors);
-        for HashedSuite { mut suite, .. } in loaded.valid {
-            if !args.hosts.is_empty() {
-                suite.hosts = args.hosts.clone();
-            }
+        for HashedSuite { suite, .. } in loaded.valid {
             report.add_suite(&subject::with_standard_tests(suite, &kinds)?, &kinds)?;
         }
     }
@@ -77,17 +70,10 @@ impl ValidationReport {
         }
     }
 
-    /// Plans a suite that parsed successfully, and notes whether its hosts and this machine can run
-    /// it.
+    /// Plans a suite that parsed successfully, and notes whether this machine can run it.
     fn add_suite(&mut self, suite: &Suite, kinds: &KnownTargets) -> Result<(), Failure> {
         // The number of runs does not depend on the seed.
         let planned = plan::expand(suite, kinds, Seed(0), None).map_err(Failure::usage)?;
-        if let Some(why) = planned.iter().find_map(|run| refusal_of_hosts(run, kinds)) {
-            let refusal =
-                Diagnostic::new(format!("{}: {why}", suite.suite), "see docs/guides/hosts.md");
-            self.errors.push(Failure::usage(refusal).text);
-            return Ok(());
-        }
 
         let has_controls = planned.len() > suite.tests.len();
         let controls = if has_controls { ", controls and fault-free runs included" } else { "" };
@@ -122,12 +108,6 @@ impl ValidationReport {
         }
         Ok(())
     }
-}
-
-/// Returns why a test cannot run on its hosts, or `None` if it can.
-fn refusal_of_hosts(run: &PlannedRun, kinds: &KnownTargets) -> Option<String> {
-    let description = run.target.kind_in(kinds)?.with(&run.target.all_settings()).ok()?;
-    run.refusal_of_hosts(&description)
 }
 
 /// Names the checks that do not apply to a test, each with the reason.

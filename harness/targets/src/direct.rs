@@ -15,7 +15,7 @@ use super::RequestError::{self, Permanent, Transient};
 use super::client::exchange;
 use super::description::request::{Request, Response};
 use super::names::Names;
-use super::{Question, Target, Topology, template};
+use super::{Target, Topology, template};
 use crate::client::http::curl_words;
 
 /// How long a proxy may take to close a connection when nothing listens behind it.
@@ -46,16 +46,6 @@ impl Target {
         member: Option<NodeId>,
         limit: Duration,
     ) -> Result<Response, RequestError> {
-        // If the node is on another machine, we must run commands, read logs and test ports there.
-        if let Some(remote) = &topology.remote
-            && request.needs_host()
-        {
-            let key = key.map(|key| key.as_str().to_string());
-            let question = Question { node, request: request.clone(), member, key, limit };
-            let (status, text) = remote.ask(question).await?;
-            return Ok(Response::new(status, text));
-        }
-
         let names =
             Names { topology, node, spec: self.spec(), member, routes: None, is_inside: false };
         let endpoints = &topology.nodes[&node];

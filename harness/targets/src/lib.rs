@@ -33,7 +33,6 @@ pub mod no_proxy;
 mod processes;
 pub mod program;
 pub mod programs;
-mod remote;
 mod replaced;
 pub mod resolved;
 pub mod role;
@@ -44,7 +43,6 @@ mod topology;
 
 use async_trait::async_trait;
 pub use replaced::OWN_PROGRAM;
-use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::{NodeId, Op, Outcome};
 pub use splitbrain_record::GroupId;
 
@@ -58,13 +56,12 @@ pub use loading::catalog::{kinds, kinds_of, open};
 pub use loading::known_targets::KnownTargets;
 pub use members::{MemberChange, Members};
 pub use processes::{Membership, Process, ProcessList, ProcessRole, Settings};
-pub use remote::{Question, RemoteNodes};
 pub use resolved::{Occasion, Target};
 pub use status::{NodeStatus, Position, Replica};
 pub use topology::{Endpoints, LOGS, PASSWORD_VARIABLE, Port, Routes, Sidecar, Topology, ipv6_of};
 
 /// Why a probe or an administrative request failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// A retry may succeed.
     #[error("{0}")]

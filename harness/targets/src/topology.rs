@@ -10,19 +10,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_results::logs;
 
 use super::client::driver::Driver;
-use super::{ExitWatch, Launcher, RemoteNodes};
+use super::{ExitWatch, Launcher};
 pub use splitbrain_results::logs::LOGS;
 
 /// Maps each real address to the address of its proxy.
 pub type Routes = BTreeMap<SocketAddr, SocketAddr>;
 
 /// One process's addresses and directory.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub struct Endpoints {
     /// The real listen address for clients. Probes connect to it directly.
     pub client: SocketAddr,
@@ -40,12 +39,11 @@ pub struct Endpoints {
     /// The directory with the process's logs and data.
     pub folder: PathBuf,
     /// Each log's length every time the process started.
-    #[serde(skip)]
     pub(super) logged_before: Mutex<Vec<[u64; LOGS.len()]>>,
 }
 
 /// The addresses for one port on which a process listens for other nodes.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct Port {
     /// The real listen address.
     pub listen: SocketAddr,
@@ -113,7 +111,7 @@ impl Endpoints {
 }
 
 /// A running cluster's addresses and identity, and its command launcher and driver.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default)]
 pub struct Topology {
     /// `{cluster}`: unique per run, so that a node left over from an earlier run cannot join.
     pub token: String,
@@ -122,7 +120,6 @@ pub struct Topology {
     /// one.
     pub password: Option<String>,
     /// Holds a symbolic link to the run directory, if that path has special characters.
-    #[serde(skip)]
     pub link_directory: Option<tempfile::TempDir>,
     /// The endpoints for the members, spares, services and sidecars, numbered in that order.
     pub nodes: BTreeMap<NodeId, Endpoints>,
@@ -130,32 +127,22 @@ pub struct Topology {
     /// service, whose own `n1` is process `offset + 1`.
     pub offset: u16,
     /// The services that are targets, by name.
-    #[serde(skip)]
     pub services: BTreeMap<String, Arc<Topology>>,
     /// The file that the processes see as `/etc/hosts`, if they have their own.
-    #[serde(skip)]
     pub hosts_file: Option<PathBuf>,
     /// Every address and host name in the run, including those of its other clusters.
-    #[serde(skip)]
     pub hosts: BTreeSet<String>,
     /// The services and sidecars among `nodes`.
     pub sidecars: BTreeMap<NodeId, Sidecar>,
     /// Each member's kind; empty if the target has no kinds.
     pub kinds: BTreeMap<NodeId, String>,
     /// Runs the target's commands.
-    #[serde(skip)]
     pub commands: Option<Arc<dyn Launcher>>,
-    /// The connection to the nodes' machines, if they run remotely.
-    #[serde(skip)]
-    pub remote: Option<Arc<dyn RemoteNodes>>,
     /// Reports process exits, which can cut a response short.
-    #[serde(skip)]
     pub exits: Option<Arc<dyn ExitWatch>>,
     /// The running driver, if the target has one.
-    #[serde(skip)]
     pub driver: Option<Arc<Driver>>,
     /// Aliases for nodes, such as generated IDs, that we learned from their status.
-    #[serde(skip)]
     pub learned: Mutex<BTreeMap<String, NodeId>>,
 }
 
@@ -163,7 +150,7 @@ pub struct Topology {
 pub const PASSWORD_VARIABLE: &str = "SPLITBRAIN_PASSWORD";
 
 /// An auxiliary process: a sidecar of one node, or a dependency in Compose or Kubernetes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sidecar {
     /// The process's name in the target description.
     pub name: String,

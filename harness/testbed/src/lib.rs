@@ -8,7 +8,7 @@
 //! n3, and polls their status. When a fault kills the leader n1, the host sends SIGKILL and the
 //! exit becomes an event. The status poller then sees n2 take over, which becomes an event too.
 //!
-//! [`host`] has all the hosts: this machine, SSH, Compose, Kubernetes, and nodes that another
+//! [`host`] has all the hosts: this machine, Compose, Kubernetes, and nodes that another
 //! program started. [`Placement`] chooses among them. They build on [`process`], which starts
 //! processes that can't outlive us, and on the system interfaces in [`linux`]. Start reading at
 //! `cluster/create.rs`.

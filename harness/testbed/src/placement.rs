@@ -1,6 +1,6 @@
 //! Decides where a target's nodes run, and how they reach each other.
 //!
-//! The choice depends on the target, the hosts and the kernel, but never on the faults, so all
+//! The choice depends on the target and the kernel, but never on the faults, so all
 //! tests in a suite use the same network. For example, local nodes normally get network namespaces
 //! and the packet switch. If the kernel won't let us create namespaces, they share the machine's
 //! network and talk through proxies.
@@ -8,7 +8,6 @@
 use splitbrain_record::{Diagnostic, NetworkPath};
 use splitbrain_targets::description::Description;
 
-use super::host::ssh::HostName;
 use super::machine::KernelFeature;
 
 /// Where a run's nodes are.
@@ -21,8 +20,6 @@ pub(super) enum Kind {
     Namespaces,
     /// Processes that share this machine's network. The string says why they have no namespaces.
     Loopback(String),
-    /// Processes on machines that we reach over SSH.
-    Hosts(Vec<HostName>),
     Containers,
     Pods,
     /// Nodes that another program started.
@@ -30,11 +27,9 @@ pub(super) enum Kind {
 }
 
 impl Placement {
-    /// Places the nodes on `hosts`, or on this machine if there are none.
-    pub fn choose(description: &Description, hosts: &[HostName]) -> Placement {
-        Placement(if !hosts.is_empty() {
-            Kind::Hosts(hosts.to_vec())
-        } else if description.containers.compose.is_some() {
+    /// Decides where a target's nodes run.
+    pub fn choose(description: &Description) -> Placement {
+        Placement(if description.containers.compose.is_some() {
             Kind::Containers
         } else if description.has_pods() {
             Kind::Pods
@@ -55,17 +50,9 @@ impl Placement {
         match &self.0 {
             Kind::Namespaces | Kind::Containers => Some(NetworkPath::Switch),
             Kind::Loopback(why) => Some(NetworkPath::Proxies { why: why.clone() }),
-            Kind::Hosts(_) => {
-                Some(NetworkPath::Proxies { why: "the nodes are on other hosts".into() })
-            }
             Kind::Pods => Some(NetworkPath::Pods),
             Kind::External => None,
         }
-    }
-
-    /// Returns whether faults act through this machine's kernel and files.
-    pub fn is_on_this_machine(&self) -> bool {
-        !matches!(self.0, Kind::Hosts(_))
     }
 
     /// Returns whether the nodes share this machine's `localhost`.

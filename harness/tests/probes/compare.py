@@ -1,7 +1,7 @@
 """Probes one kind of network under faults, and compares the results with TABLE.
 
 usage: compare.py bridge                      (as root of a new network namespace)
-       compare.py switch|proxies|hosts|compose|kubernetes SPLITBRAIN
+       compare.py switch|proxies|compose|kubernetes SPLITBRAIN
 
 `bridge` is the reference: a Linux bridge with nftables rules. The working directory must have `node.py`, and
 be writable for the nodes.
@@ -71,7 +71,7 @@ def faults_of(network):
 
 def known_difference(network, fault, probe):
     """Returns the event with which a run must admit that this cell differs; docs/reference/faults.md lists them."""
-    if network not in ("proxies", "hosts"):
+    if network != "proxies":
         return None
     if probe in ("udp", "udp-again"):
         return '"dropped-udp"'
@@ -181,8 +181,7 @@ def write_suite(network):
         "duration": "5m",
         "faults": [{kind: keys | schedule} for kind, keys in faults_of(network).values()],
     }
-    hosts = ["a", "b", "c"] if network == "hosts" else []
-    Path("suite.yaml").write_text(json.dumps({"suite": "probes", "hosts": hosts, "target": target, "tests": [run]}))
+    Path("suite.yaml").write_text(json.dumps({"suite": "probes", "target": target, "tests": [run]}))
 
 
 def events():

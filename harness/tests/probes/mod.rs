@@ -8,7 +8,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::hosts::on_hosts;
 use crate::program;
 
 /// Writes the probe programs into a directory, and makes it writable for nodes that run as any
@@ -63,13 +62,4 @@ fn a_host_without_power_is_as_silent_as_on_a_bridge() {
     needs!(Fuse);
     let mut compare = Command::new("python3");
     succeeds(compare.args(["compare.py", "switch", program::PATH]).env("POWER_FAILURE", "1"));
-}
-
-#[test]
-#[ignore = "long"]
-fn hosts_behave_like_a_bridge_or_say_where_they_do_not() {
-    needs!(Ssh);
-    let directory = tempfile::tempdir().unwrap();
-    write_to(directory.path());
-    on_hosts(directory.path(), &["python3", "compare.py", "hosts", program::PATH]);
 }

@@ -35,7 +35,7 @@ const BREAKPOINTS_AT_ONCE: usize = 500;
 
 /// What we can ask a host to do with a traced node. Most calls concern the node's *server*: all
 /// processes running the program that listens on the node's client port.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub enum TraceCall {
     /// Skew the clocks, or reset them. The node doesn't have to be running.
     Skew(Skew),

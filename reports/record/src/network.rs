@@ -54,11 +54,6 @@ pub enum NetworkFinding {
         /// The address that refused the connection.
         address: SocketAddr,
     },
-    /// A node on one host listened on a port that the other hosts have no tunnel to.
-    UnreachablePort {
-        /// The port's address.
-        address: SocketAddr,
-    },
     /// A node sent datagrams to a proxy's address.
     DroppedUdp {
         /// The sender, if only one node is given that address.
@@ -96,8 +91,6 @@ pub enum NetworkFinding {
     /// A slow link between nodes went through a proxy. The proxy delays the data, but not the TCP
     /// acknowledgements, so the sender can't tell that the link is slow.
     SlowLink,
-    /// A tunnel between hosts acknowledged bytes on a half-open connection.
-    HalfOpenTunnel,
     /// A connection to a pod survived a partition, and came from an address that the harness can't
     /// identify.
     UncutCaller {
@@ -120,7 +113,6 @@ impl NetworkFinding {
             NetworkFinding::UnreachableService { .. } => {
                 Some("start that program in `services`, or set `links: proxies`")
             }
-            NetworkFinding::UnreachablePort { .. } => Some("declare it in `ports`"),
             NetworkFinding::DroppedUdp { .. } => {
                 Some("make the nodes use TCP between each other, or set `links: namespaces`")
             }
@@ -135,8 +127,7 @@ impl NetworkFinding {
             | NetworkFinding::SharedListener
             | NetworkFinding::LateRefusal
             | NetworkFinding::OneWayCut
-            | NetworkFinding::SlowLink
-            | NetworkFinding::HalfOpenTunnel => None,
+            | NetworkFinding::SlowLink => None,
         }
     }
 }
@@ -149,9 +140,6 @@ impl fmt::Display for NetworkFinding {
             }
             NetworkFinding::UnreachableService { from, address } => {
                 write!(f, "{from} could not reach the program at {address} on this machine")
-            }
-            NetworkFinding::UnreachablePort { address } => {
-                write!(f, "a node listened at {address}, which other hosts cannot reach")
             }
             NetworkFinding::DroppedUdp { from, to } => {
                 let from = from.map_or("a node".to_string(), |from| from.to_string());
@@ -185,9 +173,6 @@ impl fmt::Display for NetworkFinding {
             ),
             NetworkFinding::SlowLink => f.write_str(
                 "TCP timeouts on slow links: a proxy does not delay handshakes or acknowledgements",
-            ),
-            NetworkFinding::HalfOpenTunnel => f.write_str(
-                "TCP timeouts of half-open connections: a tunnel acknowledged their bytes",
             ),
         }
     }

@@ -249,10 +249,6 @@ pub struct TargetRecord {
     /// its modules.
     #[serde(default, skip_serializing_if = "FileHashes::is_empty")]
     pub inputs: FileHashes,
-    /// The machines that the nodes were spread over, round-robin. Empty if they ran on the
-    /// harness's machine.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hosts: Vec<String>,
     /// What carried the traffic between nodes, or `None` if it didn't go through the harness.
     pub network: Option<super::NetworkPath>,
 }

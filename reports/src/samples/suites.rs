@@ -310,7 +310,6 @@ fn target(profile: &str) -> TargetRecord {
         version: "0.1.0".into(),
         binary: "9f2c".repeat(16),
         inputs: Default::default(),
-        hosts: Vec::new(),
         network: Some(splitbrain_record::NetworkPath::Switch),
     }
 }

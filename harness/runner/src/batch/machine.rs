@@ -9,12 +9,8 @@ use crate::suite::plan::PlannedRun;
 
 /// Returns why this machine can't execute `run`, or `None` if it can.
 pub fn obstacle(run: &PlannedRun, description: &Description) -> Option<Diagnostic> {
-    let placement = Placement::choose(description, &run.hosts);
-    if !placement.is_on_this_machine() {
-        return None;
-    }
-
-    if let Some(subject) = run.needs_switch(description)
+    let placement = Placement::choose(description);
+    if let Some(subject) = description.needs_own_networks()
         && let Err(error) = placement.require_switch(&format!("{}: {subject}", run.name))
     {
         return Some(error);

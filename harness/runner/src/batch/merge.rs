@@ -314,7 +314,6 @@ mod tests {
             version: "1".to_string(),
             binary: "abc".to_string(),
             inputs: FileHashes::new(),
-            hosts: Vec::new(),
         };
         // Opening the built-in store would execute the test program, so use a stand-in.
         let yaml = indoc! {"

@@ -4,7 +4,6 @@
 //! each target once, hand the runs to the pool, and rewrite `summary.json` as each run finishes. If
 //! an overloaded machine left a run undecided, we repeat that run on its own at the end.
 
-pub(crate) mod hosts;
 mod in_order;
 pub mod inputs;
 pub mod machine;

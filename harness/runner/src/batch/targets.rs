@@ -13,7 +13,7 @@ use splitbrain_targets::loading::TargetSpec;
 use splitbrain_testbed::Placement;
 use splitbrain_testbed::linux::limits;
 
-use super::{hosts, inputs, machine};
+use super::{inputs, machine};
 use crate::pool::parallelism::FILES_PER_CLUSTER;
 use crate::suite::plan::PlannedRun;
 
@@ -56,7 +56,6 @@ impl Targets {
             check_file_limit(run, target, jobs)?;
         }
 
-        hosts::check(runs, &targets)?;
         Ok(targets)
     }
 
@@ -107,8 +106,8 @@ impl Targets {
         };
         let measures_speed =
             run.rate.per_second().is_none() || run.gates.iter().any(depends_on_speed);
-        let is_local = description.has_own_processes() && run.hosts.is_empty();
-        let has_fixed_ports = Placement::choose(description, &run.hosts).shares_localhost()
+        let is_local = description.has_own_processes();
+        let has_fixed_ports = Placement::choose(description).shares_localhost()
             && !description.fixed_local_ports().is_empty();
 
         measures_speed
@@ -224,7 +223,6 @@ fn target_record(
         version: target.version().to_string(),
         binary,
         inputs: inputs::hash_target(target.description(), target.program()),
-        hosts: Vec::new(),
     })
 }
 

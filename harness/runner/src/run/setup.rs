@@ -43,18 +43,14 @@ pub fn not_applicable(plan: &PlannedRun, description: &Description) -> Vec<Check
 fn described_setup(plan: &PlannedRun, description: &Description, record: TargetRecord) -> RunSetup {
     let now = chrono::Local::now();
     let first_workload = plan.by_workload().remove(0);
-    let placement = Placement::choose(description, &plan.hosts);
+    let placement = Placement::choose(description);
 
     RunSetup {
         name: plan.name.clone(),
         purpose: plan.purpose.clone(),
         began: now.to_rfc3339_opts(SecondsFormat::Millis, false),
         day: Day(now.with_timezone(&Utc).date_naive()),
-        target: TargetRecord {
-            hosts: plan.hosts.iter().map(ToString::to_string).collect(),
-            network: placement.path(),
-            ..record
-        },
+        target: TargetRecord { network: placement.path(), ..record },
         spares: 0,
         is_external: !placement.owns_nodes(),
         has_balancer: description

@@ -21,7 +21,6 @@ pub mod conformance;
 pub mod database;
 pub mod fault;
 pub mod gates;
-mod hosts;
 mod known;
 pub mod limits;
 pub mod manual;
@@ -53,7 +52,6 @@ use splitbrain_record::{Expect, KnownBug, Requirement, Symptom};
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
 use splitbrain_targets::{KnownTargets, embedded};
-use splitbrain_testbed::host::ssh::HostName;
 use splitbrain_workloads::WorkloadSpec;
 
 use checks::Checks;
@@ -93,10 +91,6 @@ pub struct Suite {
     pub conflicts: Option<Conflicts>,
     /// The regions for tests that don't set their own.
     pub regions: Option<Regions>,
-    /// The machines to run the nodes on, as `ssh` names them. By default the nodes run locally.
-    /// `--hosts` overrides it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hosts: Vec<HostName>,
     /// The default load for your own tests, and the check scripts for every test.
     #[serde(default, skip_serializing_if = "is_default")]
     pub defaults: Defaults,

@@ -134,7 +134,7 @@ impl<'a> FaultContext<'a> {
     /// Checks that we can record this store, and start it on crash images.
     pub(super) fn check_images(&self) -> Result<(), Refusal> {
         let description = &self.variant.description;
-        if !description.has_own_processes() || !self.variant.base.hosts.is_empty() {
+        if !description.has_own_processes() {
             return Err(Refusal::unsupported(
                 "crash images need nodes that Splitbrain starts on this machine",
             ));
@@ -341,10 +341,6 @@ impl<'a> FaultContext<'a> {
     }
 
     fn check_machine(&self, FaultSpec { fault, schedule }: &FaultSpec) -> Result<(), Refusal> {
-        if !self.variant.base.hosts.is_empty() {
-            return Ok(());
-        }
-
         let awaits_call =
             schedule.trigger.as_ref().is_some_and(|trigger| trigger.event.call().is_some());
         if awaits_call {

@@ -164,11 +164,8 @@ impl Store<'_> {
         run.seed = None;
         require_faults(&mut run, test);
 
-        let plan = self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
-        match plan.refusal_of_hosts(&self.variant.description) {
-            Some(why) => Err(Obstacle::Target(why)),
-            None => Ok(run),
-        }
+        self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
+        Ok(run)
     }
 }
 

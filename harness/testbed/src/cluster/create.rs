@@ -36,7 +36,6 @@ use crate::host::external::ExternalHost;
 use crate::host::kubernetes::PodHost;
 use crate::host::local::files::LocalFiles;
 use crate::host::local::{LocalHost, OnFork};
-use crate::host::ssh::{Callbacks, HostName, Hosts, HostsSpec, SshHost};
 use crate::host::{Host, Instrument};
 use crate::interface::Testbed as _;
 use crate::linux::address::RunAddress;
@@ -83,7 +82,7 @@ impl Cluster {
         events: Arc<EventLog>,
         token: String,
     ) -> anyhow::Result<Cluster> {
-        let placement = Placement::choose(target.description(), &spec.hosts);
+        let placement = Placement::choose(target.description());
         let proxies = open_proxies(events.clone())?;
         let site = Site::new(&target, &proxies, &placement, &directory, token)?;
         let (mut topology, services) = assign_addresses(&target, &spec, site).await?;
@@ -108,7 +107,6 @@ impl Cluster {
 
         let placed = match placement.0 {
             Kind::Namespaces | Kind::Loopback(_) => parts.place_locally(topology, true).await?,
-            Kind::Hosts(hosts) => parts.place_on_hosts(topology, hosts).await?,
             Kind::Containers => parts.place_in_containers(topology).await?,
             Kind::Pods => parts.attach_to_pods(topology).await?,
             Kind::External => parts.attach_to_external(topology).await?,
@@ -434,44 +432,6 @@ impl Parts {
             }
             exits.started(node, pid);
         })
-    }
-
-    /// Creates the host for nodes on other machines, and starts an agent on each machine over SSH.
-    async fn place_on_hosts(
-        &mut self,
-        mut topology: Topology,
-        hosts: Vec<HostName>,
-    ) -> anyhow::Result<Placed> {
-        // The exit log needs to know about starts too, because a fault may allow the new process to
-        // exit.
-        let starts = self.exits.clone();
-        let exits = self.exits.clone();
-        let callbacks = Callbacks {
-            events: self.shared.events.clone(),
-            on_fork: Arc::new(move |node, pid| starts.started(node, pid)),
-            on_exit: Arc::new(move |exit| exits.record(exit)),
-        };
-
-        let spec = HostsSpec {
-            hosts,
-            instruments: self.instruments.clone(),
-            secret: addresses::password()?,
-        };
-        let starting = Hosts::start(
-            spec,
-            &self.target,
-            &topology,
-            &self.shared.proxies,
-            &self.shared.directory,
-            callbacks,
-        );
-        let hosts = Arc::new(starting.await?);
-        self.shared.links.parts.extend(hosts.links());
-        topology.remote = Some(hosts.clone());
-
-        let topology = self.with_driver(topology).await?;
-        let host = SshHost { hosts, topology: topology.clone(), copies: self.files() };
-        Ok((Box::new(host), topology))
     }
 
     async fn place_in_containers(&mut self, topology: Topology) -> anyhow::Result<Placed> {

@@ -32,7 +32,7 @@ const AFTER_HEAL: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(super) struct ExpectedExits {
     nodes: BTreeSet<NodeId>,
-    /// Includes the node, because processes in different containers or on different hosts can have
+    /// Includes the node, because processes in different containers can have
     /// the same PID.
     pids: BTreeSet<(NodeId, u32)>,
     /// The nodes that have ever had a disk fault.

@@ -54,7 +54,6 @@ use splitbrain_tracer::TraceCall;
 use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
-use super::host::ssh::HostName;
 use super::host::{Host, Instrument, run_line, run_template};
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
 use super::process::handle::Processes;
@@ -84,8 +83,6 @@ pub struct ClusterSpec {
     pub polling: Polling,
     /// The permanent latency and bandwidth of the links between regions.
     pub distances: Vec<(Link, LinkProfile)>,
-    /// The machines that the nodes run on. Empty if they run on this machine.
-    pub hosts: Vec<HostName>,
 }
 
 /// A running cluster.
@@ -308,7 +305,6 @@ impl Cluster {
         self.reaper.on_exit(|_| {});
         self.relays.close();
         self.proxies.shutdown().await;
-        self.host.disconnect().await;
         self.read_assertions(true).await;
         drop(self.log_indexer.lock().take());
 

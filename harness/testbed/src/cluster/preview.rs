@@ -26,7 +26,7 @@ pub async fn preview(target: &Target, directory: &RunDirectory) -> anyhow::Resul
     let address = Arc::new(RunAddress::take()?);
     let (proxies, _) = Proxies::new(address);
     let token = "splitbrain-preview".to_string();
-    let placement = Placement::choose(target.description(), &[]);
+    let placement = Placement::choose(target.description());
     let site = Site::new(target, &proxies, &placement, directory, token)?;
     let assigned = assign_with_services(target, &site).await;
     proxies.shutdown().await;

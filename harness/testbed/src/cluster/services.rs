@@ -79,13 +79,6 @@ impl Service {
 /// Checks that a service can run on the target's network.
 fn check_network(name: &str, service: &Target, site: &Site<'_>) -> anyhow::Result<()> {
     let description = service.description();
-    if !service.spec().runs_commands() && !site.placement.is_on_this_machine() {
-        let message = format!("the service `{name}` cannot run on other hosts");
-        bail!(Diagnostic::new(
-            message,
-            "remove `hosts`, or make the service a kind of node, with `kinds`"
-        ));
-    }
     if site.placement.0 == Kind::Namespaces
         && let Some(why) = description.needs_shared_network()
     {

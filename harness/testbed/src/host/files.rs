@@ -1,13 +1,11 @@
 //! The part of a host that deals with files. Files are named by their purpose rather than their
 //! path, and damage is described as data, so that the same request works on any host.
 
-use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
-use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::description::FilePattern;
 
@@ -60,7 +58,7 @@ pub enum NodeFile<'a> {
 }
 
 /// A node's data directory, or one of its copies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataDir {
     /// The directory that the node uses.
     Live,
@@ -73,21 +71,8 @@ pub enum DataDir {
 }
 
 /// A file name, relative to its data directory.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "OsString", into = "OsString")] // A `PathBuf` would have to be UTF-8.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileName(pub(crate) PathBuf);
-
-impl From<OsString> for FileName {
-    fn from(name: OsString) -> FileName {
-        FileName(name.into())
-    }
-}
-
-impl From<FileName> for OsString {
-    fn from(name: FileName) -> OsString {
-        name.0.into()
-    }
-}
 
 impl FileName {
     /// Returns whether the name matches a pattern. `None` matches all names.
@@ -103,7 +88,7 @@ impl fmt::Display for FileName {
 }
 
 /// A data directory's contents.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listing {
     /// The directory's inode and creation time. They change if the directory is deleted and
     /// recreated.
@@ -119,7 +104,7 @@ pub struct Listing {
 }
 
 /// A change to a node's data directory or its copies. Symbolic links are never followed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub enum DataChange {
     /// Copy the live data to this directory, which must not exist yet.
     Copy(DataDir),

@@ -5,7 +5,7 @@
 //! remote.
 //!
 //! For example, to pause n1, the cluster calls `signal` with `Signal::Pause`. The local host sends
-//! SIGSTOP itself, the SSH, Compose and Kubernetes hosts ask their agents, and the external host
+//! SIGSTOP itself, the Compose and Kubernetes hosts ask their agents, and the external host
 //! runs the target's `pause` command.
 //!
 //! This directory contains the trait, the hosts, and the types they share.
@@ -21,7 +21,6 @@ pub mod kubernetes;
 pub mod local;
 pub mod log_tail;
 mod sample;
-pub mod ssh;
 mod stack_trace;
 
 pub use self::files::{NodeFile, NodeFiles};
@@ -129,10 +128,6 @@ pub trait Host: Send + Sync {
     /// If the host lost control of its nodes. The run then tells us nothing about the store.
     async fn shutdown(&self) -> anyhow::Result<()>;
 
-    /// Releases the machines. Call this after [`Host::shutdown`], once all connections to them are
-    /// closed.
-    async fn disconnect(&self) {}
-
     /// Waits until a node's machine or an instrument is lost or unusable, and returns the error to
     /// report.
     async fn fails(&self) -> anyhow::Error {
@@ -181,7 +176,7 @@ pub(super) async fn with_pid(host: &dyn Host, node: NodeId, line: &str) -> Strin
     line.replace("{pid}", &pid.to_string())
 }
 
-/// Expands a command line for a node and runs it, both on the node's machine.
+/// Expands a command line for a node, and runs it.
 pub(super) async fn run_template(
     host: &dyn Host,
     target: &Target,
@@ -190,10 +185,7 @@ pub(super) async fn run_template(
     line: &str,
     timeout: Duration,
 ) -> anyhow::Result<(u16, String)> {
-    match &topology.remote {
-        Some(remote) => remote.run(node, line, timeout).await,
-        None => host.run(node, &target.argv(line, node, topology)?, timeout).await,
-    }
+    host.run(node, &target.argv(line, node, topology)?, timeout).await
 }
 
 /// A signal to a node.
@@ -213,7 +205,7 @@ pub enum Signal {
 }
 
 /// Instrumentation that a node must be started with, so that a fault can reach it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Instrument {
     /// A file layer that injects disk faults.
     Disk,
@@ -247,7 +239,7 @@ impl ProcessInfo {
 }
 
 /// How to start a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Start {
     /// The settings that differ from the target's. Only hosts that run our command lines accept any.
     pub settings: Settings,

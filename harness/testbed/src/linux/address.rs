@@ -45,14 +45,6 @@ pub enum AddressError {
         /// The last error from bind(2).
         source: io::Error,
     },
-    /// The requested address is already locked.
-    #[error("lock the loopback address {ip}: {source}")]
-    InUse {
-        /// The address.
-        ip: Ipv4Addr,
-        /// The error from bind(2).
-        source: io::Error,
-    },
     /// The kernel's ephemeral range leaves too few ports.
     #[error(
         "find ports outside the ephemeral range {} to {}: fewer than {ENOUGH_PORTS} are left; \
@@ -99,16 +91,6 @@ impl RunAddress {
     /// Picks and locks a random address.
     pub fn take() -> Result<RunAddress, AddressError> {
         let (ip, guard) = lock_an_address()?;
-        RunAddress::locked(ip, guard)
-    }
-
-    /// Locks a given address, which the harness picked on another machine.
-    pub fn at(ip: Ipv4Addr) -> Result<RunAddress, AddressError> {
-        let guard = TcpListener::bind((ip, GUARD_PORT));
-        RunAddress::locked(ip, guard.map_err(|source| AddressError::InUse { ip, source })?)
-    }
-
-    fn locked(ip: Ipv4Addr, guard: TcpListener) -> Result<RunAddress, AddressError> {
         let ports = usable_ports(&ephemeral_range()?)?;
         // Some stores listen on all addresses, so concurrent runs must not start at the same port.
         let first = ports.start() + (hash(ip) % ports.len()) as u16;

@@ -80,7 +80,7 @@ pub trait Links: Send + Sync {
     }
 }
 
-/// All of a run's carriers: each machine's proxies, and the switch. Every change goes to all of
+/// All of a run's carriers: the proxies, the switch, and any agents. Every change goes to all of
 /// them.
 #[derive(Clone)]
 pub(crate) struct AllLinks {

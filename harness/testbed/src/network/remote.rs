@@ -1,4 +1,4 @@
-//! [`Links`] that an agent carries, on an SSH host or in a container.
+//! [`Links`] that an agent carries in a container.
 
 use std::time::Duration;
 

@@ -155,9 +155,6 @@ fn target(run: &RunRecord) -> String {
     }
 
     text.push_str(&format!(", {}", units::counted(target.nodes.into(), "node")));
-    if !target.hosts.is_empty() {
-        text.push_str(&format!(" on {}", target.hosts.join(", ")));
-    }
     if !run.leaders.is_one() {
         text.push_str(&format!(", leaders: {}", run.leaders.name()));
     }

@@ -50,11 +50,10 @@ pub(crate) struct Places {
     paths: BTreeSet<PathBuf>,
 }
 
-/// Keeps track of the files that the nodes use, if the run has disk faults and is on this machine.
+/// Keeps track of the files that the nodes use, if the run has disk faults.
 pub(crate) async fn watch_places(run: &Run<'_>, places: &mut Places) -> Infallible {
     let has_disk_fault = planned_effects_on_data(run.plan).any(OnData::is_in_data_directory);
-    let placement = Placement::choose(run.target.description(), &run.plan.hosts);
-    if !(has_disk_fault || run.plan.is_recorded()) || !placement.is_on_this_machine() {
+    if !has_disk_fault && !run.plan.is_recorded() {
         return std::future::pending().await;
     }
 

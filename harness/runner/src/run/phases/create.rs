@@ -157,7 +157,7 @@ async fn start_cluster(
     let now = chrono::Utc::now().timestamp_micros();
     let token = format!("splitbrain-{}-{now}", std::process::id());
 
-    let ports = fixed_ports::lock(target.description(), &spec.hosts, interrupt).await?;
+    let ports = fixed_ports::lock(target.description(), interrupt).await?;
 
     let target = target.clone();
     let directory = recording.directory.clone();

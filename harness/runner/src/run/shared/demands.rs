@@ -84,7 +84,7 @@ pub(crate) fn planned_restart(plan: &PlannedRun, description: &Description) -> R
 /// where it's available.
 fn has_file_layer(plan: &PlannedRun, description: &Description) -> bool {
     let needs = |feature| plan.faults.iter().any(|planned| planned.fault.needs().has(feature));
-    let is_local = description.has_own_processes() && plan.hosts.is_empty();
+    let is_local = description.has_own_processes();
     needs(Feature::FileLayer)
         || (needs(Feature::FailingWrites) && is_local && KernelFeature::FileLayer.is_available())
 }

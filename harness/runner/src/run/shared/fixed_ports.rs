@@ -9,7 +9,6 @@ use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, bind, socket};
 use splitbrain_targets::description::Description;
 use splitbrain_testbed::Placement;
-use splitbrain_testbed::host::ssh::HostName;
 use tokio::sync::watch;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,11 +21,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// If the run is interrupted first, or we can't create a socket.
 pub(crate) async fn lock(
     description: &Description,
-    hosts: &[HostName],
     interrupt: &watch::Receiver<bool>,
 ) -> anyhow::Result<Vec<PortLock>> {
     let mut locks = Vec::new();
-    if Placement::choose(description, hosts).shares_localhost() {
+    if Placement::choose(description).shares_localhost() {
         for port in description.fixed_local_ports() {
             locks.push(PortLock::acquire(port, interrupt).await?);
         }

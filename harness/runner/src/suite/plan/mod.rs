@@ -34,7 +34,6 @@ use splitbrain_targets::ProcessRole;
 use splitbrain_targets::loading::TargetSpec;
 use splitbrain_testbed::Instrument;
 use splitbrain_testbed::cluster::ClusterSpec;
-use splitbrain_testbed::host::ssh::HostName;
 use splitbrain_testbed::status::Polling;
 use splitbrain_workloads::WorkloadSpec;
 use thiserror::Error;
@@ -72,8 +71,6 @@ pub struct PlannedRun {
     pub consistency: Option<Level>,
     /// The simulated distances between nodes.
     pub regions: Option<Regions>,
-    /// The machines to run the nodes on. Empty means this machine.
-    pub hosts: Vec<HostName>,
     /// The number of clients.
     pub clients: u16,
     /// The total operations per second, across all clients.
@@ -222,7 +219,6 @@ impl PlannedRun {
             has_commands: self.workload.is_commands(),
             required_assertions: self.required_assertions.clone(),
             distances: self.regions.iter().flat_map(Regions::distances).collect(),
-            hosts: self.hosts.clone(),
         }
     }
 }
@@ -398,7 +394,6 @@ fn plan(
         workload,
         alongside,
         regions: run.regions.clone().or_else(|| suite.regions.clone()),
-        hosts: suite.hosts.clone(),
         clients,
         rate,
         duration,
@@ -544,7 +539,6 @@ impl PlannedRun {
             consistency: None,
             conflicts: None,
             regions: None,
-            hosts: self.hosts.clone(),
             defaults: Defaults::default(),
             require_assertions: BTreeSet::new(),
             standard: false,

@@ -88,7 +88,7 @@ pub(super) struct Upstream {
 impl Upstream {
     async fn connect(&self) -> io::Result<TcpStream> {
         let Some(namespace) = self.shared.namespace(self.acceptor) else {
-            return self.shared.dial(self.dialler, self.address).await;
+            return self.shared.dial(self.address).await;
         };
 
         let socket = tokio::task::spawn_blocking(move || namespace.unconnected()).await??;

@@ -1,7 +1,5 @@
 //! [`Links`] for the proxies.
 
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,8 +10,7 @@ use splitbrain_record::{Bypass, Link, NetworkFinding, Party};
 use super::link_state::{Disconnect, LinkState};
 use super::monitor::Monitor;
 use super::{CHANGE_TIMEOUT, NetworkError, Proxies};
-use crate::linux::process_table;
-use crate::network::diag::{InetSocket, LISTENING, SockDiag};
+use crate::network::diag::{InetSocket, SockDiag};
 use crate::network::{LinkChange, LinkEvidence, Links, ReplyBreakpoints};
 
 #[async_trait]
@@ -75,10 +72,6 @@ impl Links for Proxies {
 
     fn findings(&self) -> anyhow::Result<Vec<NetworkFinding>> {
         let mut findings: Vec<_> = self.shared.findings.lock().iter().copied().collect();
-        if let Some(address) = self.unreachable_port()? {
-            findings.push(NetworkFinding::UnreachablePort { address });
-        }
-
         for (dropped_udp, sink) in &self.shared.routes().sinks {
             let has_datagram = sink.peek(&mut [0]).is_ok();
             if has_datagram {
@@ -105,26 +98,7 @@ impl Links for Proxies {
 }
 
 impl Proxies {
-    /// Returns a port that a node opened on the run's address, but that no tunnel leads to.
-    fn unreachable_port(&self) -> io::Result<Option<SocketAddr>> {
-        let has_other_hosts =
-            self.shared.tunnels.get().is_some_and(|tunnels| !tunnels.hosts.is_empty());
-        if !has_other_hosts || self.shared.peers.nodes().is_empty() {
-            return Ok(None);
-        }
-
-        let own: Vec<u32> = process_table::sockets(std::process::id()).collect();
-        let mut listeners = SockDiag::open()?.tcp(LISTENING)?;
-        listeners.retain(|socket| socket.inode.is_some_and(|inode| !own.contains(&inode)));
-
-        let declared = self.shared.upstreams.addresses();
-        let run_ip = self.address().ip();
-        let mut addresses = listeners.iter().map(|socket| socket.local);
-        Ok(addresses.find(|address| address.ip() == run_ip && !declared.contains(address)))
-    }
-
-    /// Returns whether a link's traffic goes through these proxies, rather than through a switch or
-    /// another machine's proxies.
+    /// Returns whether a link's traffic goes through these proxies, rather than through a switch.
     fn carries(&self, state: &LinkState, reverse: &LinkState) -> bool {
         if state.link().is_between_nodes() {
             self.shared.routes().namespaces.is_empty() && !self.shared.peers.nodes().is_empty()
@@ -145,9 +119,6 @@ impl Proxies {
             let finding = match change {
                 LinkChange::Cut(_) if state.drops_packets() && !reverse.drops_packets() => {
                     NetworkFinding::OneWayCut
-                }
-                LinkChange::HalfOpen if self.shared.tunnels.get().is_some() => {
-                    NetworkFinding::HalfOpenTunnel
                 }
                 LinkChange::AddProfile(_) if state.link().is_between_nodes() => {
                     NetworkFinding::SlowLink

@@ -1,4 +1,4 @@
-//! The TCP proxies on one machine.
+//! The TCP proxies.
 //!
 //! Every connection passes through a listener (`proxy`), and each direction obeys its own link's
 //! state (`link_state`, `pump`, `socket_filter`). For example, n1 reaches n2 through a proxy port.
@@ -25,7 +25,6 @@ mod pump;
 mod request_watch;
 mod socket_filter;
 mod timer;
-mod tunnel;
 mod upstreams;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -47,8 +46,6 @@ use tokio::task::JoinSet;
 
 pub use client_proxy::ClientProxy;
 pub(crate) use peer_identity::check as check_peer_identification;
-pub(crate) use tunnel::own_addresses;
-pub(crate) use tunnel::{OtherHost, ProxyRoute};
 
 use super::ReplyBreakpoints;
 use super::diag::SockDiag;
@@ -114,7 +111,7 @@ pub struct UnknownPeer {
     pub caller: String,
 }
 
-/// A run's proxies on one machine. Cheap to clone.
+/// A run's proxies. Cheap to clone.
 #[derive(Clone)]
 pub struct Proxies {
     shared: Arc<SharedState>,
@@ -135,8 +132,6 @@ pub(crate) struct SharedState {
     routes: Mutex<Routes>,
     upstreams: Upstreams,
     findings: Mutex<BTreeSet<NetworkFinding>>,
-    /// Set if some nodes are on other machines.
-    tunnels: OnceLock<tunnel::Tunnels>,
     /// Set once a trigger waits for a request.
     breakpoints: OnceLock<Arc<ReplyBreakpoints>>,
 }
@@ -150,8 +145,6 @@ struct Routes {
     /// The listeners between nodes, by source (`None` for any node) and upstream address.
     listeners: BTreeMap<(Option<NodeId>, SocketAddr), Proxy>,
     client_proxies: Vec<Proxy>,
-    /// The listeners whose addresses another machine chose, or that stand in for its nodes.
-    for_hosts: Vec<Proxy>,
     /// A UDP socket on each listener's address, to detect datagrams that the proxies can't forward.
     sinks: Vec<(NetworkFinding, UdpSocket)>,
     monitor: Option<Monitor>,
@@ -161,7 +154,7 @@ struct Routes {
 
 impl Routes {
     fn proxies(&self) -> impl Iterator<Item = &Proxy> {
-        self.listeners.values().chain(&self.client_proxies).chain(&self.for_hosts)
+        self.listeners.values().chain(&self.client_proxies)
     }
 }
 
@@ -189,30 +182,9 @@ impl SharedState {
         self.routes().namespaces.get(&node).cloned()
     }
 
-    /// Connects a proxy to a node, through a tunnel if it is on another machine.
-    async fn dial(&self, dialler: Option<Party>, address: SocketAddr) -> io::Result<TcpStream> {
-        let Some((tunnels, host)) = self.tunnels.get().zip(self.host_of(address)) else {
-            return self.dial_here(address).await;
-        };
-
-        match tunnels.dial(host, dialler, address).await {
-            Ok(stream) => stream.ok_or_else(|| io::ErrorKind::ConnectionRefused.into()),
-            Err(error) => {
-                let why = format!("the tunnel to host {}: {error}", host.name);
-                Err(io::Error::other(self.exhausted.get_or_init(|| why).clone()))
-            }
-        }
-    }
-
-    /// Returns the host where a node listens on this address, or `None` if it is this machine.
-    fn host_of(&self, address: SocketAddr) -> Option<&OtherHost> {
-        let mut hosts = self.tunnels.get()?.hosts.iter();
-        hosts.find(|host| host.ports.iter().any(|(_, port)| *port == address))
-    }
-
-    /// Connects to a node on this machine. We record the connection before the first `await`, so
+    /// Connects a proxy to a node. We record the connection before the first `await`, so
     /// that the monitor recognizes it as ours even if the task is canceled.
-    async fn dial_here(&self, address: SocketAddr) -> io::Result<TcpStream> {
+    async fn dial(&self, address: SocketAddr) -> io::Result<TcpStream> {
         let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
         let socket = socket_with(family, SocketType::STREAM, flags, None)?;
@@ -233,12 +205,11 @@ impl SharedState {
         }
     }
 
-    /// Returns the local nodes that have separate peer and client addresses, keyed by peer address.
+    /// Returns the nodes that have separate peer and client addresses, keyed by peer address.
     fn peer_addresses(&self) -> BTreeMap<SocketAddr, NodeId> {
         let routes = self.routes();
         let separate = routes.nodes.iter().filter(|(_, ports)| ports.peer != ports.client);
-        let here = separate.filter(|(_, ports)| self.host_of(ports.peer).is_none());
-        here.map(|(node, ports)| (ports.peer, *node)).collect()
+        separate.map(|(node, ports)| (ports.peer, *node)).collect()
     }
 
     /// Returns the proxies that listen on a node's real address. These exempt some callers from
@@ -249,11 +220,6 @@ impl SharedState {
             if dialler.is_none() && proxy.address == upstream {
                 listeners.push((proxy.address, proxy.acceptor));
             }
-        }
-
-        if let Some(tunnels) = self.tunnels.get() {
-            let remote_ports = tunnels.hosts.iter().flat_map(|host| &host.ports);
-            listeners.extend(remote_ports.map(|&(node, address)| (address, node)));
         }
         listeners
     }
@@ -311,7 +277,6 @@ impl Proxies {
             routes: Mutex::new(Routes::default()),
             upstreams: Upstreams::default(),
             findings: Mutex::default(),
-            tunnels: OnceLock::new(),
             breakpoints: OnceLock::new(),
         };
         (Proxies { shared: Arc::new(shared) }, reports)
@@ -491,8 +456,7 @@ impl Proxies {
             routes.monitor = None;
             let listeners = std::mem::take(&mut routes.listeners);
             let client_proxies = std::mem::take(&mut routes.client_proxies);
-            let for_hosts = std::mem::take(&mut routes.for_hosts);
-            listeners.into_values().chain(client_proxies).chain(for_hosts).collect()
+            listeners.into_values().chain(client_proxies).collect()
         };
         for proxy in proxies {
             proxy.close().await;
@@ -537,8 +501,8 @@ impl Proxies {
             ListenerKind::Host | ListenerKind::Commands => {
                 self.shared.address.port(what.clone())?
             }
-            // In these cases the proxy impersonates the node.
-            ListenerKind::Admin | ListenerKind::Remote => config.upstream,
+            // This proxy impersonates the node.
+            ListenerKind::Admin => config.upstream,
         };
         Proxy::open(Arc::clone(&self.shared), config, forwarded, address)
             .map_err(|source| NetworkError::Listen { address, what, source })

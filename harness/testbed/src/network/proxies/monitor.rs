@@ -13,9 +13,9 @@
 //! and its driver. We report any other process that talks to a node, because it may carry data
 //! between nodes.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
-use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::net::{SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
@@ -91,8 +91,6 @@ struct Sampler {
     /// The socket tables in the nodes' network namespaces. Only Unix sockets with a path can cross
     /// between namespaces.
     inside: Vec<SockDiag>,
-    /// The other hosts' addresses, each paired with a node on that host.
-    other_hosts: BTreeSet<(IpAddr, NodeId)>,
     holders: SocketHolders,
     /// The nodes' listening addresses, as of the last survey.
     listeners: Listeners,
@@ -177,10 +175,6 @@ impl SocketHolders {
         }
     }
 
-    fn is_supervised(&self, inode: u32) -> bool {
-        self.supervised.iter().any(|pid| process_table::holds(*pid, inode))
-    }
-
     fn node_of(&self, inode: Option<u32>) -> Option<NodeId> {
         *self.sockets.get(&inode?)?
     }
@@ -220,15 +214,8 @@ impl Sampler {
         // Sockets are listed per network namespace: `diag` covers our namespace, and `inside` the
         // nodes' namespaces.
         let inside = namespaces.iter().map(SockDiag::inside);
-        // If nodes run on other machines, a direct connection to one of those machines bypasses the
-        // tunnels.
-        let other_hosts = match shared.tunnels.get() {
-            Some(tunnels) => tunnels.bypass_addresses()?,
-            None => BTreeSet::new(),
-        };
 
         Ok(Sampler {
-            other_hosts,
             shared,
             diag: SockDiag::open()?,
             inside: inside.collect::<io::Result<_>>()?,
@@ -441,19 +428,12 @@ impl Sampler {
 
             let SocketAddr::V4(local) = socket.local else { continue };
             let SocketAddr::V4(remote) = socket.remote else { continue };
-            let reached_here = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket));
-            if let Some(to) = reached_here.or(self.reached_on_other_host(&socket, inode)) {
+            let reached = self.listeners.reached_by(&socket).or(proxies.reached_by(&socket));
+            if let Some(to) = reached {
                 connections.push(NodeConnection { inode, local, remote, to });
             }
         }
         Ok(connections)
-    }
-
-    /// If a socket is connected to another host, returns a node on that host. Hosts have other
-    /// reasons to talk to each other, so we only count processes that the run started.
-    fn reached_on_other_host(&self, socket: &InetSocket, inode: u32) -> Option<NodeId> {
-        let (_, node) = self.other_hosts.iter().find(|(ip, _)| *ip == socket.remote.ip())?;
-        if self.holders.is_supervised(inode) { Some(*node) } else { None }
     }
 
     /// Finds the nodes' UDP sockets that are either listening or connected to another node.
@@ -508,11 +488,6 @@ impl Sampler {
     fn tcp_sockets_to_nodes(&mut self) -> io::Result<Vec<(InetSocket, NodeId)>> {
         let mut connections = Vec::new();
         for socket in self.diag.tcp(CONNECTED)? {
-            // Only the remote host knows which of its nodes is at the other end, so count all of
-            // them.
-            let hosts = self.other_hosts.iter().filter(|(ip, _)| *ip == socket.remote.ip());
-            connections.extend(hosts.map(|(_, to)| (socket, *to)));
-
             if let Some(to) = self.listeners.reached_by(&socket)
                 && !self.is_proxy((socket.local, socket.remote))
             {

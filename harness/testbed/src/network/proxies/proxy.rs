@@ -51,15 +51,14 @@ pub(crate) enum ListenerKind {
     /// On the host, in front of a node with its own namespace, for status requests and commands.
     /// Faults don't affect this listener, and it rejects other users on the machine.
     Admin,
-    /// At the real address for a node on another machine. Faults affect connections from nodes, but
-    /// not status requests or commands. The listener rejects other users on the machine.
-    Remote,
 }
 
 impl ListenerKind {
     /// If nodes dial this kind of listener, binds a non-blocking UDP socket to its address.
     pub(crate) fn udp_sink(&self, address: SocketAddr) -> Option<std::net::UdpSocket> {
-        let (ListenerKind::Host | ListenerKind::Remote) = self else { return None };
+        if *self != ListenerKind::Host {
+            return None;
+        }
         let socket = std::net::UdpSocket::bind(address).ok()?;
         socket.set_nonblocking(true).ok()?;
         Some(socket)
@@ -323,7 +322,6 @@ impl Handler {
         let is_for_commands = self.config.kind == ListenerKind::Commands;
         let upstream = Upstream {
             shared: self.shared.clone(),
-            // Other machines don't know about the commands process, so to them it is a client.
             dialler: if is_for_commands { Some(Party::Clients) } else { dialler },
             acceptor,
             address: self.config.upstream,
@@ -349,7 +347,7 @@ impl Handler {
 
         match self.config.kind {
             ListenerKind::Host | ListenerKind::Commands => self.admit_on_host(identity),
-            ListenerKind::Admin | ListenerKind::Remote => self.admit_at_node(identity),
+            ListenerKind::Admin => self.admit_at_node(identity),
         }
     }
 
@@ -384,13 +382,7 @@ impl Handler {
                 Some(Source::Exempt)
             }
             // This may be a command under `sudo`. The monitor reports it if it stays connected.
-            PeerIdentity::Unknown(_) if self.config.kind == ListenerKind::Admin => {
-                Some(Source::Exempt)
-            }
-            PeerIdentity::Unknown(process) => {
-                self.report(process.to_string());
-                None
-            }
+            PeerIdentity::Unknown(_) => Some(Source::Exempt),
         }
     }
 

@@ -56,11 +56,6 @@ impl Upstreams {
         self.0.lock().entry(address).or_default().table = Some(table);
     }
 
-    /// Records whether a port on another machine is open.
-    pub(super) fn set_open(&self, address: SocketAddr, is_open: bool) {
-        self.0.lock().entry(address).or_default().set_open(is_open);
-    }
-
     pub(super) fn addresses(&self) -> Vec<SocketAddr> {
         self.0.lock().keys().copied().collect()
     }

@@ -127,7 +127,7 @@ fn advice(addresses: &BTreeMap<String, String>, workload: &Workload<'_>) -> Stri
         return "a test without a target needs commands that write to $SPLITBRAIN_DATA, their working directory".into();
     };
 
-    let fixed = match Placement::choose(workload.target.description(), &workload.plan.hosts).path() {
+    let fixed = match Placement::choose(workload.target.description()).path() {
         Some(NetworkPath::Proxies { why }) => format!("host names and fixed ports are unavailable, because {why}"),
         _ if !workload.target.description().has_own_processes() => "a service's name works only inside a container".into(),
         _ => "the host names n1, n2 and so on work too, and so does localhost for a port that only one node has".into(),
