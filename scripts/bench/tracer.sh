@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures what the tracer costs: a reading of a false clock, a wait with a timeout, and one stall of a sweep.
+# Measures what the tracer costs: a reading of a false clock, and a wait with a timeout.
 # Takes a minute and a half, and needs `splitbrain install hashicorp-raft`. Exit 1 above a limit.
 #
 #   scripts/bench/tracer.sh [PROGRAM]
@@ -32,17 +32,8 @@ END
 traced=$(cat runs/latest/drift/nodes/n1/stdout.log)
 native=$(./tracer 1)
 
-# One cluster at a time. A stall includes its share of the start and of the final audit.
-"$program" explore hashicorp-raft --set heartbeat-fast-path=false --stall-points --jobs 1 --budget 70s --quiet >/dev/null || true
-stall=$(python3 -c '
-import json
-runs = [json.loads(line) for line in open("runs/latest/campaign.jsonl")][1:]
-runs = [run for run in runs if run["name"].startswith("stalls-")]
-print(sum(run["took"] for run in runs) / sum(len(run["parts"]) for run in runs) / 1e6)')
-
-echo "$native $traced $stall" | awk '{
+echo "$native $traced" | awk '{
   printf "clock reading: %.0f ns, false %.0f ns: %.2f times (limit 2)\n", $1, $3, $3 / $1
   printf "timed wait:    %.1f us more (limit 30)\n", ($4 - $2) / 1000
-  printf "stall:         %.1f s (limit 3)\n", $5
-  exit !($3 <= 2 * $1 && $4 - $2 <= 30000 && $5 <= 3)
+  exit !($3 <= 2 * $1 && $4 - $2 <= 30000)
 }'

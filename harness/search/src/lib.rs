@@ -17,7 +17,6 @@ mod plans;
 mod refusal;
 pub mod replay;
 pub mod shrink;
-pub mod stall_points;
 pub mod standard;
 pub mod subject;
 #[cfg(test)]

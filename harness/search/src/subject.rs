@@ -174,7 +174,7 @@ impl Subject {
 
     /// Returns whether several clusters can run at the same time.
     pub fn allows_parallel_runs(&self) -> bool {
-        let Variant { description, base, .. } = &self.variants[0];
+        let Variant { description, .. } = &self.variants[0];
         description.has_own_processes()
     }
 

@@ -8,7 +8,6 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_config::units::Time;
-use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
 use splitbrain_record::Waiver;
@@ -22,9 +21,7 @@ use splitbrain_search::campaign::Campaign;
 use splitbrain_search::campaign::log::Log;
 use splitbrain_search::explore::{CRASH_POINT, Explorer, Options, RANDOM};
 use splitbrain_search::replay::RecordedRun;
-use splitbrain_search::stall_points::{self, StallSweep};
 use splitbrain_search::subject::Subject;
-use splitbrain_tracer::FunctionPattern;
 
 use super::output::Output;
 use super::program::ProgramArgs;
@@ -42,8 +39,7 @@ Examples:
   splitbrain explore my-store.yaml --crash-points
   splitbrain explore --write './my-tool add {data}/db' --check './my-tool verify {data}/db'
   splitbrain explore store --focus power-failure --focus follow-up --workload watch
-  splitbrain explore store --set bug=vote-twice --first
-  splitbrain explore store --stall-points --functions single_leader")]
+  splitbrain explore store --set bug=vote-twice --first")]
 pub(super) struct Args {
     #[command(flatten)]
     subject: SubjectArgs,
@@ -100,21 +96,6 @@ pub(super) struct Args {
 
     #[command(flatten, next_help_heading = "Any program that keeps files")]
     program: ProgramArgs,
-
-    /// Instead of searching, stall a thread at each function that runs under load
-    #[arg(long, help_heading = "Stall points")]
-    #[arg(conflicts_with_all = ["runs", "focus", "workload", "shapes_from", "random", "election", "waive", "crash_points", "posix"])]
-    stall_points: bool,
-    /// Try only the functions whose names contain this, where * stands for any text; can be repeated
-    #[arg(long, value_name = "PATTERN", value_parser = function_pattern, requires = "stall_points", help_heading = "Stall points")]
-    functions: Vec<FunctionPattern>,
-    /// Try each function N times; by default as often as the budget allows
-    #[arg(long, value_name = "N", value_parser = number(1..=1000), requires = "stall_points", help_heading = "Stall points")]
-    rounds: Option<u32>,
-}
-
-fn function_pattern(text: &str) -> Result<FunctionPattern, InvalidValue> {
-    text.to_string().try_into()
 }
 
 pub(super) fn main(args: &Args) -> CommandResult {
@@ -135,11 +116,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             resume: args.resume.as_ref().map(|path| path.canonicalize().unwrap_or(path.clone())),
         };
 
-        if args.stall_points {
-            search.sweep_stall_points(&subject)
-        } else {
-            search.explore(subject)
-        }
+        search.explore(subject)
     })
 }
 
@@ -218,26 +195,6 @@ impl Search<'_> {
             RecordedRun::open(Path::new(&finding.directory), None, &splitbrain_targets::kinds()?)?;
         shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
             .map(drop)
-    }
-
-    fn sweep_stall_points(&self, subject: &Subject) -> CommandResult {
-        let args = self.args;
-        let scope = stall_points::Scope {
-            functions: args.functions.clone(),
-            rounds: args.rounds,
-            part: args.part,
-            budget: args.budget.duration(),
-            until_failure: args.first,
-        };
-        let progress = |step: &ExploreStep<'_>| self.print_step(step);
-        let sweep = StallSweep::new(subject, scope, &progress)?;
-        let log = Log::open(sweep.header(self.seed), self.resume.as_deref())?;
-
-        let batch =
-            self.start_batch("stall-points", std::slice::from_ref(sweep.example()), &log)?;
-        let report = sweep.run(Campaign::new(&batch, log, self.parallelism())?)?;
-        args.output.publish(&batch.directory, &|style| text::stall_sweep(&report, style))?;
-        Ok(report.exit.0)
     }
 
     fn print_step(&self, step: &ExploreStep<'_>) {

@@ -23,7 +23,7 @@ const OUTPUT: &str = r#""$SPLITBRAIN_SCRATCH/output""#;
 pub(super) struct ProgramArgs {
     /// Shell command that changes files in the directory {data}. It is stopped after 10 s
     #[arg(long, value_name = "COMMAND", requires = "check")]
-    #[arg(conflicts_with_all = ["target", "only", "commands", "set", "consistency", "focus", "random", "stall_points"])]
+    #[arg(conflicts_with_all = ["target", "only", "commands", "set", "consistency", "focus", "random"])]
     write: Option<String>,
     /// Shell command that fails if {data} is damaged. Its input is what the writer had printed before the crash
     #[arg(long, value_name = "COMMAND", requires = "write")]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, Purpose, units};
+use splitbrain_record::{Purpose, units};
 use splitbrain_reports::text;
 use splitbrain_runner::batch::machine;
 use splitbrain_runner::run::not_applicable;

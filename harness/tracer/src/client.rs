@@ -3,7 +3,7 @@
 //! For example, to stall a thread, we look up the function's addresses, ask the tracer to set
 //! breakpoints there, and poll until a thread hits one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, bail};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -19,7 +19,7 @@ use serde_json::{Value as Json, to_value};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::functions::{self, FunctionPattern, Located};
-use super::message::{Failed, OnHit, StalledThread, TracerCommand};
+use super::message::{Failed, StalledThread, TracerCommand};
 use super::{ClockKind, Skew, TRACER, WRAPPER};
 use crate::channel::{Channel, Observer};
 
@@ -49,9 +49,6 @@ pub enum TraceCall {
     CurrentStall,
     /// Resume the other threads now, and the stalled thread after this delay.
     EndStall(Duration),
-    /// Returns the names of the functions that run within this time, except for language runtime
-    /// functions.
-    RecordFunctions(Duration),
 }
 
 /// The evidence for a clock fault.
@@ -161,7 +158,6 @@ impl Tracer {
             }
             TraceCall::CurrentStall => to_value(self.current_stall().await?)?,
             TraceCall::EndStall(late) => to_value(self.end_stall(late).await?)?,
-            TraceCall::RecordFunctions(time) => to_value(self.record(server.await?, time).await?)?,
         })
     }
 
@@ -185,13 +181,13 @@ impl Tracer {
     ) -> anyhow::Result<()> {
         let located = locate(server, Some(function)).await?;
         *self.aimed_at.lock() = names(&located);
-        self.set_breakpoints(&located, OnHit::Stall).await?;
+        self.set_breakpoints(&located).await?;
 
         let deadline = Instant::now() + within;
         while self.current_stall().await?.is_none() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }
-        self.call::<Vec<u64>>(TracerCommand::ClearBreakpoints).await.map(drop)
+        self.call(TracerCommand::ClearBreakpoints).await
     }
 
     async fn current_stall(&self) -> anyhow::Result<Option<Stall>> {
@@ -215,23 +211,11 @@ impl Tracer {
         self.call(TracerCommand::ResumeStalled).await
     }
 
-    async fn record(&self, server: Vec<u32>, time: Duration) -> anyhow::Result<BTreeSet<String>> {
-        ensure!(!server.is_empty(), "none of its processes listens on its client port");
-        let located = locate(server, None).await?;
-
-        self.set_breakpoints(&located, OnHit::Continue).await?;
-        sleep(time).await;
-        let hits: Vec<u64> = self.call(TracerCommand::ClearBreakpoints).await?;
-
-        let names = names(&located);
-        Ok(hits.iter().filter_map(|address| names.get(address).cloned()).collect())
-    }
-
-    async fn set_breakpoints(&self, located: &[Located], on_hit: OnHit) -> anyhow::Result<()> {
+    async fn set_breakpoints(&self, located: &[Located]) -> anyhow::Result<()> {
         for Located { pid, functions } in located {
             for batch in functions.chunks(BREAKPOINTS_AT_ONCE) {
                 let addresses = batch.iter().map(|(address, _)| *address).collect();
-                let command = TracerCommand::SetBreakpoints { pid: *pid, addresses, on_hit };
+                let command = TracerCommand::SetBreakpoints { pid: *pid, addresses };
                 self.call::<()>(command).await?;
             }
         }

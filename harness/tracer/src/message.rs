@@ -16,9 +16,9 @@ pub(super) enum TracerCommand {
     /// Returns the [`ClocksRead`](super::ClocksRead) for this process's program.
     ClocksRead(u32),
     /// Set a breakpoint at each address in a process. The first thread to hit a breakpoint removes
-    /// it.
-    SetBreakpoints { pid: u32, addresses: Vec<u64>, on_hit: OnHit },
-    /// Ignore all breakpoints from now on. Returns the addresses that were hit.
+    /// it and stalls, along with the other threads in its process.
+    SetBreakpoints { pid: u32, addresses: Vec<u64> },
+    /// Ignore all breakpoints from now on.
     ClearBreakpoints,
     /// Returns the [`StalledThread`], if there is one.
     StalledThread,
@@ -26,14 +26,6 @@ pub(super) enum TracerCommand {
     ResumeOthers,
     /// Resume the stalled thread.
     ResumeStalled,
-}
-
-/// What happens to a thread that hits a breakpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum OnHit {
-    Continue,
-    /// The thread stays stopped, and we stop all other threads in its process too.
-    Stall,
 }
 
 /// A thread that is stopped at a breakpoint.

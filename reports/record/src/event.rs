@@ -113,16 +113,6 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         moved_after: Option<Micros>,
     },
-    /// A node regularly enters this function. Only logged in the recording run for a stall point
-    /// sweep.
-    FunctionRan {
-        /// The node.
-        node: NodeId,
-        /// Whether the node was a leader.
-        is_leader: bool,
-        /// The function's name.
-        function: String,
-    },
     /// A node changed its data directory for the first time while serving. We only watch for this
     /// in runs with a power failure.
     DataChanged {

@@ -51,9 +51,6 @@ pub use screens::model_report::{ModelReport, model_report};
 pub use screens::progress;
 pub use screens::replay::{Replay, ReplayedFault, replay};
 pub use screens::shrink::{ShrinkReport, ShrinkStep, shrink, shrink_step};
-pub use screens::stall_points::{
-    STALL_POINTS_FILE, StallOutcome, StallRow, StallSweepReport, stall_points, stall_sweep,
-};
 pub use sections::standard::machine_warning;
 pub(crate) use sections::timeline::window as load_and_heal;
 pub use splitbrain_record::page::{self, WIDTH, fitted, with_width, wrapped};

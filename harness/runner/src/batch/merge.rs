@@ -103,9 +103,7 @@ impl StoredPart {
     fn new(path: String, mut summary: SuiteRecord) -> Result<StoredPart, Diagnostic> {
         let Some(record) = summary.part.take() else {
             return Err(Diagnostic::new(
-                format!(
-                    "{path} is not a part of a suite: it is a sweep, or it was run without --part"
-                ),
+                format!("{path} is not a part of a suite: it was run without --part"),
                 "`splitbrain run SUITE --part 1/3 --seed 7` runs the first of three parts",
             ));
         };

@@ -38,9 +38,6 @@ const LATER_ERRORS_MAX: usize = 12;
 pub enum Kind {
     /// `explore`
     Explore,
-
-    /// `explore --stall-points`
-    StallSweep,
     /// `shrink`
     Shrink,
     /// `replay -n`

@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
-use splitbrain_record::{Diagnostic, RunRecord, SuitePlan, SuiteRecord};
+use splitbrain_record::{Diagnostic, SuitePlan, SuiteRecord};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_results::sparse::{Links, copy};
 use splitbrain_results::{abandoned, summary};
 
-use super::log::{self, Kind, Log};
-use super::trial::Trial;
+use super::log::{self, Log};
 
 /// The results from a whole campaign, or from one part.
 #[derive(Clone)]
@@ -82,10 +81,10 @@ pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Res
         parts.iter().map(|part| part.log.header.duplicate_images).sum();
     whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
-    let plans: Vec<_> = parts.iter().map(Results::plan_with_new_names).collect();
+    let plans = parts.iter().map(|part| &part.summary.plan);
     let numbers = parts.iter().map(|part| part.log.header.part.0);
     whole.summary = judge::conclude(SuiteRecord {
-        plan: SuitePlan::join(numbers.zip(&plans), parts[0].log.header.part.1),
+        plan: SuitePlan::join(numbers.zip(plans), parts[0].log.header.part.1),
         discarded: whole.log.discarded(&whole.summary.runs),
         took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
         ..whole.summary
@@ -110,40 +109,16 @@ impl Results {
         whole
     }
 
-    /// Returns the name that one of this part's runs gets in the merged campaign.
-    fn new_name(&self, name: &str) -> String {
-        match self.log.header.kind {
-            // Each sweep part makes its own recordings and numbers its points accordingly, so names
-            // could clash.
-            Kind::StallSweep => format!("part-{}-{name}", self.log.header.part.0),
-            Kind::Explore | Kind::Shrink | Kind::Replay => name.to_string(),
-        }
-    }
-
-    fn plan_with_new_names(&self) -> SuitePlan {
-        let mut plan = self.summary.plan.clone();
-        for run in plan.goals.iter_mut().flat_map(|goal| &mut goal.runs) {
-            *run = self.new_name(run);
-        }
-        plan
-    }
-
     /// Adds a part's trials and records, and copies its kept runs.
     fn add(&mut self, part: &Results) -> anyhow::Result<()> {
-        let rename = |name: &str| part.new_name(name);
         for trial in &part.log.trials {
-            let name = rename(&trial.name);
             let source = part.directory.run(&trial.name);
             if source.path().exists() {
-                copy(source.path(), self.directory.run(&name).path(), Links::Skip)?;
+                copy(source.path(), self.directory.run(&trial.name).path(), Links::Skip)?;
             }
-            self.log.trials.push(Trial { name, plan: rename(&trial.plan), ..trial.clone() });
         }
-
-        for record in &part.summary.runs {
-            let name = rename(&record.name);
-            self.summary.runs.push(RunRecord { directory: name.clone(), name, ..record.clone() });
-        }
+        self.log.trials.extend(part.log.trials.clone());
+        self.summary.runs.extend(part.summary.runs.clone());
         Ok(())
     }
 }

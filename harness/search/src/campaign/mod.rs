@@ -1,4 +1,4 @@
-//! The main loop for all commands that choose their runs as they go: `explore`, sweeps, `shrink`
+//! The main loop for all commands that choose their runs as they go: `explore`, `shrink`
 //! and `replay -n`.
 //!
 //! A `Strategy` proposes plans and interprets their results. The campaign runs as many plans at
@@ -199,11 +199,6 @@ impl<'a> Campaign<'a> {
     /// Returns the plans in progress, by name.
     pub(crate) fn running_plans(&self) -> BTreeSet<&str> {
         self.running.iter().map(|run| run.proposal.plan.name.as_str()).collect()
-    }
-
-    /// Returns the part names from all plans in progress.
-    pub(crate) fn running_parts(&self) -> BTreeSet<&str> {
-        self.running.iter().flat_map(|run| &run.proposal.parts).map(String::as_str).collect()
     }
 
     /// Returns the plans in progress.

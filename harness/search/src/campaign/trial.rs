@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
 use splitbrain_record::{
     AssertionCoverage, CrashImage, Effect, FaultClass, FaultRecord, RunOutcome, RunRecord,
@@ -32,9 +31,6 @@ pub struct Trial {
     /// The run's workloads, as `--workload` names them.
     #[serde(default)]
     pub workloads: BTreeSet<String>,
-    /// In a stall point sweep, the points that no thread reached. They are not listed in `parts`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub missed: Vec<String>,
     /// When the run ended, in seconds since the campaign started.
     pub seconds: f64,
     /// How long the run took, including startup and judging.
@@ -62,8 +58,6 @@ pub struct Trial {
     pub is_familiar: bool,
     /// The run's median operation latency.
     pub latency: Option<Micros>,
-    /// In a stall point sweep, the time until another node took over, if the plan measures that.
-    pub failover: Option<Time>,
     /// What the run measured, if it was a standard test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standard: Option<Outcome>,
@@ -186,7 +180,6 @@ impl Trial {
             sentence: String::new(),
             faults: BTreeSet::new(),
             workloads: BTreeSet::new(),
-            missed: Vec::new(),
             seconds: 0.0,
             took: Micros(0),
             audit: Micros(0),
@@ -198,7 +191,6 @@ impl Trial {
             missed_state: false,
             is_familiar: false,
             latency: None,
-            failover: None,
             standard: None,
             recording: None,
             cut: None,

@@ -25,7 +25,7 @@ pub(crate) use self::diagnosis::diagnose;
 use self::groups::{Case, Group};
 use self::symptoms::Severity;
 
-use super::campaign::log::{Kind, Log};
+use super::campaign::log::Log;
 use super::campaign::trial::{LogLine, Trial};
 
 /// How many times we repeat a finding to measure how often it recurs.
@@ -161,7 +161,7 @@ fn describe(
     let mut kept = cases.clone();
     kept.retain(|case| directory.run(&case.trial.name).path().exists());
 
-    let best = kept.iter().min_by_key(|case| ExampleRank::new(case, group, log));
+    let best = kept.iter().min_by_key(|case| ExampleRank::new(case, group));
     let most_severe = &cases[0];
     let shown = best.unwrap_or(most_severe);
     let Case { trial, failure, observation, .. } = shown;
@@ -176,12 +176,7 @@ fn describe(
         plans: group.plans().len(),
         run: trial.name.clone(),
         parts: trial.parts.clone(),
-        // In a sweep, the parts name the exact stall point.
-        plan: if log.header.kind == Kind::Explore {
-            trial.sentence.clone()
-        } else {
-            trial.parts.join(", ")
-        },
+        plan: trial.sentence.clone(),
         why: observation.what.clone(),
         remarks: trial.remarks.clone(),
         message: observation.message.clone(),
@@ -214,9 +209,6 @@ fn found_image(image: &CrashImage, log: &Log) -> FoundImage {
 /// more.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ExampleRank {
-    /// A run with a single stall point pinpoints the cause, even if a run with many points has
-    /// worse symptoms.
-    stall_points: usize,
     /// We prefer a crash image, because it reproduces exactly and doesn't need Splitbrain.
     is_live: bool,
     severity: Severity,
@@ -228,11 +220,9 @@ struct ExampleRank {
 }
 
 impl ExampleRank {
-    fn new(case: &Case<'_>, group: &Group<'_>, log: &Log) -> ExampleRank {
+    fn new(case: &Case<'_>, group: &Group<'_>) -> ExampleRank {
         let is_single = group.failures_of(&case.trial.plan) < 2;
-        let is_stall_sweep = log.header.kind == Kind::StallSweep;
         ExampleRank {
-            stall_points: if is_stall_sweep { case.trial.parts.len() } else { 0 },
             is_live: case.crash().is_none(),
             severity: case.severity(),
             crash: case.crash(),

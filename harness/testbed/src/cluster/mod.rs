@@ -362,16 +362,6 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the functions that a node's server calls within `time`, excluding language runtime
-    /// functions.
-    pub async fn record_functions(
-        &self,
-        node: NodeId,
-        time: Duration,
-    ) -> anyhow::Result<BTreeSet<String>> {
-        self.trace(node, TraceCall::RecordFunctions(time)).await
-    }
-
     async fn trace<T: DeserializeOwned>(&self, node: NodeId, call: TraceCall) -> anyhow::Result<T> {
         Ok(serde_json::from_value(self.host.trace(node, call).await?)?)
     }

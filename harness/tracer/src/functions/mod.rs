@@ -116,8 +116,7 @@ fn explain_no_match(
     match pattern {
         Some(pattern) if has_own_functions => Diagnostic::new(
             format!("{} has no function `{pattern}`", program.display()),
-            "it may have been inlined; \
-             `splitbrain explore --stall-points` lists the functions that run",
+            "it may have been inlined; `nm --demangle` lists the functions that exist",
         ),
         _ => Diagnostic::new(
             format!("{} has no function symbols", program.display()),

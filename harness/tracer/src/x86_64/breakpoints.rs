@@ -4,11 +4,10 @@
 //! A breakpoint that we no longer want stays in place until it is hit. This way, a forked process,
 //! which inherits a copy of its parent's breakpoints, needs no separate bookkeeping.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 
 use super::memory::Memory;
-use crate::message::OnHit;
 
 /// The `int3` instruction.
 const BREAKPOINT: u8 = 0xcc;
@@ -17,15 +16,13 @@ const BREAKPOINT: u8 = 0xcc;
 pub(super) struct Breakpoints {
     /// The original byte at every address that has ever had a breakpoint.
     replaced: HashMap<u64, u8>,
-    wanted: HashMap<u64, OnHit>,
-    /// The wanted breakpoints that were hit.
-    hits: Vec<u64>,
+    wanted: HashSet<u64>,
 }
 
 impl Breakpoints {
     /// Sets a breakpoint at `address`, which must be where an instruction starts. The process may
     /// be running.
-    pub(super) fn set(&mut self, memory: &Memory, address: u64, on_hit: OnHit) -> io::Result<()> {
+    pub(super) fn set(&mut self, memory: &Memory, address: u64) -> io::Result<()> {
         let mut byte = [0];
         memory.read(address, &mut byte)?;
         if byte != [BREAKPOINT] {
@@ -33,7 +30,7 @@ impl Breakpoints {
             memory.write(address, &[BREAKPOINT])?;
         }
 
-        self.wanted.insert(address, on_hit);
+        self.wanted.insert(address);
         Ok(())
     }
 
@@ -42,18 +39,14 @@ impl Breakpoints {
         self.replaced.contains_key(&address)
     }
 
-    /// Removes a breakpoint that a thread hit, and returns what should happen to the thread.
-    pub(super) fn hit(&mut self, memory: &Memory, address: u64) -> io::Result<OnHit> {
+    /// Removes a breakpoint that a thread hit, and returns whether we still wanted it.
+    pub(super) fn hit(&mut self, memory: &Memory, address: u64) -> io::Result<bool> {
         memory.write(address, &[self.replaced[&address]])?;
-
-        let Some(on_hit) = self.wanted.remove(&address) else { return Ok(OnHit::Continue) };
-        self.hits.push(address);
-        Ok(on_hit)
+        Ok(self.wanted.remove(&address))
     }
 
-    /// Ignores all breakpoints from now on, and returns the addresses that were hit.
-    pub(super) fn clear(&mut self) -> Vec<u64> {
+    /// Ignores all breakpoints from now on.
+    pub(super) fn clear(&mut self) {
         self.wanted.clear();
-        std::mem::take(&mut self.hits)
     }
 }

@@ -129,14 +129,14 @@ impl EventLoop {
         match call {
             TracerCommand::IsStopped(pid) => return Ok(to_value(tracees.is_stopped(pid))?),
             TracerCommand::ClocksRead(pid) => return Ok(to_value(tracees.clocks_read(pid))?),
-            TracerCommand::ClearBreakpoints => return Ok(to_value(tracees.clear_breakpoints())?),
             TracerCommand::StalledThread => return Ok(to_value(tracees.stalled_thread())?),
 
             TracerCommand::Expect(pid) => self.expected = Some(pid),
             TracerCommand::Skew(skew) => tracees.set_skew(skew),
-            TracerCommand::SetBreakpoints { pid, addresses, on_hit } => {
-                tracees.set_breakpoints(pid, &addresses, on_hit)?
+            TracerCommand::SetBreakpoints { pid, addresses } => {
+                tracees.set_breakpoints(pid, &addresses)?
             }
+            TracerCommand::ClearBreakpoints => tracees.clear_breakpoints(),
             TracerCommand::ResumeOthers => tracees.resume_others(),
             TracerCommand::ResumeStalled => tracees.resume_stalled(),
         }

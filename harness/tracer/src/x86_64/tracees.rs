@@ -21,7 +21,7 @@ use super::processes::{self, Memories};
 use super::readings::Readings;
 use super::timers::Timers;
 use super::vdso::{self, KernelVdso};
-use crate::message::{OnHit, StalledThread};
+use crate::message::StalledThread;
 use crate::{ClockKind, ClocksRead, Skew};
 
 struct Thread {
@@ -184,9 +184,9 @@ impl Tracees {
 
         registers.0.rip = address;
         kernel::set_registers(thread, &registers)?;
-        let on_hit = self.breakpoints.hit(self.memories.get_or_open(process)?, address)?;
+        let is_wanted = self.breakpoints.hit(self.memories.get_or_open(process)?, address)?;
 
-        if on_hit == OnHit::Stall && self.stall.is_none() {
+        if is_wanted && self.stall.is_none() {
             self.stall = Some(Stall { process, thread, address, holds_others: true });
             self.interrupt(|id, other| other.process == process && id != thread);
         }
@@ -255,14 +255,13 @@ impl Tracees {
         &mut self,
         process: Tid,
         addresses: &[u64],
-        on_hit: OnHit,
     ) -> anyhow::Result<()> {
         if !self.threads.contains_key(&process) {
             return Ok(());
         }
 
         let set = self.memories.get_or_open(process).and_then(|memory| {
-            addresses.iter().try_for_each(|address| self.breakpoints.set(memory, *address, on_hit))
+            addresses.iter().try_for_each(|address| self.breakpoints.set(memory, *address))
         });
 
         // An exiting process no longer has a program, and we can ignore errors for it.
@@ -275,7 +274,7 @@ impl Tracees {
         }
     }
 
-    pub(super) fn clear_breakpoints(&mut self) -> Vec<u64> {
+    pub(super) fn clear_breakpoints(&mut self) {
         self.breakpoints.clear()
     }
 

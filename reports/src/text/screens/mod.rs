@@ -14,4 +14,3 @@ pub mod progress;
 pub(crate) mod replay;
 pub(crate) mod run;
 pub(crate) mod shrink;
-pub(crate) mod stall_points;

@@ -2,7 +2,6 @@
 //! events.
 //!
 //! - [`data_location`] finds out whether the store keeps its data where disk faults can reach it.
-//! - [`functions`] records which functions the nodes enter under load.
 //! - [`resources`] records which links, disks and clocks the nodes use.
 //! - [`starvation`] notices when the harness gets no CPU time.
 //!
@@ -11,7 +10,6 @@
 
 pub(super) mod at_end;
 pub(crate) mod data_location;
-pub(crate) mod functions;
 pub(super) mod outside_files;
 pub(super) mod resources;
 pub(crate) mod starvation;

@@ -25,7 +25,7 @@ use splitbrain_record::{Event, OnData, Phase};
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_results::hash::hexadecimal;
 use splitbrain_results::logs::LOGS;
-use splitbrain_testbed::{Placement, Testbed as _};
+use splitbrain_testbed::Testbed as _;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 

@@ -91,9 +91,6 @@ pub struct PlannedRun {
     pub sync_before_load: bool,
     /// The run's role in crash image testing, if any. Suites can't set this.
     pub imaging: Option<Imaging>,
-    /// Whether to record the functions that the nodes enter under load as events, and then end the
-    /// load. Suites can't set this.
-    pub records_functions: bool,
     /// What to find out about the store, for planning later runs. Suites can't set this.
     pub observes: Option<Observation>,
     /// The thresholds on measured values.
@@ -198,7 +195,7 @@ impl PlannedRun {
     /// Returns the plan details that the testbed needs.
     pub fn cluster_spec(&self) -> ClusterSpec {
         let observes_clocks = self.observes == Some(Observation::ResourcesAndClocks);
-        let tracer = (self.records_functions || observes_clocks).then_some(Instrument::Tracer);
+        let tracer = observes_clocks.then_some(Instrument::Tracer);
         let recording = self.is_recorded().then_some(Instrument::Recording);
         let mut instruments: BTreeSet<_> = tracer.into_iter().chain(recording).collect();
 
@@ -387,7 +384,6 @@ fn plan(
         optional_faults: run.optional_faults,
         sync_before_load: run.sync_before_load.unwrap_or(true),
         imaging: None,
-        records_functions: false,
         observes: None,
         target,
         consistency: run.level(suite),

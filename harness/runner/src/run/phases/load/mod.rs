@@ -21,7 +21,6 @@ use splitbrain_testbed::cluster::Frozen;
 use splitbrain_testbed::linux::CpuTime;
 use tokio::sync::watch;
 
-use crate::run::observers::functions::record_functions;
 use crate::run::observers::resources::ResourceObserver;
 use crate::run::phases::load::after_faults::await_failover;
 use crate::run::phases::load::after_faults::outcome_is_certain;
@@ -107,8 +106,6 @@ async fn drive_loads(
         biased;
         ended = schedule => ended?,
         shed = &mut loads => return Ok((steering, shed?)),
-        // If the run is recording the nodes' functions, the load can stop as soon as that's done.
-        recorded = record_functions(run.main_workload()), if run.plan.records_functions => recorded?,
         // While we're stopping, `loads` isn't polled, so they start no new operations.
         kind = live_check.proven() => stop_early(run.observed(), kind).await?,
         () = interrupted(&run.interrupt) => {}
