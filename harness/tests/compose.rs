@@ -148,7 +148,6 @@ tests:
       - partition: { one-way: { node: n2, direction: inbound }, at: 4s, for: 800ms }
       - pause: { node: n3, at: 6s, for: 500ms }
       - stop: { node: n3, at: 8s, for: 500ms }
-    require: [{ fault: partition }, { fault: kill }, { fault: delay }, { fault: reset }, { fault: pause }, { fault: stop }]
 "#;
 
 #[test]

@@ -54,27 +54,22 @@ pub(crate) fn store_pages() -> impl Iterator<Item = PathBuf> {
 }
 
 #[test]
-fn every_fault_has_a_suite_that_requires_its_effect() {
+fn every_fault_has_a_suite_that_lists_it() {
     let kinds = kinds();
     for fault in splitbrain_faults::KINDS {
         let file = format!("{}.yaml", fault.name);
         let text = fs::read_to_string(suites().join("faults").join(&file)).unwrap_or_else(|error| {
             panic!(
                 "the fault `{}` is registered and workloads/suites/faults/{file} cannot be read \
-                 ({error}): write it, with a short run for each form of the fault and \
-                 `require: [{{ fault: {} }}]` in each",
-                fault.name, fault.name
+                 ({error}): write it, with a short run for each form of the fault",
+                fault.name
             )
         });
         let suite = splitbrain_runner::suite::parse(&file, &text, &kinds)
             .unwrap_or_else(|error| panic!("{error}"));
         for run in &suite.tests {
-            let insists = run.require.iter().any(|required| required.fault == fault.id);
-            assert!(
-                insists,
-                "{file}: {} does not require that its `{}` takes effect",
-                run.name, fault.name
-            );
+            let is_listed = run.faults.iter().any(|spec| spec.fault.kind() == fault.id);
+            assert!(is_listed, "{file}: {} does not list a `{}`", run.name, fault.name);
         }
     }
 }

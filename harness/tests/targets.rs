@@ -117,7 +117,6 @@ tests:
   - partition: {{ isolate: leader, scope: clients, at: 1s, for: 1s }}
   - kill: {{ node: leader, at: 3s, for: 1s }}
   - pause: {{ node: leader, at: 6s, for: 1s }}
-  require: [{{ fault: partition }}, {{ fault: kill }}, {{ fault: pause }}]
 "#
     );
     // This case must go first, because a node that the harness restarts exits along with the
@@ -171,7 +170,6 @@ tests:
   duration: 5s
   timeout: 1s
   faults: [{{ kill: {{ node: leader, at: 1s, for: 1s }} }}]
-  require: [{{ fault: kill }}]
 "#
         );
         run(directory.path(), &suite, 0, &["PASS"]);
@@ -454,7 +452,6 @@ fn a_sidecar_and_a_service_can_be_hit_alone() {
           - partition: { isolate: locks, at: 2500ms, for: 1s }
           - kill: { node: agent-2, at: 4s, for: 1s }
           - pause: { node: n1, at: 5500ms, for: 1s }
-          require: [{ fault: kill }, { fault: partition }, { fault: pause }]
     "};
     run(directory.path(), suite, 0, &["of n7 exited", "of n5 exited", "nothing passed"]);
     let refused = suite.replace("kill: { node: agent-2", "partition: { isolate: n5");
@@ -526,7 +523,6 @@ fn links_between_nodes_in_namespaces_can_be_cut() {
             faults:
             - partition: {{ links: [n1->n2, n2->n1, n1->n3, n3->n1], at: 1s, for: 2s }}
             - kill: {{ node: follower, at: 4s, for: 500ms }}
-            require: [{{ fault: partition }}, {{ fault: kill }}]
     ", REQUESTS.trim_end()};
     run(directory.path(), &suite, 0, &["nothing passed", "2 of 2 faults took effect"]);
     let (status, text) = without_namespaces(directory.path());

@@ -12,10 +12,8 @@ tests:
     workload: { register: { keys: 8 } }
     faults:
       - partition: { isolate: region eu, at: 2s, for: 3s }
-    require: [{ fault: partition }]
   - name: region-killed
     workload: { register: { keys: 8 } }
     faults:
       - kill: { node: region us, at: 2s, for: 1s }
       - delay: { node: region asia, by: 50ms, at: 6s, for: 2s }
-    require: [{ fault: kill }, { fault: delay }]

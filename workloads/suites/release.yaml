@@ -16,8 +16,6 @@ tests:
       - kill: { node: leader, at: 500ms, every: 2s, for: 1s }
     # A test with a gate on availability runs alone, so only this one has it.
     gates: { recovery: "<= 4s", availability: ">= 30%", lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: leader }
 
   # The leader is paused. When it continues, it believes that it still leads.
   - name: leader-paused
@@ -25,8 +23,6 @@ tests:
     faults:
       - pause: { node: leader, at: 500ms, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: pause, hits: leader }
 
   # The leader is cut off from the other nodes, but its clients still reach it.
   - name: leader-cut-off
@@ -34,8 +30,6 @@ tests:
     faults:
       - partition: { isolate: leader, scope: peers, at: 500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: isolate, hits: leader }
 
   # The other nodes hear the leader, but the leader does not hear them. It must notice this.
   - name: one-way-cut
@@ -43,8 +37,6 @@ tests:
     faults:
       - partition: { one-way: { node: leader, direction: inbound }, action: stall, at: 500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: one-way, hits: leader }
 
   # Several faults, one after the other, while a set grows. A lost element would be noticed.
   - name: mixed
@@ -56,10 +48,6 @@ tests:
       - partition: { leader-side: minority, scope: peers+clients, at: 1700ms, for: 1500ms }
       - pause: { node: leader, at: 4s, for: 1s }
     gates: { recovery: "<= 6s", lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: follower }
-      - { fault: partition, form: leader-side }
-      - { fault: pause, hits: leader }
 
   # Random faults, and then 3.5 seconds without any. In this time the cluster must serve.
   - name: random-faults

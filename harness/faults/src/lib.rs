@@ -103,7 +103,7 @@ pub trait Fault: HasSelector {
         self.selector().map_or_else(String::new, |node| node.to_string())
     }
 
-    /// Returns the variant's name, if this kind of fault has several forms. Coverage is counted per
+    /// Returns the variant's name, if this kind of fault has several forms. Reports name the
     /// form.
     fn form(&self) -> Option<&'static str> {
         None

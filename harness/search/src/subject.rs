@@ -400,7 +400,7 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         gates: Gates::default(),
         liveness: None,
         backup: None,
-        require: Vec::new(),
+        any_of: None,
         stop: Stop::AfterFaults,
         expect: Expect::Pass,
         may_break: Vec::new(),

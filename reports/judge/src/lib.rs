@@ -60,7 +60,6 @@ use crate::checks::{
     assertions, audit, built_in, checkers, command_evidence, commands, completed, effect, evidence,
     gates, instruments, invariants, prediction, progress, recovery, serving, user_checks,
 };
-use crate::measure::fault_coverage::{self, Hit};
 use crate::measure::main_anomaly::main_anomaly;
 use crate::measure::{MeasureInput, availability, latency, operations};
 
@@ -108,7 +107,6 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let proven = if is_disputed { &[] } else { &judgements[..] };
 
     run.faults = measured_faults(&run, &judgements);
-    let hits = fault_coverage::hits(run.setup.target.nodes, events, &run.faults);
 
     // Order matters: if several checks could explain the result, we name the first.
     let mut checks = vec![completed::check(&run, &judgements)];
@@ -117,7 +115,7 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     checks.extend(commands::checks(&run));
     checks.extend(all_gates(&run, proven));
     checks.extend(run.network.check());
-    checks.extend(all_evidence(&run, &hits, proven));
+    checks.extend(all_evidence(&run, proven));
 
     let ruled_out = not_applicable(run.setup);
     checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
@@ -129,7 +127,7 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);
     let remarks = remarks::all(&run, &judgements);
-    let measured = RunRecord { remarks, ..record_measurements(run, &hits) };
+    let measured = RunRecord { remarks, ..record_measurements(run) };
     let checked = RunRecord { checks, known_bugs, verdict, judgements, recheck, ..measured };
     let mut record = fold::decided(RunRecord { expectation, ..checked });
 
@@ -176,7 +174,7 @@ fn all_gates(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     checks
 }
 
-fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<Check> {
+fn all_evidence(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<Check> {
     if run.setup.image.is_some() {
         return recovery::evidence(run, judgements);
     }
@@ -185,7 +183,7 @@ fn all_evidence(run: &Facts<'_>, hits: &[Hit], judgements: &[Judgement]) -> Vec<
         return Vec::new();
     }
 
-    let plan_checks = evidence::plan_checks(run, hits);
+    let plan_checks = evidence::plan_checks(run);
     if run.has_history() {
         [evidence::load_checks(run), plan_checks, audit::evidence(run, judgements)].concat()
     } else {
@@ -221,7 +219,7 @@ fn describe_levels(history: &History, judgements: &[Judgement]) -> Option<String
 }
 
 /// Returns a record with the run's facts and measurements, but no checks.
-fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
+fn record_measurements(run: Facts<'_>) -> RunRecord {
     let load = run.load();
     let ok_outside_faults = availability::percent_outside_faults(run.history, load, &run.faults);
     let settled_after = match run.settling {
@@ -255,7 +253,6 @@ fn record_measurements(run: Facts<'_>, hits: &[Hit]) -> RunRecord {
         shed: run.shed,
         ok_outside_faults,
         background_cpu: run.background_cpu,
-        coverage: fault_coverage::matrix(&run.faults, hits),
         faults: run.faults,
         settled_after,
         regions: run.regions.cloned(),

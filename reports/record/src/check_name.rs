@@ -99,8 +99,6 @@ check_names! {
         ServedAroundFaults "served-around-faults",
         /// Every fault ended as its `until` specifies.
         WaitsMet "waits-met",
-        /// The faults satisfied an entry in `require`.
-        Coverage "coverage",
         /// A backup was restored.
         Backup "backup",
         /// Traffic between regions was delayed.

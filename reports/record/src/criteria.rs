@@ -1,4 +1,4 @@
-//! The criteria that a suite sets for a run: gates and required fault coverage.
+//! The criteria that a suite sets for a run, such as its gates.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,11 +6,7 @@ use std::str::FromStr;
 use chrono::NaiveDate;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_with::skip_serializing_none;
 use splitbrain_history::{InvalidValue, Micros};
-
-use super::FaultKind;
-use super::coverage::{ClusterState, VictimRole};
 
 /// A threshold on a measure, such as `recovery: "<= 3s"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,46 +226,3 @@ impl FromStr for Day {
 }
 
 serde_as_string!(Day);
-
-/// A minimum number of faults that must take effect in given circumstances, such as
-/// `{ fault: kill, hits: leader, at-least: 2 }`. A run that falls short is undecided.
-#[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Requirement {
-    /// The kind of fault, such as `kill`.
-    #[schemars(with = "String")]
-    pub fault: FaultKind,
-    /// The form of the fault, such as `isolate` for a partition. Default: any.
-    pub form: Option<String>,
-    /// The role that one of the victims must have reported just before the fault. Default: any.
-    pub hits: Option<VictimRole>,
-    /// The state that the cluster must have been in just before the fault. Default: any.
-    #[serde(rename = "while")]
-    pub cluster: Option<ClusterState>,
-    /// The minimum number of such faults, from 1 to 1000.
-    #[serde(default = "one")]
-    #[serde(rename = "at-least")]
-    pub at_least: u64,
-}
-
-fn one() -> u64 {
-    1
-}
-
-impl fmt::Display for Requirement {
-    /// Writes a phrase such as "kill of a leader while electing >= 2".
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.fault.name())?;
-        if let Some(form) = &self.form {
-            write!(f, " {form}")?;
-        }
-        if let Some(role) = self.hits {
-            write!(f, " of a {role}")?;
-        }
-        if let Some(state) = self.cluster {
-            write!(f, " while {state}")?;
-        }
-        write!(f, " >= {}", self.at_least)
-    }
-}

@@ -14,9 +14,9 @@ use splitbrain_history::operation::{Key, NodeId, OpKind, Reason};
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 
 use super::{
-    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, CoverageRecord,
-    Expect, Expectation, FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, Resources,
-    RunSetup, TargetRecord, UserCheckRecord,
+    AssertionCoverage, Check, CheckEnd, CheckName, CommandStats, Convergence, Expect, Expectation,
+    FaultClass, FaultRecord, Incident, Interval, Leaders, Purpose, Resources, RunSetup,
+    TargetRecord, UserCheckRecord,
 };
 
 /// The results of one run.
@@ -112,9 +112,6 @@ pub struct RunRecord {
     /// The classes of faults that were injected.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_classes: BTreeSet<FaultClass>,
-    /// The roles and cluster states that the faults hit, by kind and form.
-    #[serde(default)]
-    pub coverage: Vec<CoverageRecord>,
     /// The longest recovery from a fault; `None` if no fault was healed.
     pub recovery: Option<Interval>,
     /// The longest outage from any fault; `None` if no fault started.
@@ -188,7 +185,6 @@ impl RunRecord {
             starved: Micros(0),
             faults: Vec::new(),
             fault_classes: BTreeSet::new(),
-            coverage: Vec::new(),
             recovery: None,
             unavailability: None,
             settled_after: None,

@@ -13,7 +13,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_workloads::WorkloadSpec;
 
-use super::{CheckName, Day, Gate, Invariant, KnownBug, Requirement, Symptom};
+use super::{CheckName, Day, FaultKind, Gate, Invariant, KnownBug, Symptom};
 
 /// A run's setup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,9 +108,9 @@ pub struct RunSetup {
     /// The user checks' names. A complete run has a `check` event for each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<String>,
-    /// The required fault coverage.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub require: Vec<Requirement>,
+    /// The kind of fault that must be among those that take effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub any_of: Option<FaultKind>,
     /// The assertions, by message, that must hold in at least one run in the suite.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub required_assertions: BTreeSet<String>,

@@ -15,9 +15,7 @@ use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
 use splitbrain_history::{History, Micros, jsonl};
 use splitbrain_judge::measure::coverage::Coverage;
 use splitbrain_judge::measure::main_anomaly::{MainAnomaly, main_anomaly};
-use splitbrain_judge::measure::{
-    self, MeasureInput, Window, availability, fault_coverage, latency, operations,
-};
+use splitbrain_judge::measure::{self, MeasureInput, Window, availability, latency, operations};
 use splitbrain_record::{
     self as record, Cause, Check, CheckName, DistanceRecord, Effect, Event, EventRecord, Expect,
     Expectation, FaultRecord, HostRecord, Opinion, Proof, Purpose, Recheck, RegionsRecord, Role,
@@ -236,7 +234,6 @@ fn run(
     let availability = availability::over_load(&history, load, shed);
     let gates = gates(availability.ok, availability.asked);
     let checks = [gates, evidence(&faults, &history), violations(&judgements)].concat();
-    let coverage = fault_coverage::matrix(&faults, &fault_coverage::hits(3, &events, &faults));
     let why = match (spec.result, verdict) {
         (RunResult::Fail, Verdict::Fail) => {
             splitbrain_judge::violation::describe(&history, &judgements, None, &events, &faults)
@@ -288,7 +285,6 @@ fn run(
         ok_outside_faults: None,
         background_cpu: Some(0.02),
         faults,
-        coverage,
         settled_after: Some(Micros(310_000)),
         regions: None,
         live_check: Default::default(),

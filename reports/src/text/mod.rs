@@ -28,12 +28,11 @@ pub(crate) mod screens;
 pub(crate) mod sections;
 
 use splitbrain_history::History;
-use splitbrain_judge::measure::fault_coverage;
-use splitbrain_record::{EventRecord, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_record::{EventRecord, RunRecord, SuiteRecord};
 
 use self::layout::{theme, words};
 use self::screens::{brief, digest, run};
-use self::sections::{answer, checked, coverage, findings, next, summary, verdict};
+use self::sections::{answer, checked, findings, next, summary, verdict};
 
 pub use failure::milestones::{Milestone, Subject, milestones, plan_sentence};
 pub use layout::theme::{Charset, Style};
@@ -142,7 +141,6 @@ fn full_report(
     lines.extend(summary::runs(suite));
     lines.extend(checked::limits(suite));
     lines.extend(summary::canaries(suite));
-    lines.extend(total_coverage(suite));
     for run in in_reading_order(suite) {
         lines.extend(run::block(suite, run, detail));
     }
@@ -154,18 +152,6 @@ fn full_report(
         None => brief::lines(suite, detail),
     });
     theme::finish(&lines, style)
-}
-
-/// Renders the combined fault coverage for all tests, unless a single run's block already shows it.
-fn total_coverage(suite: &SuiteRecord) -> Vec<String> {
-    let tests = suite.runs.iter().filter(|run| run.purpose == Purpose::Test);
-    let covered: Vec<&RunRecord> = tests.clone().filter(|run| !run.coverage.is_empty()).collect();
-    let is_shown = matches!(covered[..], [only] if only.result != RunResult::Pass);
-    if suite.runs.len() == 1 || is_shown {
-        return Vec::new();
-    }
-
-    coverage::section(&fault_coverage::sum(tests.map(|run| &run.coverage[..])))
 }
 
 /// Renders just a run's counterexample, to save as a separate file. Returns `None` if there is no

@@ -8,5 +8,3 @@ tests:
     faults:
       - bandwidth: { node: leader, limit: 20kB, direction: outbound, at: 1s, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: bandwidth, hits: leader }

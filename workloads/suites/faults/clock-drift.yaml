@@ -13,9 +13,6 @@ tests:
       - clock-drift: { node: follower, rate: 400%, at: 1s, for: 1500ms }
       - clock-drift: { node: leader, rate: 20%, at: 3500ms, for: 1500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: clock-drift, form: fast }
-      - { fault: clock-drift, form: slow }
 
   # The leader is cut off, and by its slow clock hardly any time passes.
   - name: slow-leader-cut-off
@@ -25,5 +22,3 @@ tests:
       - clock-drift: { node: leader, rate: 20%, at: 1s, for: 4s }
       - partition: { isolate: leader, at: 2s, for: 2s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: clock-drift, hits: leader }

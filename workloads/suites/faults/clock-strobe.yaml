@@ -8,5 +8,3 @@ tests:
     faults:
       - clock-strobe: { node: all, by: 2s, period: 10ms, at: 1s, for: 2s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: clock-strobe, hits: leader }

@@ -14,4 +14,3 @@ tests:
           proof: sh -c 'prlimit --pid {pid} --nofile --output=SOFT --noheadings | grep -qw 12'
           at: 2s
           for: 1500ms
-    require: [{ fault: command }]

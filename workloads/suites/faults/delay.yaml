@@ -8,5 +8,3 @@ tests:
     faults:
       - delay: { node: all, by: 10ms, spread: 8ms, scope: peers+clients, at: 1s, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: delay, hits: leader }

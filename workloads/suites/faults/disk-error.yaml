@@ -8,13 +8,9 @@ tests:
     faults:
       - disk-error: { node: leader, on: writes, at: 2s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-error, form: writes, hits: leader }
 
   - name: syncs-of-the-leader
     workload: { register: { keys: 8 } }
     faults:
       - disk-error: { node: leader, on: syncs, at: 2s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-error, form: syncs, hits: leader }

@@ -8,13 +8,9 @@ tests:
     faults:
       - disk-flip: { node: follower, at: 2s, for: 1s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: disk-flip, hits: follower }
 
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
       - disk-flip: { node: leader, at: 2s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-flip, hits: leader }

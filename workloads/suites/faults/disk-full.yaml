@@ -10,8 +10,6 @@ tests:
     faults:
       - disk-full: { node: leader, at: 1500ms, for: 2s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: disk-full, form: growth, hits: leader }
 
   # Every write needs space, so the leader cannot store anything. It exits, and another node becomes leader.
   - name: no-space-at-all
@@ -19,5 +17,3 @@ tests:
     faults:
       - disk-full: { node: leader, refuses: writes, at: 2s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-full, form: writes, hits: leader }

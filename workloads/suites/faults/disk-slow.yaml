@@ -9,5 +9,3 @@ tests:
       - disk-slow: { node: leader, by: 30ms, at: 1s, for: 1500ms }
       - disk-slow: { node: follower, by: 200ms, at: 3500ms, for: 1500ms }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: disk-slow, at-least: 2 }

@@ -8,8 +8,6 @@ tests:
     faults:
       - disk-torn: { node: all, at: 2s, for: 200ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-torn, hits: leader }
 
   # Snapshots are saved all the time, so new and renamed files are half-written too.
   - name: while-saving
@@ -20,5 +18,3 @@ tests:
       - disk-torn: { node: majority, at: 1500ms, for: 300ms }
       - disk-torn: { node: all, at: 4500ms, for: 300ms }
     gates: { recovery: "<= 5s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-torn, at-least: 2 }

@@ -8,13 +8,9 @@ tests:
     faults:
       - disk-truncate: { node: follower, at: 2s, for: 1s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: disk-truncate, hits: follower }
 
   - name: leader
     workload: { register: { keys: 8 } }
     faults:
       - disk-truncate: { node: leader, files: "log/*", at: 2s, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: disk-truncate, hits: leader }

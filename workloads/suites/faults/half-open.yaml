@@ -8,5 +8,3 @@ tests:
     faults:
       - half-open: { node: leader, scope: peers+clients, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: half-open, hits: leader }

@@ -9,8 +9,6 @@ tests:
     faults:
       - kill: { node: leader, when: { acknowledged: 30 }, for: 1s, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: leader, while: steady }
 
   # First as many of five nodes as the cluster can lose, and then a majority.
   - name: minority-then-majority-at-once
@@ -21,8 +19,6 @@ tests:
       - kill: { node: minority, at: 1s, for: 1s }
       - kill: { node: majority, at: 4s, for: 500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: kill, at-least: 2 }
 
   # Every new leader is killed, and a follower besides. `keep` makes sure that a majority of nodes
   # has no fault.
@@ -34,8 +30,6 @@ tests:
       - kill: { node: leader, follow: leader, at: 1s, for: 5s }
       - kill: { node: follower, keep: majority, at: 2s, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: leader }
 
   # Followers answer with the leader's address instead of forwarding requests, and the clients
   # follow.
@@ -45,8 +39,6 @@ tests:
     faults:
       - kill: { node: leader, at: 1500ms, for: 500ms }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: leader }
 
   # Entries travel from follower to follower. One follower is killed, and the leader serves the one
   # after it.
@@ -56,5 +48,3 @@ tests:
     faults:
       - kill: { node: follower, at: 1500ms, for: 1500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: kill, hits: follower }

@@ -10,29 +10,21 @@ tests:
     faults:
       - membership: { change: add, at: 1500ms, for: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: membership }
   - name: remove-follower
     workload: set
     faults:
       - membership: { change: remove, node: follower, at: 1500ms, for: 3s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: membership, hits: follower }
   - name: remove-leader
     workload: { register: { keys: 8 } }
     faults:
       - membership: { change: remove, node: leader, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: membership, hits: leader }
   - name: replace-leader
     workload: set
     faults:
       - membership: { change: replace, node: leader, at: 1500ms, for: 6s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: membership, hits: leader }
   # The change continues through an election: the next leader is asked.
   - name: add-while-the-leader-is-killed
     workload: { register: { keys: 8 } }
@@ -40,21 +32,15 @@ tests:
       - membership: { change: add, at: 1500ms, for: 4s }
       - kill: { node: leader, at: 1550ms, for: 1s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: membership }
   - name: replace-while-the-leader-is-cut-off
     workload: set
     faults:
       - membership: { change: replace, node: follower, at: 1500ms, for: 5s }
       - partition: { isolate: leader, at: 1600ms, for: 1500ms }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: membership }
   # The leader is told to remove both other nodes. It removes one and refuses the second request.
   - name: abandon
     workload: set
     faults:
       - membership: { change: abandon, node: leader, at: 1500ms, for: 1s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: membership, hits: leader }

@@ -8,5 +8,3 @@ tests:
     faults:
       - packet: { node: leader, loss: 10%, duplicate: 10%, reorder: 10%, hold: 20ms, at: 1s, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: packet, hits: leader }

@@ -8,8 +8,6 @@ tests:
     faults:
       - partition: { isolate: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: isolate, hits: leader }
 
   # Every new leader is cut off.
   - name: isolate-every-leader
@@ -19,8 +17,6 @@ tests:
     faults:
       - partition: { isolate: leader, follow: leader, at: 1s, for: 5s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: isolate, hits: leader }
 
   - name: leader-in-a-minority
     target: { store: { nodes: 5, profile: raft } }
@@ -28,16 +24,12 @@ tests:
     faults:
       - partition: { leader-side: minority, scope: peers+clients, at: 1500ms, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: leader-side, hits: leader }
 
   - name: one-way
     workload: { register: { keys: 8 } }
     faults:
       - partition: { one-way: { node: leader, direction: outbound }, at: 1500ms, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: one-way, hits: leader }
 
   # The cluster is split repeatedly, each time into different halves.
   - name: flapping-halves
@@ -45,8 +37,6 @@ tests:
     faults:
       - partition: { halves: redrawn, flap: { cut: 300ms, healed: 300ms }, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: halves }
 
   - name: random-groups-and-links
     target: { store: { nodes: 5, profile: raft } }
@@ -56,9 +46,6 @@ tests:
       - partition: { groups: random, at: 1500ms, for: 2s }
       - partition: { links: redrawn, flap: { cut: 400ms, healed: 200ms }, at: 5500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: groups }
-      - { fault: partition, form: links }
 
   # First each of five nodes sees a different majority. Then one node bridges two sides.
   - name: rings-and-bridges
@@ -69,9 +56,6 @@ tests:
       - partition: { majorities-ring: random, at: 1500ms, for: 2s }
       - partition: { bridge: follower, at: 5500ms, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: majorities-ring }
-      - { fault: partition, form: bridge }
 
   # First the leader does not hear a follower, and new connections from it are refused. Then the
   # leader loses its clients.
@@ -82,6 +66,3 @@ tests:
       - partition: { isolate: follower, direction: outbound, action: reject, at: 1500ms, for: 1500ms }
       - partition: { isolate: leader, scope: clients, at: 4500ms, for: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: partition, form: isolate, hits: follower }
-      - { fault: partition, form: isolate, hits: leader }

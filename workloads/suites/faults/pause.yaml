@@ -8,5 +8,3 @@ tests:
     faults:
       - pause: { node: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: pause, hits: leader }

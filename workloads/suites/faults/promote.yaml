@@ -8,5 +8,3 @@ tests:
     faults:
       - promote: { node: follower, at: 1500ms, for: 2s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: promote, hits: follower }

@@ -8,5 +8,3 @@ tests:
     faults:
       - reset: { node: all, scope: peers+clients, again: 150ms, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: reset, hits: leader }

@@ -8,8 +8,6 @@ tests:
     faults:
       - restart: { node: all, down: 200ms, apart: 500ms, at: 1s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: restart, hits: leader }
 
   # One node gets another setting, and the leader is killed while the nodes differ.
   - name: mixed-settings
@@ -18,5 +16,3 @@ tests:
       - restart: { node: follower, set: { segment-bytes: 16384 }, at: 1s }
       - kill: { node: leader, at: 3s, for: 500ms }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: restart }

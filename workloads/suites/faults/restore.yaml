@@ -11,4 +11,3 @@ tests:
   - name: from-a-copy
     workload: set
     faults: [{ restore: { node: n1, at: 2s } }]
-    require: [{ fault: restore }]

@@ -8,5 +8,3 @@ tests:
     faults:
       - slow: { node: leader, stopped: 40ms, running: 20ms, at: 1500ms, for: 3s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: slow, hits: leader }

@@ -8,5 +8,3 @@ tests:
     faults:
       - stall: { node: leader, function: "splitbrain_node::storage::", at: 1s, until: { other-leader: true }, at-most: 4s }
     gates: { lost-writes: "= 0" }
-    require:
-      - { fault: stall, hits: leader }

@@ -8,5 +8,3 @@ tests:
     faults:
       - stop: { node: leader, when: { acknowledged: 30 }, until: { other-leader: true }, at-most: 4s }
     gates: { recovery: "<= 4s", lost-writes: "= 0" }
-    require:
-      - { fault: stop, hits: leader, while: steady }

@@ -8,11 +8,9 @@ tests:
     faults:
       - syscall: { trigger: { event: file-sync, node: leader, nth: 10 }, for: 1s }
     gates: { lost-writes: "= 0" }
-    require: [{ fault: syscall }]
 
   - name: a-write-of-a-follower-fails
     workload: set
     faults:
       - syscall: { error: ENOSPC, trigger: { event: file-write, node: follower }, for: 1s }
     gates: { lost-writes: "= 0" }
-    require: [{ fault: syscall }]

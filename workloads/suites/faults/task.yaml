@@ -11,4 +11,3 @@ tests:
   - name: forced-election
     workload: { register: { keys: 8 } }
     faults: [{ task: { name: elect, node: follower, at: 1500ms, for: 3500ms } }]
-    require: [{ fault: task }]

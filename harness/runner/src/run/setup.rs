@@ -84,7 +84,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         gates: first_workload.gates.iter().copied().collect(),
         liveness: plan.liveness.map(|bound| micros(bound.duration())),
         checks: plan.checks.keys().cloned().collect(),
-        require: plan.require.clone(),
+        any_of: plan.any_of,
         required_assertions: plan.required_assertions.clone(),
         known: plan.known.clone(),
     }

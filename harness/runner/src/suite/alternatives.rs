@@ -116,7 +116,6 @@ fn with_target(run: &PlannedRun, target: TargetSpec) -> PlannedRun {
         target,
         gates: Gates::default(),
         liveness: None,
-        require: Vec::new(),
         known: Vec::new(),
         stop: Stop::AtEnd,
         ..run.clone()

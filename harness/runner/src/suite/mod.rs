@@ -48,7 +48,7 @@ use splitbrain_config::{Document, DocumentError, Either, Format, Node, Path, Ste
 use splitbrain_history::level::{Conflicts, Level};
 use splitbrain_history::operation::Capability;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Expect, KnownBug, Requirement, Symptom};
+use splitbrain_record::{Expect, FaultKind, KnownBug, Symptom};
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::{DEFAULT_NODES, TargetSpec, like};
 use splitbrain_targets::{KnownTargets, embedded};
@@ -223,6 +223,11 @@ pub struct Run {
     #[serde(default, rename = "optional-faults", skip_serializing_if = "std::ops::Not::not")]
     #[schemars(skip)]
     pub optional_faults: bool,
+    /// With `optional-faults`, the kind of fault that must take effect at least once. The standard
+    /// suite sets this.
+    #[serde(default, rename = "any-of", skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub any_of: Option<FaultKind>,
     /// Whether all files are synced before the load, so that no power failure loses what the first
     /// start wrote; `true` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -243,9 +248,6 @@ pub struct Run {
     /// When to back up the store, counted from when the load starts. A restored copy is compared
     /// with the history.
     pub backup: Option<Time>,
-    /// The situations that the faults must hit. Otherwise the run is undecided.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub require: Vec<Requirement>,
     /// Known bugs in the target, whose anomalies do not fail the test.
     #[serde(
         default,

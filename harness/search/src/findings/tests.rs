@@ -6,7 +6,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::FaultClass::{self, Network, PowerFailure, Restart};
 
 use super::*;
-use crate::campaign::log::Header;
+use crate::campaign::log::{Header, Kind};
 use crate::campaign::trial::{Failure, Observation};
 
 fn passed(plan: &str) -> Trial {

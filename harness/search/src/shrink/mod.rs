@@ -105,8 +105,8 @@ impl RecordedFailure {
     /// Prepares to shrink a run. Rejects a run that passed.
     pub fn new(recorded: RecordedRun) -> anyhow::Result<RecordedFailure> {
         let symptom = recorded.symptom();
-        // A plan with fewer faults cannot meet the coverage requirements.
-        let mut plan = PlannedRun { require: Vec::new(), ..recorded.plan.clone() };
+        // A plan with fewer faults may lack the kind that a standard test insists on.
+        let mut plan = PlannedRun { any_of: None, ..recorded.plan.clone() };
 
         match symptom {
             Symptom::Anomaly(kind) => {

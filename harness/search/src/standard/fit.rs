@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Obstacle, Requirement, Use};
+use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
 
 use super::list::{Instance, Step, Test};
@@ -206,7 +206,5 @@ fn require_faults(run: &mut Run, test: &Test) {
     }
 
     run.optional_faults = test.any_of.is_some();
-    if let Some(fault) = test.any_of {
-        run.require.push(Requirement { fault, form: None, hits: None, cluster: None, at_least: 1 });
-    }
+    run.any_of = test.any_of;
 }

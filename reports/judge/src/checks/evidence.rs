@@ -13,14 +13,13 @@ use std::collections::BTreeMap;
 use splitbrain_history::operation::{self, NodeId, OpKind, Reason};
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{
-    Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord,
-    Requirement, Role, units,
+    Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord, Role,
+    units,
 };
 
 use super::schedule;
 use crate::facts::Facts;
 use crate::measure::coverage::{self, Coverage};
-use crate::measure::fault_coverage::Hit;
 use crate::measure::groups::Groups;
 use crate::measure::{self, END, Window};
 
@@ -66,8 +65,8 @@ pub(crate) fn load_checks(run: &Facts<'_>) -> Vec<Check> {
     checks
 }
 
-/// Returns the plan's remaining requirements. `hits` are the faults that took effect.
-pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
+/// Returns the plan's remaining requirements.
+pub(crate) fn plan_checks(run: &Facts<'_>) -> Vec<Check> {
     let Facts { setup, history, faults, .. } = run;
     let mut checks = Vec::new();
     if run.has_history() {
@@ -75,7 +74,7 @@ pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
     }
 
     if !faults.is_empty() {
-        checks.extend(schedule::checks(faults, run.live_check.stopped.is_some()));
+        checks.extend(schedule::checks(faults, setup.any_of, run.live_check.stopped.is_some()));
     }
     if run.has_history() {
         // A fault that was healed before the load began cannot overlap with any request.
@@ -86,7 +85,6 @@ pub(crate) fn plan_checks(run: &Facts<'_>, hits: &[Hit]) -> Vec<Check> {
         ));
         checks.extend(served(run));
     }
-    checks.extend(setup.require.iter().map(|required| covered(required, hits, faults)));
 
     if setup.has_backup {
         checks.push(backup(run.backup));
@@ -338,25 +336,6 @@ pub(super) fn window_around(fault: &FaultRecord, run: &Facts<'_>) -> Option<Wind
     Some(Window { from, to })
 }
 
-fn covered(required: &Requirement, hits: &[Hit], faults: &[FaultRecord]) -> Check {
-    let matches = |hit: &&Hit| {
-        required.fault == hit.fault
-            && required.form.as_ref().is_none_or(|form| *form == hit.form)
-            && required.hits.is_none_or(|role| hit.victims.contains(&role))
-            && required.cluster.is_none_or(|state| hit.cluster.contains(&state))
-    };
-    let count = hits.iter().filter(matches).count() as u64;
-    let is_met = count >= required.at_least;
-
-    let mut same_kind = faults.iter().filter(|fault| fault.kind == required.fault);
-    let observed = match same_kind.find_map(schedule::why_untested) {
-        Some(why) if !is_met => format!("{count}; {why}"),
-        _ => count.to_string(),
-    };
-    let outcome = Outcome::evidence(is_met, Cause::FaultMissed, observed);
-    Check::new(CheckName::Coverage, required.to_string(), outcome)
-}
-
 fn backup(backup: Option<&Backup>) -> Check {
     let outcome = match backup {
         Some(Backup::Restored { keys }) => {
@@ -398,8 +377,8 @@ fn join(items: impl Iterator<Item = String>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_record::FaultId;
     use splitbrain_record::testing::{HistoryBuilder, fault};
-    use splitbrain_record::{ClusterState, FaultId, VictimRole};
 
     use super::*;
 
@@ -454,30 +433,5 @@ mod tests {
 
         assert!(advice(2).contains("raise `clients`"));
         assert!(advice(3).contains("a longer `duration`"));
-    }
-
-    #[test]
-    fn a_requirement_counts_the_faults_that_match_all_its_keys() {
-        let hit = |fault: &str, victim, cluster| Hit {
-            fault: fault.parse().unwrap(),
-            form: String::new(),
-            victims: [victim].into(),
-            cluster: [cluster].into(),
-        };
-        let hits = [
-            hit("kill", VictimRole::Leader, ClusterState::Steady),
-            hit("kill", VictimRole::Leader, ClusterState::Electing),
-            hit("kill", VictimRole::Follower, ClusterState::Electing),
-            hit("pause", VictimRole::Leader, ClusterState::Electing),
-        ];
-        let count = |keys: &str| {
-            let required = serde_json::from_str(&format!(r#"{{"fault": "kill"{keys}}}"#)).unwrap();
-            let Check { rule, outcome, .. } = covered(&required, &hits, &[]);
-            format!("{rule}: {}", outcome.text())
-        };
-        assert_eq!(count(""), "kill >= 1: 3");
-        assert_eq!(count(r#", "hits": "leader""#), "kill of a leader >= 1: 2");
-        assert_eq!(count(r#", "while": "steady""#), "kill while steady >= 1: 1");
-        assert_eq!(count(r#", "form": "isolate""#), "kill isolate >= 1: 0");
     }
 }

@@ -2,23 +2,30 @@
 //! ended when the suite says it should.
 //!
 //! A randomly drawn fault may be impossible in the state that earlier faults left behind, so it
-//! doesn't have to start or reach its `until`. Use `require` to make such faults mandatory.
+//! doesn't have to start or reach its `until`.
 
-use splitbrain_record::{Cause, Check, CheckName, Effect, FaultRecord, Outcome};
+use splitbrain_record::{Cause, Check, CheckName, Effect, FaultKind, FaultRecord, Outcome};
 
 use crate::wording;
 
 /// Returns the checks on a run's faults. After an early stop, the remaining faults are not required.
-pub(crate) fn checks(faults: &[FaultRecord], was_stopped: bool) -> Vec<Check> {
-    let effective = faults.iter().filter(|fault| fault.took_effect()).count();
-    let count = format!("{effective} of {}", faults.len());
+/// With `any_of`, a fault of that kind must be among those that take effect.
+pub(crate) fn checks(
+    faults: &[FaultRecord],
+    any_of: Option<FaultKind>,
+    was_stopped: bool,
+) -> Vec<Check> {
     let every = match faults.iter().find_map(why_untested) {
         Some(why) if !was_stopped => Outcome::Unknown(Cause::FaultMissed, why),
-        _ => Outcome::Held(count.clone()),
+        _ => Outcome::Held(count_effective(faults)),
     };
-    let any = match faults.iter().find_map(why_untested) {
-        Some(why) if effective == 0 => Outcome::Unknown(Cause::FaultMissed, why),
-        _ => Outcome::evidence(effective > 0, Cause::FaultMissed, count),
+
+    let mut candidates = faults.to_vec();
+    candidates.retain(|fault| any_of.is_none_or(|kind| fault.kind == kind));
+    let has_effect = candidates.iter().any(FaultRecord::took_effect);
+    let any = match candidates.iter().find_map(why_untested) {
+        Some(why) if !has_effect => Outcome::Unknown(Cause::FaultMissed, why),
+        _ => Outcome::evidence(has_effect, Cause::FaultMissed, count_effective(&candidates)),
     };
 
     let mut checks = vec![
@@ -29,7 +36,12 @@ pub(crate) fn checks(faults: &[FaultRecord], was_stopped: bool) -> Vec<Check> {
     checks
 }
 
-pub(super) fn why_untested(fault: &FaultRecord) -> Option<String> {
+fn count_effective(faults: &[FaultRecord]) -> String {
+    let effective = faults.iter().filter(|fault| fault.took_effect()).count();
+    format!("{effective} of {}", faults.len())
+}
+
+fn why_untested(fault: &FaultRecord) -> Option<String> {
     match &fault.effect {
         Effect::Seen(_) => None,
         Effect::Skipped(_) if fault.from_mix => None,
@@ -62,10 +74,7 @@ mod tests {
     use super::*;
 
     fn kill(id: u32, effect: Effect) -> FaultRecord {
-        FaultRecord {
-            effect,
-            ..FaultRecord::pending(FaultId(id), splitbrain_record::FaultKind::Kill)
-        }
+        FaultRecord { effect, ..FaultRecord::pending(FaultId(id), FaultKind::Kill) }
     }
 
     fn effective() -> FaultRecord {
@@ -81,7 +90,8 @@ mod tests {
     }
 
     fn unknown(faults: &[FaultRecord]) -> Vec<CheckName> {
-        let unknown = checks(faults, false).into_iter().filter(|check| check.outcome.is_unknown());
+        let unknown =
+            checks(faults, None, false).into_iter().filter(|check| check.outcome.is_unknown());
         unknown.map(|check| check.name).collect()
     }
 
@@ -94,6 +104,16 @@ mod tests {
     fn a_drawn_fault_may_be_skipped_unless_all_are() {
         assert_eq!(unknown(&[effective(), drawn(skipped())]), []);
         assert_eq!(unknown(&[drawn(skipped())]), [CheckName::AnyFault]);
+    }
+
+    #[test]
+    fn another_kind_of_fault_does_not_stand_in_for_the_one_that_a_test_is_about() {
+        let is_tested = |kind| {
+            let checks = checks(&[effective()], Some(kind), false);
+            checks.iter().all(|check| !check.outcome.is_unknown())
+        };
+        assert!(is_tested(FaultKind::Kill));
+        assert!(!is_tested(FaultKind::ClockJump));
     }
 
     #[test]

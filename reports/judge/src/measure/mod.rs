@@ -13,7 +13,6 @@ pub mod coverage;
 pub mod database;
 pub mod doubt;
 pub mod failover;
-pub mod fault_coverage;
 pub mod gaps;
 pub mod group_timeline;
 pub mod groups;

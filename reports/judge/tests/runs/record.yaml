@@ -21,10 +21,6 @@ tests:
     workload: *set
     faults: *kill-leader
     gates: { availability: ">= 99%" }
-  - name: coverage-missed
-    workload: *set
-    faults: [{ pause: { node: random, at: 1s, for: 1s } }]
-    require: [{ fault: pause, hits: candidate }]
   - { name: check-fails, workload: *set, duration: 2s, checks: { mine: "false" } }
   - { name: check-without-verdict, workload: *set, duration: 2s, checks: { mine: sh -c 'exit 2' } }
   - { name: known-bug-fixed, workload: *set, duration: 2s, known: [{ symptoms: lost-write, issue: "#7" }] }

@@ -17,9 +17,7 @@ use splitbrain_record::{Convergence, Purpose, RunRecord, RunResult, SuiteRecord,
 use crate::text::RunDetail;
 use crate::text::layout::{table, theme, words};
 use crate::text::sections::counterexample::{self, RunData};
-use crate::text::sections::{
-    coverage, faults, gates, lag, next, operations, regions, timeline, watch,
-};
+use crate::text::sections::{faults, gates, lag, next, operations, regions, timeline, watch};
 
 /// How much detail to show for a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,9 +68,6 @@ pub(crate) fn block(
         ]),
     }
     lines.extend(faults::section(run));
-    if depth == Depth::Whole {
-        lines.extend(coverage::section(&run.coverage));
-    }
     if let Some(detail) = &detail {
         lines.extend(loss(run, detail));
         lines.extend(lag::section(run, detail));

@@ -5,7 +5,6 @@ pub(crate) mod assertions;
 pub(crate) mod checked;
 pub(crate) mod commands;
 pub(crate) mod counterexample;
-pub(crate) mod coverage;
 pub(crate) mod faults;
 pub(crate) mod findings;
 pub(crate) mod gates;

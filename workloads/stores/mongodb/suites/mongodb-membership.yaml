@@ -8,11 +8,9 @@ tests:
     workload: { register: { keys: 8 } }
     duration: 18s
     faults: [{ membership: { change: remove, node: leader, at: 2s, for: 9s } }]
-    require: [{ fault: membership, hits: leader }]
 
   - name: secondary-replaced
     workload: { set: { lists: 0 } }
     duration: 36s
     faults: [{ membership: { change: replace, node: follower, at: 2s, for: 20s } }]
     gates: { lost-writes: "= 0" }
-    require: [{ fault: membership, hits: follower }]

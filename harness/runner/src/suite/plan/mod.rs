@@ -25,7 +25,7 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Examination, Expect, FaultId, KnownBug, Purpose, Requirement, Symptom,
+    CrashImage, Diagnostic, Examination, Expect, FaultId, FaultKind, KnownBug, Purpose, Symptom,
 };
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Membership;
@@ -87,6 +87,8 @@ pub struct PlannedRun {
     pub in_order: bool,
     /// Whether one fault with a proven effect is enough.
     pub optional_faults: bool,
+    /// The kind of fault that must be among those that take effect.
+    pub any_of: Option<FaultKind>,
     /// Whether all files are synced before the load.
     pub sync_before_load: bool,
     /// The run's role in crash image testing, if any. Suites can't set this.
@@ -101,8 +103,6 @@ pub struct PlannedRun {
     pub liveness: Option<Time>,
     /// When to take a backup, whose restored copy is compared with the history.
     pub backup: Option<Time>,
-    /// The situations that the faults must hit.
-    pub require: Vec<Requirement>,
     /// The assertions that must hold in at least one of the suite's runs. A saved plan leaves them
     /// out.
     pub required_assertions: BTreeSet<String>,
@@ -312,7 +312,6 @@ fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
         target: protected.clone(),
         gates: Gates::default(),
         liveness: None,
-        require: Vec::new(),
         known: Vec::new(),
         // A control proves something only if it passes the whole run.
         stop: Stop::AtEnd,
@@ -399,7 +398,7 @@ fn plan(
         checks,
         liveness: run.liveness,
         backup: run.backup,
-        require: run.require.clone(),
+        any_of: run.any_of,
         required_assertions: suite.require_assertions.clone(),
         known: run.known.clone(),
         stop: run.stop,
@@ -562,7 +561,7 @@ impl PlannedRun {
                 checks: self.checks.clone(),
                 liveness: self.liveness,
                 backup: self.backup,
-                require: self.require.clone(),
+                any_of: self.any_of,
                 known: self.known.clone(),
                 stop: self.stop,
                 expect: self.expect.clone(),

@@ -68,10 +68,6 @@ impl PlannedRun {
         if let Some(at) = self.backup {
             rows.push(("backup", format!("at {at}, and the restored copy is compared")));
         }
-        if !self.require.is_empty() {
-            let required: Vec<String> = self.require.iter().map(ToString::to_string).collect();
-            rows.push(("require", required.join(", ")));
-        }
         rows
     }
 

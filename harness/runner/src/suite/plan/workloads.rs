@@ -32,7 +32,6 @@ impl PlannedRun {
                 gates: Gates::default(),
                 checks: Checks::new(),
                 backup: None,
-                require: Vec::new(),
                 ..first.clone()
             });
         }

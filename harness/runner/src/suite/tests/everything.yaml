@@ -73,9 +73,6 @@ tests:
       p99: "<= 500ms"
       lost-writes: "= 0"
     liveness: 10s
-    require:
-      - { fault: kill, hits: leader, at-least: 2 }
-      - { fault: partition, form: isolate, while: other-fault }
     stop: on-violation
     expect: pass
   - name: canary

@@ -10,7 +10,6 @@ mod mix;
 mod names;
 mod overlap;
 mod regions;
-mod require;
 mod schedule;
 mod target;
 pub(super) mod unused;
@@ -211,7 +210,6 @@ fn check_run_on_target(
     regions::check(problems, path, suite, run, spec, description);
     schedule::check(problems, path, run, spec, description, &clusters, duration);
     mix::check(problems, path, run, &clusters, duration);
-    require::check(problems, path, run, description.general.leaders, duration);
 
     check_liveness(problems, path, run, duration);
     check_backup(problems, path, run, spec, configured.as_ref(), duration);
