@@ -8,7 +8,7 @@
 //! IEEE Transactions on Software Engineering 28 (2002), written as a state machine that the caller
 //! drives. If all answers are right, the result is 1-minimal: no single element can be removed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 /// The state of delta debugging.
@@ -16,6 +16,8 @@ use std::ops::Range;
 pub(super) struct Ddmin<T> {
     /// The smallest subset known to fail.
     smallest: Vec<T>,
+    /// The subsets to try before any others.
+    hints: VecDeque<Vec<T>>,
     /// How many chunks we split `smallest` into.
     granularity: usize,
     /// The next test's index. We first test each chunk alone, and then each chunk's complement.
@@ -37,7 +39,20 @@ struct Subset<T> {
 impl<T: Clone + Ord> Ddmin<T> {
     /// Starts from a list that is known to fail.
     pub(super) fn new(all: Vec<T>) -> Ddmin<T> {
-        Ddmin { smallest: all, granularity: 2, next: 0, tested: BTreeSet::new(), pending: None }
+        Ddmin {
+            smallest: all,
+            hints: VecDeque::new(),
+            granularity: 2,
+            next: 0,
+            tested: BTreeSet::new(),
+            pending: None,
+        }
+    }
+
+    /// Tries these subsets first, until one fails. A wrong hint costs only one test.
+    pub(super) fn with_hints(self, mut hints: Vec<Vec<T>>) -> Ddmin<T> {
+        hints.retain(|hint| hint.len() < self.smallest.len());
+        Ddmin { hints: hints.into(), ..self }
     }
 
     /// Returns the next subset to try, or `None` when we are done. Keeps returning the same subset
@@ -59,6 +74,7 @@ impl<T: Clone + Ord> Ddmin<T> {
             self.smallest = subset.elements;
             self.granularity = subset.granularity;
             self.next = 0;
+            self.hints.clear();
         }
     }
 
@@ -69,6 +85,10 @@ impl<T: Clone + Ord> Ddmin<T> {
     /// `smallest` is the smallest list known to fail, and `granularity` is how many chunks we split
     /// it into. Each subset comes with the granularity to continue with if it fails too.
     fn next_subset(&mut self) -> Option<Subset<T>> {
+        if let Some(elements) = self.hints.pop_front() {
+            return Some(Subset { elements, granularity: 2 });
+        }
+
         let length = self.smallest.len();
         // The original ddmin assumes that the empty input passes, but a run without faults can fail.
         if length == 1 && !self.tested.contains(&Vec::new()) {

@@ -1,4 +1,4 @@
-//! Uses timing to guess which faults caused an anomaly. The minimizer tries these guesses first.
+//! Uses timing to guess which faults caused an anomaly. We try these guesses first.
 //!
 //! For example, if a stale read happened at 12 s while only fault 5 was active, we first try fault
 //! 5 alone, and then faults 1 to 5. A hint is only a guess, which real runs then confirm or refute.

@@ -1,6 +1,6 @@
-//! Shrinks a failing plan to the smallest plan that still fails in the same way.
+//! Shrinks a failing plan to the fewest faults with which it still fails in the same way.
 //!
-//! The `Minimizer` is pure, and only proposes smaller plans. This module runs each proposal until
+//! `Ddmin` is pure, and only proposes subsets of the faults. This module runs each proposal until
 //! a sequential test decides whether it fails. For example, if the original plan loses a write in
 //! half its runs, one pass doesn't rule out a candidate, so we rerun it until we can tell whether
 //! it fails about as often. At the end we run the result ten more times to measure its failure
@@ -9,11 +9,8 @@
 //! The smallest plan so far is always in `shrunk.yaml`, and the campaign log lets us resume an
 //! interrupted search.
 
-mod bisect;
 mod ddmin;
 mod hints;
-mod minimizer;
-mod reduce;
 mod sample;
 mod sequential_test;
 #[cfg(test)]
@@ -25,7 +22,7 @@ use anyhow::bail;
 use splitbrain_config::usage::usage;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{Diagnostic, Symptom};
+use splitbrain_record::{Diagnostic, FaultId, Symptom};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::batch::Batch;
@@ -40,7 +37,7 @@ use super::campaign::Campaign;
 use super::campaign::log::{Header, Kind};
 use super::replay::RecordedRun;
 use super::{fingerprint, to_yaml};
-use minimizer::{Candidate, Minimizer};
+use ddmin::Ddmin;
 use sample::FailureSample;
 use sequential_test::SequentialTest;
 
@@ -196,16 +193,17 @@ impl Shrinker<'_> {
         self.conclude(original, confirmed, end)
     }
 
-    /// Tests the minimizer's proposals, and adds those that fail about as often as `rate` to
+    /// Tests subsets of the faults, and adds those that fail about as often as `rate` to
     /// `accepted`, smallest last. Returns the reason why the search ended.
     fn minimize(&mut self, rate: f64, accepted: &mut Vec<FailingPlan>) -> anyhow::Result<End> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
         let hints = hints::suspect_faults(recorded, symptom).unwrap_or_default();
-        let mut minimizer = Minimizer::new(original.clone(), hints);
+        let all = original.faults.iter().map(|fault| fault.id).collect();
+        let mut ddmin = Ddmin::new(all).with_hints(hints);
 
-        while let Some(candidate) = minimizer.propose() {
-            let tested = self.test(&candidate, rate, &minimizer.best())?;
-            minimizer.answer(matches!(tested, Tested::Fails(_)));
+        while let Some(faults) = ddmin.propose() {
+            let tested = self.test(&faults, rate)?;
+            ddmin.answer(matches!(tested, Tested::Fails(_)));
             match tested {
                 Tested::Fails(failing) => {
                     self.write_suite(&failing.plan, HitRate::default())?;
@@ -259,7 +257,7 @@ impl Shrinker<'_> {
             steps: self.steps,
             runs: self.campaign.log.trials.len() as u64,
             took: micros(self.batch.began.elapsed()),
-            dimensions: compare(original, &best),
+            recorded_faults: original.faults.len(),
             faults: best.faults.iter().map(describe_fault).collect(),
             before,
             after,
@@ -283,13 +281,9 @@ impl Shrinker<'_> {
         Ok(FailingPlan { plan: self.failure.plan.clone(), failures, example })
     }
 
-    /// Tests whether a candidate fails about as often as `rate`.
-    fn test(
-        &mut self,
-        Candidate { plan, change }: &Candidate,
-        rate: f64,
-        best: &PlannedRun,
-    ) -> anyhow::Result<Tested> {
+    /// Tests whether the plan with only these faults fails about as often as `rate`.
+    fn test(&mut self, faults: &[FaultId], rate: f64) -> anyhow::Result<Tested> {
+        let plan = &with_faults(&self.failure.plan, faults);
         let yaml = to_yaml(plan);
         if suite::parse("shrunk.yaml", &yaml, self.kinds).is_err() {
             // The result must be a valid suite.
@@ -308,11 +302,10 @@ impl Shrinker<'_> {
 
         (self.progress)(Progress::Step(ShrinkStep {
             number,
-            change,
+            faults,
             fails: decision,
             failures: sample.failures,
             elapsed: micros(self.batch.began.elapsed()),
-            best: &describe(if decision == Some(true) { plan } else { best }),
         }));
 
         let tested =
@@ -382,26 +375,17 @@ impl Shrinker<'_> {
     }
 }
 
-/// Returns each plan dimension's name, with its value before and after shrinking.
-fn compare(before: &PlannedRun, after: &PlannedRun) -> Vec<(&'static str, String, String)> {
-    let row = |name, value: fn(&PlannedRun) -> String| (name, value(before), value(after));
-    vec![
-        row("faults", |plan| plan.faults.len().to_string()),
-        row("load", |plan| plan.duration.to_string()),
-        row("clients", |plan| plan.clients.to_string()),
-        row("workload", PlannedRun::describe_workloads),
-        row("rate", |plan| plan.rate.to_string()),
-    ]
+/// Returns a plan with only these faults, sorted by start time and numbered from one.
+fn with_faults(plan: &PlannedRun, kept: &[FaultId]) -> PlannedRun {
+    let mut plan = plan.clone();
+    plan.faults.retain(|fault| kept.contains(&fault.id));
+    plan.faults.sort_by_key(|fault| fault.start.earliest());
+    for (number, fault) in (1..).zip(&mut plan.faults) {
+        fault.id = FaultId(number);
+    }
+    plan
 }
 
 fn describe_fault(fault: &PlannedFault) -> String {
     format!("{}  {} {}", fault.start, fault.fault.kind(), fault.describe())
-}
-
-fn describe(plan: &PlannedRun) -> String {
-    let PlannedRun { faults, duration, clients, rate, .. } = plan;
-    let faults = splitbrain_record::units::counted(faults.len() as u64, "fault");
-    let keys = reduce::keys(plan).map_or(String::new(), |keys| format!(", {keys} keys"));
-    let clients = splitbrain_record::units::counted(u64::from(*clients), "client");
-    format!("{faults}, {duration}, {clients}, {rate}/s{keys}")
 }

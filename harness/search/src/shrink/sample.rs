@@ -1,6 +1,6 @@
 //! Runs one `shrink` candidate until we know well enough how often it fails.
 //!
-//! We count the runs that are already in the log first. The minimizer is deterministic, so a
+//! We count the runs that are already in the log first. Delta debugging is deterministic, so a
 //! resumed search gets the same answers, and quickly gets back to where it stopped.
 
 use std::time::Duration;

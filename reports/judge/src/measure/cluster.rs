@@ -120,11 +120,6 @@ impl ClusterHistory {
         self.groups.owner(operation.op.key(), operation.invoked.at)
     }
 
-    /// Returns the history of each group.
-    pub fn all_groups(&self) -> Vec<&ClusterHistory> {
-        if self.groups.is_sharded() { self.by_group.values().collect() } else { vec![self] }
-    }
-
     /// The nodes, in order.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.changes.keys().copied()

@@ -2,7 +2,7 @@
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{Symptom, page, units};
+use splitbrain_record::{FaultId, Symptom, page, units};
 
 use crate::text::Style;
 use crate::text::layout::{table, theme, words};
@@ -13,33 +13,37 @@ use crate::text::sections::next;
 pub struct ShrinkStep<'a> {
     /// The step number, starting at 1.
     pub number: u64,
-    /// Briefly describes the reduction.
-    pub change: &'a str,
+    /// The faults that the candidate keeps.
+    pub faults: &'a [FaultId],
     /// Whether the candidate fails; `None` if the test was undecided.
     pub fails: Option<bool>,
     /// The failures among the candidate's decided runs.
     pub failures: HitRate,
     /// The time since the search started.
     pub elapsed: Micros,
-    /// Briefly describes the smallest failing plan so far.
-    pub best: &'a str,
 }
 
-/// Renders a progress line: `step  4  fault 7  fails  1 of 1  [ 61.2 s]  left: 1 fault, 3s, ...`.
+/// Renders a progress line: `step  4  fault 7  fails  1 of 1  [ 61.2 s]`.
 pub fn shrink_step(step: &ShrinkStep<'_>, style: &Style) -> String {
     let verdict = match step.fails {
         Some(true) => "fails",
         Some(false) => "holds",
         None => "not decided",
     };
+    let numbers: Vec<String> = step.faults.iter().map(|fault| fault.0.to_string()).collect();
+    let change = match numbers.len() {
+        0 => "no faults".to_string(),
+        1 => format!("fault {}", numbers[0]),
+        _ => format!("faults {}", numbers.join(" ")),
+    };
+
     let line = format!(
-        "step {:>2}  {:28}  {verdict:11}  {} of {}  [{:>7}]  left: {}",
+        "step {:>2}  {:28}  {verdict:11}  {} of {}  [{:>7}]",
         step.number,
-        table::shortened(step.change, 28),
+        table::shortened(&change, 28),
         step.failures.hits,
         step.failures.of,
-        units::duration(step.elapsed),
-        step.best
+        units::duration(step.elapsed)
     );
     theme::finish(&[line], style).trim_end().to_string()
 }
@@ -59,8 +63,8 @@ pub struct ShrinkReport {
     pub runs: u64,
     /// How long the search took.
     pub took: Micros,
-    /// Each plan dimension's name, with its value before and after.
-    pub dimensions: Vec<(&'static str, String, String)>,
+    /// How many faults the recorded plan has.
+    pub recorded_faults: usize,
     /// The remaining faults, one line each.
     pub faults: Vec<String>,
     /// The recorded plan's failure rate.
@@ -106,13 +110,14 @@ pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
 
 /// Renders a table with the recorded plan and the smallest one side by side.
 fn comparison(report: &ShrinkReport) -> Vec<String> {
-    let mut rows = Vec::new();
-    for (name, before, after) in &report.dimensions {
-        let left = if before == after { "as before".to_string() } else { after.clone() };
-        rows.push(vec![name.to_string(), before.clone(), left]);
-    }
-    rows.push(vec!["failed".to_string(), report.before.to_string(), report.after.to_string()]);
-
+    let rows = [
+        vec![
+            "faults".to_string(),
+            report.recorded_faults.to_string(),
+            report.faults.len().to_string(),
+        ],
+        vec!["failed".to_string(), report.before.to_string(), report.after.to_string()],
+    ];
     table::blank(&["", "recorded", "left"], &rows, &[], 1)
 }
 
@@ -138,13 +143,6 @@ mod tests {
 
     #[test]
     fn what_was_removed_and_what_is_left_are_side_by_side() {
-        let part = |name, before: &str, after: &str| (name, before.to_string(), after.to_string());
-        let parts = [
-            part("faults", "10", "1"),
-            part("load", "24s", "2.5s"),
-            part("clients", "10", "3"),
-            part("workload", "set, 100,000 elements", "set, 100,000 elements"),
-        ];
         let report = ShrinkReport {
             recorded: "runs/latest/noisy".into(),
             symptom: Symptom::Anomaly(AnomalyKind::LostWrite),
@@ -152,7 +150,7 @@ mod tests {
             steps: 14,
             runs: 23,
             took: Micros(184_000_000),
-            dimensions: parts.to_vec(),
+            recorded_faults: 10,
             faults: vec!["at 1s  partition leader alone, for 2s".to_string()],
             before: HitRate { hits: 3, of: 3 },
             after: HitRate { hits: 9, of: 10 },
@@ -161,17 +159,17 @@ mod tests {
             exit: (0, "a smaller plan fails, too".into()),
         };
         insta::assert_snapshot!(shrink(&report, &Style::default()));
-        let step = |fails, change| ShrinkStep {
+        let many: Vec<FaultId> = (1..=12).map(FaultId).collect();
+        let step = |fails, faults| ShrinkStep {
             number: 4,
-            change,
+            faults,
             fails,
             failures: HitRate { hits: 0, of: 2 },
             elapsed: Micros(61_200_000),
-            best: "4 faults, 9s, 10 clients",
         };
         let lines = [
-            shrink_step(&step(Some(false), "faults 1 2 3 4 5 6 7 8 9 10 11 12"), &Style::default()),
-            shrink_step(&step(None, "load 2.5s"), &Style::default()),
+            shrink_step(&step(Some(false), &many), &Style::default()),
+            shrink_step(&step(None, &many[6..7]), &Style::default()),
         ];
         insta::assert_snapshot!(lines.join("\n"));
     }
