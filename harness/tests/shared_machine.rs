@@ -92,6 +92,27 @@ fn a_program_that_is_replaced_is_not_a_crash() {
 }
 
 #[test]
+fn a_script_that_is_replaced_is_not_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = directory.path().join("start.sh");
+    fs::write(&script, r#"echo exit >"$0.new"; mv "$0.new" "$0"; exec "$@""#).unwrap();
+
+    let toy = Toy::new().command(&format!("sh {} {COMMAND}", script.display())).run(KILL);
+    toy.ends(ENVIRONMENT, &["start.sh was replaced while it was being tested"]);
+}
+
+#[test]
+fn results_do_not_go_where_another_user_could_replace_them() {
+    needs!(Namespaces);
+    let directory = tempfile::tempdir().unwrap();
+    let script =
+        r#"mkdir -m 777 runs; unshare --map-user=1000 --map-group=1000 "$0" run suite.yaml"#;
+
+    let mut command = run_in_shell(Toy::new(), &directory, script);
+    program::assert_ends(&mut command, ENVIRONMENT, &["another user could replace the results"]);
+}
+
+#[test]
 fn a_program_that_cannot_be_executed_is_not_a_crash() {
     let directory = tempfile::tempdir().unwrap();
     store_that_changes_itself(directory.path(), r#"chmod a-x "$0""#)

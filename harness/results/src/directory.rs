@@ -120,6 +120,9 @@ impl SuiteDirectory {
             attempt += 1;
         }
 
+        private::check_parent(&out.join(&name))
+            .inspect_err(|_| _ = fs::remove_dir(out.join(&name)))?;
+
         let directory = SuiteDirectory::at(out).inner(&name);
         let dir = directory.location.open()?;
         abandoned::claim(&dir)?;

@@ -51,7 +51,9 @@ pub fn in_connection_string(url: &str) -> Option<&str> {
 /// Returns the positions of the passwords in `text`, in order and without overlaps.
 pub(crate) fn find(text: &[u8]) -> Vec<Range<usize>> {
     let mut found: Vec<Range<usize>> = Vec::new();
-    for start in memmem::find_iter(text, "://").map(|scheme| scheme + "://".len()) {
+    // A URL that was taken for a path has lost one of its slashes.
+    for scheme in memmem::find_iter(text, ":/") {
+        let start = scheme + if text[scheme..].starts_with(b"://") { 3 } else { 2 };
         let rest = &text[start..];
         let length = rest.iter().take(URL_MAX).take_while(|byte| is_in_url(**byte)).count();
         // Don't cut a character in two at the limit.

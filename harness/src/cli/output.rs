@@ -87,7 +87,7 @@ impl Output {
         let stamp = chrono::Local::now().format("%Y%m%d-%H%M%S").to_string();
         SuiteDirectory::create(&self.out, &stamp, name).map_err(|error| {
             let message = format!("cannot create a directory in {}: {error}", self.out.display());
-            Diagnostic::new(message, "use --out with a directory that you can write to").into()
+            Diagnostic::new(message, "use --out with a directory that only you can write to").into()
         })
     }
 

@@ -21,6 +21,9 @@ pub(crate) fn own_path() -> Option<String> {
     Some(path.strip_suffix(" (deleted)").unwrap_or(&path).to_string())
 }
 
+/// The file name extensions for code that an interpreter runs.
+const SCRIPTS: [&str; 8] = ["jar", "js", "lua", "php", "pl", "py", "rb", "sh"];
+
 /// Identifies one version of a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Build {
@@ -30,35 +33,60 @@ struct Build {
 }
 
 impl Build {
+    /// Returns `None` unless the path leads to code. A store may well change any other file.
     fn read(path: &Path) -> Option<Build> {
         let file = path.metadata().ok()?;
+        let is_script = SCRIPTS.iter().any(|script| path.extension() == Some(script.as_ref()));
+        let is_executable = file.mode() & 0o111 != 0;
+        if !file.is_file() || !(is_script || is_executable) {
+            return None;
+        }
         Some(Build { inode: file.ino(), length: file.len(), modified: file.mtime() })
     }
 }
 
 /// Remembers the build that each program had when we first started it.
 #[derive(Default)]
-pub(crate) struct FirstBuilds(Mutex<BTreeMap<PathBuf, Option<Build>>>);
+pub(crate) struct FirstBuilds(Mutex<BTreeMap<PathBuf, Build>>);
 
 impl FirstBuilds {
-    /// Returns a path that runs the same build as `program` did at first.
+    /// Checks that a command line runs the same code as it did at first, except for the files below
+    /// `ours`. If Splitbrain itself was replaced, we run the build that is still loaded.
     ///
     /// # Errors
     ///
-    /// If that build is gone.
-    pub(crate) fn same_build(&self, program: PathBuf) -> Result<PathBuf, Diagnostic> {
-        let current = Build::read(&program);
-        let first = *self.0.lock().entry(program.clone()).or_insert(current);
-        if current == first {
-            return Ok(program);
-        }
-        if first == Build::read(OWN_PROGRAM.as_ref()) {
-            return Ok(OWN_PROGRAM.into());
-        }
+    /// If the program has changed, or a program or script among its arguments has.
+    pub(crate) fn pin(&self, argv: &mut [String], ours: &Path) -> Result<(), Diagnostic> {
+        for (position, word) in argv.iter_mut().enumerate() {
+            let path = Path::new(word);
+            if !path.is_absolute() || path.starts_with(ours) {
+                continue;
+            }
 
-        Err(Diagnostic::new(
-            format!("{} was replaced while it was being tested", program.display()),
-            "run the test again, or test a copy of the program; to test an upgrade, see --upgrade-from",
-        ))
+            let mut builds = self.0.lock();
+            let current = Build::read(path);
+            let Some(first) = builds.get(path) else {
+                builds.extend(current.map(|build| (path.to_path_buf(), build)));
+                continue;
+            };
+
+            if current == Some(*first) {
+                continue;
+            }
+            if Build::read(OWN_PROGRAM.as_ref()) != Some(*first) {
+                return Err(replaced(path));
+            }
+            if position == 0 {
+                *word = OWN_PROGRAM.to_string();
+            }
+        }
+        Ok(())
     }
+}
+
+fn replaced(program: &Path) -> Diagnostic {
+    Diagnostic::new(
+        format!("{} was replaced while it was being tested", program.display()),
+        "run the test again, or test a copy of the program; to test an upgrade, see --upgrade-from",
+    )
 }

@@ -363,12 +363,10 @@ impl Target {
         }
 
         let program = words.first_mut().context("there is no command that starts a node")?;
-        let mut path = self.programs.find(program)?;
+        *program = self.programs.find(program)?.display().to_string();
+
         // We rewrite the scripts in the run's directory ourselves, whenever a setting changes.
-        if !path.starts_with(topology.run_directory()) {
-            path = self.programs.first_builds.same_build(path)?;
-        }
-        *program = path.display().to_string();
+        self.programs.first_builds.pin(&mut words, topology.run_directory())?;
         Ok(words)
     }
 

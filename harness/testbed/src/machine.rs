@@ -95,7 +95,7 @@ impl KernelFeature {
             }
             KernelFeature::Tracing => splitbrain_tracer::check_machine().map_err(|error| {
                 let help = if cfg!(target_arch = "x86_64") {
-                    Settings::read().remedy()
+                    Settings { device: None, ..Settings::read() }.remedy()
                 } else {
                     "use an x86-64 machine".to_string()
                 };

@@ -161,7 +161,12 @@ fn pieces(argument: &str, room: usize) -> Vec<String> {
 /// Replaces control characters other than line feeds and tabs with spaces. Results may come from
 /// someone else, and must not be able to send commands to the reader's terminal.
 pub fn without_controls(text: &str) -> String {
-    text.replace(|glyph: char| glyph.is_control() && !matches!(glyph, '\n' | '\t'), " ")
+    text.replace(is_control, " ")
+}
+
+fn is_control(glyph: char) -> bool {
+    let reorders_text = matches!(glyph, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    reorders_text || (glyph.is_control() && !matches!(glyph, '\n' | '\t'))
 }
 
 /// Quotes a path for a shell command.
