@@ -11,7 +11,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::request::{Outcome, Request, RequestId};
@@ -37,7 +36,7 @@ pub(crate) trait Replica {
 pub(crate) type Open = fn(&Startup, &Model) -> anyhow::Result<Box<dyn Replica>>;
 
 /// Everything that a replica starts from, besides its settings.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(crate) struct Startup {
     pub(crate) me: NodeId,
     /// The other initial members; `None` for a node that waits to be added to a cluster.
@@ -55,7 +54,7 @@ pub(crate) struct Startup {
     pub(crate) archived: u64,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) enum Input {
     /// A frame from the peer port. Neither sender nor payload can be trusted.
     Frame {
@@ -95,7 +94,7 @@ pub(crate) enum Input {
     Tick,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(crate) enum Effect {
     /// Sends a frame at most once. If a `replaceable` frame is still queued, the next one may
     /// replace it. If a frame with a `receipt` is dropped before being sent, the replica gets
@@ -133,7 +132,6 @@ pub(crate) enum Effect {
     /// [`Input::Computed`].
     Compute {
         number: Option<u64>,
-        #[serde(skip)]
         job: Job<()>,
     },
     Reply {
@@ -151,7 +149,7 @@ pub(crate) enum Effect {
     Log(Severity, String),
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Severity {
     Info,
     Warning,
@@ -178,22 +176,15 @@ impl<T> fmt::Debug for Job<T> {
     }
 }
 
-/// Serializes the job's result, which is what a recording stores.
-impl<T: Serialize> Serialize for Job<T> {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.run().serialize(serializer)
-    }
-}
-
 /// A request to an external lock service. The server adds the lock's name, holder and lifetime.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LockRequest {
     Acquire,
     Renew { token: u64 },
     Release { token: u64 },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LockResponse {
     /// The node holds the lock with this fencing token. It was granted at some point after the
     /// request was sent.

@@ -13,7 +13,6 @@ use crate::eventual;
 use crate::replica::{Replica, Startup};
 use crate::server::identity::NodeIdentity;
 use crate::server::lock_service::LockServiceKind;
-use crate::server::recording;
 use crate::server::runtime::{LockServiceConfig, NodeConfig, cluster_hash, serve};
 use crate::settings::{Bug, ConfigError, Election, Model, describe, prediction};
 use crate::sharded::Sharded;
@@ -34,7 +33,7 @@ Example: a cluster of one node
 #[command(after_help = EXAMPLE)]
 pub struct NodeArgs {
     /// Name of this node: n1, n2, ...
-    #[arg(long, value_name = "NODE", required_unless_present_any = ["describe", "predict", "replay_inputs"])]
+    #[arg(long, value_name = "NODE", required_unless_present_any = ["describe", "predict"])]
     id: Option<NodeId>,
 
     /// Cluster name; nodes and data directories from other clusters are rejected
@@ -42,12 +41,12 @@ pub struct NodeArgs {
     cluster: String,
 
     /// Data directory; created if it does not exist
-    #[arg(long, value_name = "DIR", required_unless_present_any = ["describe", "predict", "replay_inputs"])]
+    #[arg(long, value_name = "DIR", required_unless_present_any = ["describe", "predict"])]
     data_dir: Option<PathBuf>,
 
     /// Address to listen on for clients (HTTP)
     #[arg(long, value_name = "ADDRESS", value_parser = address,
-          required_unless_present_any = ["describe", "predict", "replay_inputs", "replay_to", "into"])]
+          required_unless_present_any = ["describe", "predict", "replay_to", "into"])]
     client_listen: Option<SocketAddr>,
 
     /// Client address that other nodes advertise for this node; defaults to --client-listen
@@ -98,11 +97,6 @@ pub struct NodeArgs {
     #[arg(long, value_name = "KIND", default_value = "store", requires = "lock_service")]
     lock_service_kind: LockServiceKind,
 
-    /// Record the replication protocol's inputs and effects, to replay them later; each start
-    /// writes a new file in DATA_DIR/recordings
-    #[arg(long)]
-    record_inputs: bool,
-
     /// Size of new write-ahead log files, a multiple of 4096. A write that does not fit into one file
     /// stops the node, so small sizes are only for tests
     #[arg(long, value_name = "BYTES", default_value_t = wal::Options::default().segment_bytes)]
@@ -111,10 +105,6 @@ pub struct NodeArgs {
     /// Control directory for disk faults; a data directory must use it on every start or never
     #[arg(long, value_name = "DIR", hide = true)]
     disk_faults: Option<PathBuf>,
-
-    /// Replay a file from --record-inputs, check that every effect is the same byte for byte, and exit
-    #[arg(long, value_name = "FILE")]
-    replay_inputs: Option<PathBuf>,
 
     /// Allow addresses on other machines. The store has no encryption and no authentication
     #[arg(long)]
@@ -180,9 +170,6 @@ pub fn run(args: NodeArgs) -> ExitCode {
     }
 
     log_to_stderr();
-    if let Some(path) = &args.replay_inputs {
-        return print_replay(recording::replay(path, open).map(|counts| counts.to_string()));
-    }
     if let Some(point) = args.replay_to {
         return print_replay(args.replay(point).map(|report| format!("{report:#}")));
     }
@@ -325,7 +312,6 @@ impl NodeArgs {
             profile: self.profile,
             model,
             lock_service,
-            record_inputs: self.record_inputs,
             segment_bytes: self.segment_bytes,
             disk_faults: self.disk_faults,
         })

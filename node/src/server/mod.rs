@@ -9,7 +9,6 @@ mod args;
 mod clock;
 mod identity;
 mod lock_service;
-mod recording;
 mod runtime;
 
 pub use args::{NodeArgs, run};

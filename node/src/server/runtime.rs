@@ -30,7 +30,6 @@ use super::api::{self, HandlerCall, Shared};
 use super::clock::Clock;
 use super::identity::NodeIdentity;
 use super::lock_service::{LockService, LockServiceKind};
-use super::recording::Recorder;
 use crate::fnv::fnv1a;
 use crate::replica::{Effect, Input, Job, LockRequest, Open, Replica, Severity, Startup};
 use crate::request::{Outcome, RequestId};
@@ -63,7 +62,6 @@ pub(crate) struct NodeConfig {
     pub(crate) model: Model,
     pub(crate) lock_service: Option<LockServiceConfig>,
     pub(crate) disk_faults: Option<PathBuf>,
-    pub(crate) record_inputs: bool,
     /// The size of new log segments.
     pub(crate) segment_bytes: u64,
 }
@@ -128,7 +126,6 @@ async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
 /// A replica, and everything that produces its inputs and carries out its effects.
 struct Node {
     replica: Box<dyn Replica>,
-    recorder: Option<Recorder>,
     /// Must be dropped before the writer, which may be waiting for a snapshot that keeps retrying
     /// on a full disk.
     snapshots: SnapshotFile,
@@ -172,7 +169,6 @@ impl Node {
             open(&startup, model).with_context(|| format!("in {}", data_dir.display()))?;
         // Only now do we know that any data in the directory matches this identity.
         config.identity.store(&disk, data_dir).context(Failed("store the node's identity"))?;
-        let recorder = open_recorder(config, &startup)?;
 
         let (inbox, events) = mpsc::channel(BATCH);
         let advertised = Arc::<AdvertisedAddresses>::default();
@@ -188,7 +184,6 @@ impl Node {
 
         Ok(Node {
             replica,
-            recorder,
             snapshots: storage.snapshots,
             writer,
             unflushed: 0,
@@ -253,7 +248,7 @@ impl Node {
     fn handle(&mut self, batch: &mut InputBatch) -> Result<()> {
         // Read leases are only safe if we read the clock after all the batch's requests arrived.
         let now = self.shared.clock.now()?;
-        self.step(now, Input::Clock(WallTime::now()));
+        self.replica.step(now, Input::Clock(WallTime::now()));
 
         for event in batch.events.drain(..) {
             self.on_event(now, event);
@@ -267,7 +262,7 @@ impl Node {
             match call {
                 HandlerCall::Request { request, timeout, reply } => {
                     let id = self.add_client(reply);
-                    self.step(now, Input::Request { id, request, deadline: now + timeout });
+                    self.replica.step(now, Input::Request { id, request, deadline: now + timeout });
                 }
                 HandlerCall::Status(reply) => status_calls.push(reply),
             }
@@ -276,7 +271,7 @@ impl Node {
         // Handle the timer after the messages, so that we don't suspect a leader whose heartbeat
         // just arrived.
         if now >= self.replica.next_timer() {
-            self.step(now, Input::Tick);
+            self.replica.step(now, Input::Tick);
             self.clients.retain(|_, reply| !reply.is_closed());
         }
 
@@ -294,7 +289,7 @@ impl Node {
             Event::LinkLost(peer) => Input::LinkLost(peer),
             Event::Closed(peer) => Input::Closed(peer),
         };
-        self.step(now, input);
+        self.replica.step(now, input);
     }
 
     fn on_completion(&mut self, now: Duration, input: Input) {
@@ -302,7 +297,7 @@ impl Node {
             self.unflushed -= 1;
             self.shared.flushes.fetch_add(1, Relaxed);
         }
-        self.step(now, input);
+        self.replica.step(now, input);
     }
 
     /// Assigns a request ID, and remembers where to send the outcome.
@@ -313,19 +308,11 @@ impl Node {
         id
     }
 
-    /// Ends the replica's batch, then records and carries out its effects.
+    /// Ends the replica's batch, then carries out its effects.
     fn finish_batch(&mut self, now: Duration) -> Result<()> {
         loop {
-            let effects = self.replica.finish(now);
-            if let Some(recorder) = &mut self.recorder {
-                let goes_on = recorder.finish_batch(now, &effects)?;
-                if !goes_on {
-                    self.recorder = None;
-                }
-            }
-
             let mut unsent = Vec::new();
-            for effect in effects {
+            for effect in self.replica.finish(now) {
                 self.carry_out(effect, &mut unsent);
             }
             if unsent.is_empty() {
@@ -334,16 +321,9 @@ impl Node {
 
             // A frame that cannot be sent is a new input, which can have further effects.
             for receipt in unsent {
-                self.step(now, Input::Unsent(receipt));
+                self.replica.step(now, Input::Unsent(receipt));
             }
         }
-    }
-
-    fn step(&mut self, now: Duration, input: Input) {
-        if let Some(recorder) = &mut self.recorder {
-            recorder.input(now, &input);
-        }
-        self.replica.step(now, input);
     }
 
     /// Carries out one effect without blocking. The replica can put a number, the *receipt*, on a
@@ -479,14 +459,6 @@ fn open_log(config: &NodeConfig, disk: &Disk, identity: Identity) -> Result<(Log
     }
 
     Ok((log, recovered))
-}
-
-fn open_recorder(config: &NodeConfig, startup: &Startup) -> Result<Option<Recorder>> {
-    if !config.record_inputs {
-        return Ok(None);
-    }
-    let dir = config.data_dir.join("recordings");
-    Recorder::create(&dir, &config.profile, &config.model, startup).map(Some)
 }
 
 /// Starts accepting connections from peers. Returns the outgoing links, which aren't connected yet.

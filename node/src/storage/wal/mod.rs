@@ -121,7 +121,7 @@ const MAX_FRAME_BODY: usize = MAX_PAYLOAD_BYTES + RECORD_HEADER;
 const _: () = assert!(BATCH_BYTES <= MAX_FRAME_BODY);
 
 /// An opaque payload and its kind, both defined by the caller.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) kind: u8,
     /// At most [`Log::max_payload_bytes`] long; may be empty.

@@ -16,19 +16,7 @@ use splitbrain_disk::EXIT_DISK_FAILED;
 const BATCH_TOKENS: usize = 4096;
 
 /// Identifies a submission. The caller chooses the number.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    Default,
-    serde::Serialize,
-    serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub(crate) struct Token(pub(crate) u64);
 
 /// A handle to the writer thread. Dropping it writes, syncs and reports all submissions, and joins
