@@ -24,7 +24,7 @@ use super::nofollow::{self, Access, Dir};
 const RUNNING: &str = "running";
 
 /// The file that marks a directory as created by Splitbrain.
-const CLAIM: &str = ".splitbrain";
+pub const CLAIM: &str = ".splitbrain";
 
 /// How deep a run directory can be nested in a suite directory. A search puts its runs two levels
 /// down.

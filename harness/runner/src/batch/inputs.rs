@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 use splitbrain_record::FileHashes;
+use splitbrain_results::abandoned::CLAIM;
 use splitbrain_results::hash::hash;
 use splitbrain_targets::description::Description;
 use splitbrain_targets::loading::anchor::is_code;
@@ -19,6 +20,13 @@ use crate::suite::plan::PlannedRun;
 
 /// Files by path, each with a name that is the same on every machine.
 type Files = BTreeMap<PathBuf, PathBuf>;
+
+/// We look for modules through this many nested directories that have none, such as `src` in
+/// `src/store/log.py`. Without a limit, a script in a home directory would make us scan all of it.
+const GAP_MAX: usize = 2;
+
+/// Files that mark a directory as a virtual environment, a build cache or our own results.
+const FOREIGN_MARKERS: [&str; 4] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", CLAIM];
 
 /// Hashes the code that a target's commands refer to, and the files that are copied to its nodes.
 /// Leaves out `program` itself.
@@ -82,27 +90,37 @@ fn add_with_modules(files: &mut Files, file: &Path) {
     }
 
     let directory = file.parent().expect("a file is in a directory");
-    let modules = file.extension().map(|language| modules(directory, language));
+    let modules = file.extension().map(|language| modules(directory, language, 0));
     for path in modules.into_iter().flatten().chain([file.to_path_buf()]) {
         let name = path.strip_prefix(directory).expect("it is below the directory").to_path_buf();
         files.entry(path).or_insert(name);
     }
 }
 
-/// Returns the files in one language in `directory` and in its packages. We only descend through
-/// directories that have such files, which keeps us out of results and virtual environments.
-fn modules(directory: &Path, language: &OsStr) -> Vec<PathBuf> {
+/// Returns the files in one language in `directory` and in its packages. `gap` is how many
+/// directories in a row above this one have no such files.
+fn modules(directory: &Path, language: &OsStr, gap: usize) -> Vec<PathBuf> {
     let is_module = |path: &PathBuf| path.extension() == Some(language) && path.is_file();
     let mut found: Vec<PathBuf> = entries(directory).filter(is_module).collect();
-    if found.is_empty() {
+    let gap = if found.is_empty() { gap + 1 } else { 0 };
+    if gap > GAP_MAX {
         return found;
     }
 
-    // Following links could lead in a circle.
-    for package in entries(directory).filter(|path| path.is_dir() && !path.is_symlink()) {
-        found.extend(modules(&package, language));
+    for package in entries(directory).filter(|path| is_package(path)) {
+        found.extend(modules(&package, language, gap));
     }
     found
+}
+
+/// Returns whether a path is a directory that can hold the user's own modules.
+fn is_package(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_foreign = name.starts_with('.')
+        || name == "node_modules"
+        || FOREIGN_MARKERS.iter().any(|marker| path.join(marker).exists());
+    // Following links could lead in a circle.
+    path.is_dir() && !path.is_symlink() && !is_foreign
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
@@ -136,5 +154,22 @@ mod tests {
 
         assert_eq!(hash_of("sync()"), hash_of("sync()"));
         assert_ne!(hash_of("sync()"), hash_of("pass"));
+    }
+
+    #[test]
+    fn modules_are_found_below_a_directory_without_any_but_not_in_environments_or_results() {
+        let directory = tempfile::tempdir().unwrap();
+        let claim = format!("runs/first/{CLAIM}");
+        let foreign = ["env/pyvenv.cfg", "env/lib/site.py", &claim, "runs/first/kv.py"];
+        for file in ["kv.py", "src/store/log.py"].into_iter().chain(foreign) {
+            let path = directory.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "").unwrap();
+        }
+
+        let mut files = Files::new();
+        add_with_modules(&mut files, &directory.path().join("kv.py"));
+        let names: Vec<PathBuf> = files.into_values().collect();
+        assert_eq!(names, ["kv.py", "src/store/log.py"].map(PathBuf::from));
     }
 }
