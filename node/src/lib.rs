@@ -24,18 +24,16 @@
 mod codec;
 mod eventual;
 mod fnv;
-#[cfg(test)]
-mod long_tests;
 mod replica;
 mod request;
 mod server;
 pub mod settings;
 mod sharded;
-#[cfg(test)]
-mod simulation;
 mod single_leader;
 mod state;
 mod storage;
+#[cfg(test)]
+mod testing;
 mod transport;
 mod types;
 

@@ -101,7 +101,7 @@ fn looked_at(sources: &BTreeMap<String, String>, switch: &str) -> BTreeSet<CodeL
         _ => format!("settings.{}", switch.replace('-', "_")),
     };
     let is_elsewhere = |file: &str| {
-        ["tests/", "simulation/", "settings/", "eventual/", "sharded/"]
+        ["tests/", "testing/", "settings/", "eventual/", "sharded/"]
             .iter()
             .any(|dir| file.contains(dir))
     };

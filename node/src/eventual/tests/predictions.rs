@@ -5,9 +5,9 @@ use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use super::scenario::{Findings, Load, Scenario, settings};
-use crate::long_tests::cases;
 use crate::settings::eventual::{Cause, Conflicts, EventualSettings, Leaders, Timestamps};
 use crate::settings::{Anomaly, BUGS, Bug, Model, Prediction};
+use crate::testing::long_tests::cases;
 
 const FAULTS: [Cause; 4] = [Cause::Concurrency, Cause::Outage, Cause::Clock, Cause::LostDisk];
 

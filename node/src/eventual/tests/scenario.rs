@@ -13,8 +13,8 @@ use crate::eventual::message::{Frame, Message};
 use crate::replica::Startup;
 use crate::settings::eventual::{Cause, Conflicts, Counters, EventualSettings, Leaders};
 use crate::settings::{Anomaly, Bug, Fsync, Model, Prediction};
-use crate::simulation::Simulated;
-use crate::simulation::workload::{self, Finished, Setup};
+use crate::testing::simulation::Simulated;
+use crate::testing::simulation::workload::{self, Finished, Setup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {

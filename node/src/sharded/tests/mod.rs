@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use splitbrain_history::verdict::AnomalyKind;
 
-use crate::long_tests::cases;
 use crate::settings::eventual::Cause;
 use crate::settings::{Anomaly, BUGS, Bug, Bugs};
+use crate::testing::long_tests::cases;
 use scenario::{Load, Scenario, settings};
 
 const RANGES: &str = "sharded shards=3 partitioning=range splits=a3,a6,l2,r3,s/0000000040";

@@ -16,9 +16,9 @@ use crate::settings::eventual::Cause;
 use crate::settings::sharded::{Partitioning, ShardedSettings};
 use crate::settings::{Fsync, Model};
 use crate::sharded::Sharded;
-use crate::simulation::Simulated;
-use crate::simulation::workload::{self, Extension, Finished, Setup};
 use crate::state::{Command, GroupId, Range, Shard, ShardCommand};
+use crate::testing::simulation::Simulated;
+use crate::testing::simulation::workload::{self, Extension, Finished, Setup};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Load {

@@ -79,13 +79,9 @@ use nix::fcntl::{Flock, FlockArg};
 use crate::settings::{Bug, Bugs, Fsync};
 use splitbrain_disk::{Disk, parent};
 
-#[cfg(test)]
-mod crash_tests;
 mod error;
 mod first;
 mod frame;
-#[cfg(test)]
-mod loose_tests;
 mod recovery;
 mod segment;
 #[cfg(test)]

@@ -105,6 +105,7 @@ pub(super) struct Blocks {
     /// For each version, the first version in its chain, if the chain has one.
     pub(super) head_of: Vec<Option<VersionId>>,
     /// For each version, the next version in its chain.
+    #[cfg_attr(not(test), expect(dead_code, reason = "only the tests construct a linearization"))]
     pub(super) next: Vec<Option<VersionId>>,
 }
 

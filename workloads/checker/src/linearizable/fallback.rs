@@ -9,11 +9,11 @@ use splitbrain_history::operation::{Key, Op, Outcome, Reason, Reply, Value};
 use splitbrain_history::verdict::{Anomaly, AnomalyKind, Verdict};
 use splitbrain_history::{History, Operation, OperationId, Operations};
 
-use super::{KeySink, NAME, NoWitness, check_key, explain};
+use super::{KeySink, NAME, check_key, explain};
 use crate::search::adapter::{self, SearchResult};
 use crate::search::model::register::{self, Register};
 use crate::search::model::{CallOf, Model};
-use crate::search::{self, Budget, Counterexample, Decision, LastState, UndecidedReason};
+use crate::search::{Budget, Counterexample, LastState};
 use crate::support::explanation;
 use crate::support::findings::{Findings, restore_anomaly_ids};
 use crate::support::versions::Versions;
@@ -42,23 +42,6 @@ pub(super) fn search(
         kept.dedup();
         classify(history, key, &kept, counterexample.until).unwrap_or(anomaly)
     })
-}
-
-/// Returns a linearization of one key, or the reason why there is none.
-pub(super) fn witness(
-    history: &History,
-    operations: &[OperationId],
-    budget: Budget<'_>,
-) -> Result<Vec<OperationId>, NoWitness> {
-    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
-        register::calls(history, operations).into_iter().unzip();
-    match search::witness(&Register, &calls, budget) {
-        Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
-        Err(decision) => Err(match *decision {
-            Decision::Undecided(UndecidedReason { why, .. }) => NoWitness::GaveUp(why.to_string()),
-            _ => NoWitness::NotLinearizable,
-        }),
-    }
 }
 
 /// Returns the first write that sent a phantom's value, if it was sent after the read ended.

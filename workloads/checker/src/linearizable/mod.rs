@@ -24,25 +24,28 @@ pub mod list;
 mod proof;
 mod set;
 pub mod staleness;
-mod witness;
+#[cfg(test)]
+pub(crate) mod testing;
 mod zones;
 
 use rustc_hash::FxHashSet;
 use splitbrain_history::names::counted;
-use splitbrain_history::operation::{Key, Op};
+use splitbrain_history::operation::Key;
 use splitbrain_history::verdict::{AnomalyKind, Judgement, Verdict};
-use splitbrain_history::{History, Operation, OperationId};
+use splitbrain_history::{History, OperationId};
 
 use crate::search::Budget;
 use crate::search::adapter::{SearchResult, gave_up};
 use crate::support::findings::{Candidate, Findings, Rank, with_anomalies};
+use crate::support::unjudged;
 use crate::support::versions::{InvalidObservation, Versions, beyond_registers, by_key};
-use crate::support::{Undecidable, unjudged};
 
 pub use fast_path::{FastPath, ObservationCheck};
 pub(crate) use proof::{VersionAccess, proof_closure};
+pub use set::check_set;
 pub(crate) use set::find_duplicates;
-pub use set::{check_set, witness_set};
+#[cfg(test)]
+pub(crate) use set::testing::witness_set;
 
 use blocks::Blocks;
 use proof::RegisterViolation;
@@ -101,68 +104,6 @@ pub fn check_registers(history: &History, budget: Budget<'_>) -> Judgement {
         explain::anomaly(&checked_keys[candidate.proof.key], candidate)
     });
     with_anomalies(judgement, search_anomalies).with_counts(&coverage.counts(history))
-}
-
-/// Why we cannot name an order that explains a history.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoWitness {
-    /// There is no such order.
-    #[error("no order exists")]
-    NotLinearizable,
-    /// The search exceeded this limit.
-    #[error("the search gave up with {0}")]
-    GaveUp(String),
-    /// The history cannot be checked.
-    #[error(transparent)]
-    Undecidable(#[from] Undecidable),
-}
-
-/// Returns a linearization of each key, for [`super::recheck::replay`] to verify. Fails if the
-/// history does not pass.
-pub fn witness_registers(
-    history: &History,
-    budget: Budget<'_>,
-) -> Result<Vec<(Key, Vec<OperationId>)>, NoWitness> {
-    if !history.complete {
-        return Err(Undecidable::Truncated.into());
-    }
-    if let Some(why) = beyond_registers(history) {
-        return Err(why.into());
-    }
-    let is_list =
-        |operation: &Operation| matches!(operation.op, Op::List { .. }) && !operation.op.is_local();
-    if history.operations.iter().any(is_list) {
-        return Err(Undecidable::ListsOverRegisters.into());
-    }
-
-    let mut orders = Vec::new();
-    for (key, operations) in by_key(history) {
-        let order = witness_key(history, &key, &operations, budget)?;
-        orders.push((key, order));
-    }
-    Ok(orders)
-}
-
-/// Returns a linearization of one key. Uses its blocks if they decide the key, and searches
-/// otherwise.
-fn witness_key(
-    history: &History,
-    key: &Key,
-    operations: &[OperationId],
-    budget: Budget<'_>,
-) -> Result<Vec<OperationId>, NoWitness> {
-    let versions = match Versions::build(history, key.clone(), operations) {
-        Ok(versions) if versions.silent_mismatches == 0 => versions,
-        _ => return fallback::witness(history, operations, budget),
-    };
-
-    let mut findings = Findings::new();
-    let mut sink = KeySink::new(&mut findings, 0);
-    let blocks = check_key(&versions, &mut sink);
-    if sink.found {
-        return Err(NoWitness::NotLinearizable);
-    }
-    Ok(witness::order(&versions, &blocks))
 }
 
 /// What the fast path found.

@@ -12,7 +12,7 @@ use splitbrain_history::testing::long_tests::cases;
 use splitbrain_history::{History, OperationId, Operations};
 
 use super::{Budget, Decision, decide, minimize, witness};
-use crate::recheck::replay::{replay, replay_calls};
+use crate::recheck::testing::replay::{replay, replay_calls};
 use crate::recheck::testing::{self, file, random, stays_proven};
 use crate::recheck::tests::fuzz::agree;
 use crate::search::model::counter::{self, Counter};

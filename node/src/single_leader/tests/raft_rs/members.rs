@@ -15,8 +15,8 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, EntryType};
 use raft::{GetEntriesContext, RawNode};
 
 use super::*;
-use crate::long_tests::cases;
 use crate::settings::Settings;
+use crate::testing::long_tests::cases;
 
 /// The number of nodes, both members and non-members.
 const NODES: u16 = 6;

@@ -23,9 +23,9 @@ use rand::RngExt;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::SeedableRng;
 
-use crate::long_tests::cases;
 use crate::single_leader::tests::*;
 use crate::state::Command;
+use crate::testing::long_tests::cases;
 
 const ME: NodeId = NodeId(1);
 const OTHERS: [NodeId; 2] = [NodeId(2), NodeId(3)];

@@ -1,7 +1,7 @@
 //! Deterministic simulation: thousands of seeded schedules with lost, delayed, reordered and
 //! duplicated messages, partitions, pauses and crashes.
 //!
-//! We run the real replicas in the simulated world from `crate::simulation`. After each batch,
+//! We run the real replicas in the simulated world from `crate::testing::simulation`. After each batch,
 //! [`safety`] checks every response and the invariants from the Raft paper (figure 3). If a seed
 //! fails, we run it again and print its schedule.
 //!
@@ -15,8 +15,8 @@ mod safety;
 mod schedule;
 mod seeded_bugs;
 
-use crate::long_tests::cases as schedules;
 use crate::settings::{Settings, predict};
+use crate::testing::long_tests::cases as schedules;
 use schedule::{Schedule, ScheduleParameters, Wipes};
 
 /// Runs the seeds. If one fails, panics with its schedule.

@@ -15,8 +15,9 @@ use super::collections::{counter_case, list_case, queue_case, retry_case, transa
 use super::sessions::sessions_case;
 use super::unique_ids::ids_case;
 use crate::linearizable::staleness::bounded::tests::old_reads_case;
-use crate::linearizable::{check_registers, check_set, witness_registers, witness_set};
-use crate::recheck::replay;
+use crate::linearizable::testing::witness_registers;
+use crate::linearizable::{check_registers, check_set, witness_set};
+use crate::recheck::testing::replay;
 use crate::recheck::testing::{Model, file, is_possible, random, stays_proven};
 use crate::search::Budget;
 use crate::search::tests::{

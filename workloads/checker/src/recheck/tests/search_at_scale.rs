@@ -10,8 +10,9 @@ use splitbrain_history::testing::long_tests::cases;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{Micros, Operation, OperationId, Timestamp};
 
-use crate::linearizable::{check_registers, witness_registers};
-use crate::recheck::replay;
+use crate::linearizable::check_registers;
+use crate::linearizable::testing::witness_registers;
+use crate::recheck::testing::replay;
 use crate::recheck::testing::{complete, invoked, key};
 use crate::search::Budget;
 

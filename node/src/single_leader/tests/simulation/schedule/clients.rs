@@ -7,9 +7,9 @@ use rand::RngExt;
 
 use super::super::safety::{ClientRequest, ONCE, Violation};
 use super::{CLIENT_PATIENCE, Event, LOAD, RETRIES_MAX, Schedule};
-use crate::simulation::WALL_CLOCK;
 use crate::single_leader::tests::*;
 use crate::state::{Change, Command, Query};
+use crate::testing::simulation::WALL_CLOCK;
 
 impl Schedule {
     pub(super) fn client(&mut self, client: u64) {

@@ -6,10 +6,10 @@ use rand::RngExt;
 
 use super::{Event, LOAD, Schedule, Wipes};
 use crate::settings::Fsync;
-use crate::simulation::Simulated;
 use crate::single_leader::tests::*;
 use crate::state::Configuration;
 use crate::storage::wal::Record;
+use crate::testing::simulation::Simulated;
 
 impl Schedule {
     pub(super) fn fault(&mut self) {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Event, Schedule};
-use crate::simulation::SERVICE;
 use crate::single_leader::tests::*;
 use crate::state::{Answer, Command, LockCommand, State};
+use crate::testing::simulation::SERVICE;
 
 #[derive(Default)]
 pub(super) struct LockService {

@@ -23,8 +23,8 @@ use rand_xoshiro::rand_core::SeedableRng;
 
 use super::safety::{ClientRequest, Kind, Operation, SafetyChecker, Violation};
 use crate::settings::{Election, Settings};
-use crate::simulation::{Conditions, Latency, Notice, World};
 use crate::single_leader::tests::*;
+use crate::testing::simulation::{Conditions, Latency, Notice, World};
 use lock_service::LockService;
 use observed::{Model, Observation, Observed};
 

@@ -4,9 +4,9 @@
 use crate::codec;
 use crate::replica::{Effect, Replica, Startup, Status};
 use crate::settings::Fsync;
-use crate::simulation::Simulated;
 use crate::single_leader::SingleLeader;
 use crate::single_leader::tests::*;
+use crate::testing::simulation::Simulated;
 
 pub(super) struct Model {
     pub(super) settings: Settings,

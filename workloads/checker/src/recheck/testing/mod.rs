@@ -1,5 +1,7 @@
 //! Helpers for the tests that compare a checker with the brute-force checker.
 
+pub(crate) mod replay;
+
 pub(crate) use splitbrain_history::testing::*;
 
 use anyhow::{anyhow, bail};

@@ -8,9 +8,9 @@
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::tests::record;
-use super::*;
-use crate::long_tests::cases;
+use super::record;
+use crate::storage::wal::*;
+use crate::testing::long_tests::cases;
 use splitbrain_disk::testing::Machine;
 
 const US: Identity = Identity { cluster: 0xC0FFEE, node: 2 };

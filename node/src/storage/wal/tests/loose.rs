@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use super::tests::record;
-use super::*;
-use crate::long_tests::cases;
+use super::record;
+use crate::storage::wal::*;
+use crate::testing::long_tests::cases;
 
 const US: Identity = Identity { cluster: 0xC0FFEE, node: 2 };
 const NEVER: Options =

@@ -1,5 +1,8 @@
 //! Tests the log on real files: which damage it survives, and which it refuses.
 
+mod crashes;
+mod loose;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,7 +11,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::*;
-use crate::long_tests::cases;
+use crate::testing::long_tests::cases;
 use splitbrain_disk::File;
 
 const US: Identity = Identity { cluster: 0xC0FFEE, node: 2 };

@@ -23,8 +23,7 @@ use crate::search::model::{CallOf, Model};
 
 /// Why an order does not explain a history. Each variant has an index into the history.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[expect(missing_docs, reason = "each variant's message describes it")]
-pub enum InvalidOrder {
+pub(crate) enum InvalidOrder {
     #[error("the history has no operation {0}")]
     NoSuchOperation(usize),
     #[error("operation {index}, \"{op}\", {what}")]
@@ -36,7 +35,7 @@ pub enum InvalidOrder {
 /// Verifies that `orders` linearize the history, by replaying each order from an empty map. All
 /// operations on a key must be in the same order, and a prefix read must be in the order that has
 /// its keys. The error names the first incorrect operation.
-pub fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), InvalidOrder> {
+pub(crate) fn replay(history: &History, orders: &[Vec<OperationId>]) -> Result<(), InvalidOrder> {
     let mut is_done = vec![false; history.operations.len()];
     let mut order_of_key: HashMap<&Key, usize> = HashMap::new();
 
@@ -141,7 +140,7 @@ fn apply<'h>(state: &mut BTreeMap<&'h Key, Value>, op: &'h Op, outcome: &Outcome
 }
 
 /// Replays an order of the calls in one model partition. The error names the first incorrect call.
-pub fn replay_calls<M: Model + ?Sized>(
+pub(crate) fn replay_calls<M: Model + ?Sized>(
     model: &M,
     calls: &[CallOf<M>],
     order: &[usize],

@@ -4,12 +4,98 @@
 //! For example, suppose the block for value 1 has a forward zone from 2 to 6, and `write 2` runs
 //! from 4 to 9. We place `write 2` just after 6.
 
-use splitbrain_history::OperationId;
+use splitbrain_history::operation::{Key, Op};
+use splitbrain_history::{History, Operation, OperationId};
 
 use super::blocks::{Block, Blocks};
 use super::proof::VersionAccess;
+use super::{KeySink, check_key};
+use crate::search::model::CallOf;
+use crate::search::model::register::{self, Register};
+use crate::search::{self, Budget, Decision, UndecidedReason};
+use crate::support::Undecidable;
+use crate::support::findings::Findings;
 use crate::support::time::{LogicalTime, begin};
-use crate::support::versions::Versions;
+use crate::support::versions::{Versions, beyond_registers, by_key};
+
+/// Why we cannot name an order that explains a history.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NoWitness {
+    /// There is no such order.
+    #[error("no order exists")]
+    NotLinearizable,
+    /// The search exceeded this limit.
+    #[error("the search gave up with {0}")]
+    GaveUp(String),
+    /// The history cannot be checked.
+    #[error(transparent)]
+    Undecidable(#[from] Undecidable),
+}
+
+/// Returns a linearization of each key, for `recheck::testing::replay` to verify. Fails if the
+/// history does not pass.
+pub(crate) fn witness_registers(
+    history: &History,
+    budget: Budget<'_>,
+) -> Result<Vec<(Key, Vec<OperationId>)>, NoWitness> {
+    if !history.complete {
+        return Err(Undecidable::Truncated.into());
+    }
+    if let Some(why) = beyond_registers(history) {
+        return Err(why.into());
+    }
+    let is_list =
+        |operation: &Operation| matches!(operation.op, Op::List { .. }) && !operation.op.is_local();
+    if history.operations.iter().any(is_list) {
+        return Err(Undecidable::ListsOverRegisters.into());
+    }
+
+    let mut orders = Vec::new();
+    for (key, operations) in by_key(history) {
+        let order = witness_key(history, &key, &operations, budget)?;
+        orders.push((key, order));
+    }
+    Ok(orders)
+}
+
+/// Returns a linearization of one key. Uses its blocks if they decide the key, and searches
+/// otherwise.
+fn witness_key(
+    history: &History,
+    key: &Key,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> Result<Vec<OperationId>, NoWitness> {
+    let versions = match Versions::build(history, key.clone(), operations) {
+        Ok(versions) if versions.silent_mismatches == 0 => versions,
+        _ => return search_key(history, operations, budget),
+    };
+
+    let mut findings = Findings::new();
+    let mut sink = KeySink::new(&mut findings, 0);
+    let blocks = check_key(&versions, &mut sink);
+    if sink.found {
+        return Err(NoWitness::NotLinearizable);
+    }
+    Ok(order(&versions, &blocks))
+}
+
+/// Returns a linearization of one key, or the reason why there is none.
+fn search_key(
+    history: &History,
+    operations: &[OperationId],
+    budget: Budget<'_>,
+) -> Result<Vec<OperationId>, NoWitness> {
+    let (ids, calls): (Vec<OperationId>, Vec<CallOf<Register>>) =
+        register::calls(history, operations).into_iter().unzip();
+    match search::witness(&Register, &calls, budget) {
+        Ok(orders) => Ok(orders.into_iter().flatten().map(|index| ids[index]).collect()),
+        Err(decision) => Err(match *decision {
+            Decision::Undecided(UndecidedReason { why, .. }) => NoWitness::GaveUp(why.to_string()),
+            _ => NoWitness::NotLinearizable,
+        }),
+    }
+}
 
 /// A point at which an operation takes effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +132,7 @@ struct Placement {
 }
 
 /// Returns the order of all operations that took effect. The key must have no violation.
-pub(super) fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId> {
+fn order(versions: &Versions<'_>, blocks: &Blocks) -> Vec<OperationId> {
     let members_by_head = members_by_head(versions, blocks);
     let mut forward: Vec<&Block> = blocks.list.iter().filter(|block| block.is_forward()).collect();
     forward.sort_unstable_by_key(|block| (block.first_end, block.last_begin));
