@@ -2,12 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::eventual::{self, Leaders};
+use super::eventual::Leaders;
 use super::model::{LEADERS, LEADERS_VALUES};
 use super::predict::{Anomaly, predict};
-use super::{
-    BUGS, Bug, ConfigError, Election, Model, Replication, SWITCHES, Settings, Switch, sharded,
-};
+use super::switch::{EVENTUAL, LEADERLESS, MULTI_LEADER, SHARDED};
+use super::{BUGS, Bug, ConfigError, Election, Model, Replication, SWITCHES, Settings, Switch};
 
 /// The format version for [`describe`]'s JSON.
 const DESCRIBE_VERSION: u32 = 1;
@@ -123,10 +122,10 @@ fn describe_switches() -> Vec<Value> {
     let mut switches = vec![describe_switch(LEADERS, leaders, LEADERS_VALUES)];
 
     add_switches(SWITCHES, &mut switches);
-    add_switches(sharded::SHARDED, &mut switches);
-    add_switches(eventual::COMMON, &mut switches);
-    add_switches(eventual::MULTI_LEADER, &mut switches);
-    add_switches(eventual::LEADERLESS, &mut switches);
+    add_switches(SHARDED, &mut switches);
+    add_switches(EVENTUAL, &mut switches);
+    add_switches(MULTI_LEADER, &mut switches);
+    add_switches(LEADERLESS, &mut switches);
     switches
 }
 
@@ -147,7 +146,7 @@ fn describe_bugs() -> Vec<Value> {
 fn add_switches<S>(table: &[Switch<S>], switches: &mut Vec<Value>) {
     for switch in table {
         if !switches.iter().any(|known| known["name"] == switch.name) {
-            switches.push(describe_switch(switch.name, switch.meaning, switch.values));
+            switches.push(describe_switch(switch.name, switch.meaning, &(switch.values)()));
         }
     }
 }
@@ -158,6 +157,6 @@ fn describe_switch(name: &str, meaning: &str, values: &str) -> Value {
         "meaning": meaning,
         "values": values,
         "leaders": Model::leaders_with_switch(name),
-        "only_with_shards": sharded::SHARDED.iter().any(|switch| switch.name == name),
+        "only_with_shards": SHARDED.iter().any(|switch| switch.name == name),
     })
 }

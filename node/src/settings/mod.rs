@@ -21,6 +21,7 @@ mod validate;
 
 use std::time::Duration;
 
+use strum::{EnumIter, IntoStaticStr};
 use thiserror::Error;
 
 pub use bugs::{BUGS, Bug, BugSpec, Bugs};
@@ -35,7 +36,8 @@ pub use switch::{SWITCHES, Switch};
 pub(crate) const CHAIN_TIMEOUT_HEARTBEATS: u32 = 3;
 
 /// When a write is acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Replication {
     /// Once a majority has the write on disk (etcd, MongoDB `w: majority`).
     Quorum,
@@ -53,7 +55,8 @@ pub enum Replication {
 }
 
 /// The stage that a write must reach on a follower before the follower's confirmation counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Level {
     /// Stored in memory (PostgreSQL `remote_write`, Kafka).
     Received,
@@ -64,7 +67,8 @@ pub enum Level {
 }
 
 /// When a write that waits for followers becomes visible to others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum WaitPoint {
     /// After the followers confirm the write (MySQL `AFTER_SYNC`).
     AfterSync,
@@ -83,7 +87,8 @@ pub enum Standbys {
 }
 
 /// When semi-synchronous replication falls back to asynchronous.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Fallback {
     /// The leader waits indefinitely.
     Never,
@@ -91,8 +96,15 @@ pub enum Fallback {
     After(Duration),
 }
 
+impl Fallback {
+    fn duration(&mut self) -> Option<&mut Duration> {
+        if let Fallback::After(duration) = self { Some(duration) } else { None }
+    }
+}
+
 /// How a new leader is selected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Election {
     /// By votes, one per node and epoch (Raft, section 5.2), after a pre-vote.
     Raft,
@@ -113,7 +125,8 @@ pub enum Election {
 }
 
 /// How long a follower waits to hear from its leader before suspecting it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Suspicion {
     /// The election timeout.
     Fixed,
@@ -123,7 +136,8 @@ pub enum Suspicion {
 }
 
 /// How entries travel to the followers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Topology {
     /// From the leader to each follower.
     Star,
@@ -133,7 +147,8 @@ pub enum Topology {
 }
 
 /// Which entries a new leader keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum PromoteBy {
     /// All entries in its log.
     Received,
@@ -142,7 +157,8 @@ pub enum PromoteBy {
 }
 
 /// When a leader steps down after learning of a newer leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Demote {
     /// Immediately.
     OnContact,
@@ -152,8 +168,15 @@ pub enum Demote {
     Never,
 }
 
+impl Demote {
+    fn duration(&mut self) -> Option<&mut Duration> {
+        if let Demote::After(duration) = self { Some(duration) } else { None }
+    }
+}
+
 /// Where the strongest reads are served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Reads {
     /// At the leader, once a majority has confirmed its leadership since the read arrived (Raft,
     /// section 8).
@@ -168,7 +191,8 @@ pub enum Reads {
 }
 
 /// How a follower handles a request that needs the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Routing {
     /// Forwards the request, once.
     Forward,
@@ -177,7 +201,8 @@ pub enum Routing {
 }
 
 /// How the log stores a statement.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum LogFormat {
     /// As text, which each node evaluates (MySQL `binlog_format=STATEMENT`).
     Statement,
@@ -188,7 +213,8 @@ pub enum LogFormat {
 }
 
 /// When the log is synced.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Fsync {
     /// `fdatasync` before anything depends on a record.
     Always,
@@ -196,6 +222,12 @@ pub enum Fsync {
     Interval(Duration),
     /// When the kernel decides.
     Never,
+}
+
+impl Fsync {
+    fn duration(&mut self) -> Option<&mut Duration> {
+        if let Fsync::Interval(duration) = self { Some(duration) } else { None }
+    }
 }
 
 /// The values of all `leaders=one` switches. [`SWITCHES`] describes each field under the same name,
@@ -257,7 +289,7 @@ pub enum ConfigError {
     #[error("--set: unknown switch \"{0}\"")]
     Switch(String),
     #[error("{name}: expected {expected}, got \"{got}\"")]
-    Value { name: &'static str, expected: &'static str, got: String },
+    Value { name: &'static str, expected: String, got: String },
     /// The switch or seeded bug belongs to a different replication model.
     #[error("{what}: exists only with leaders={needs}, got leaders={leaders}")]
     OtherModel { what: String, needs: String, leaders: &'static str },

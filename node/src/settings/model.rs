@@ -3,7 +3,8 @@
 use serde_json::{Map, Value};
 
 use super::eventual::{self, EventualSettings, Leaders};
-use super::sharded::{self, SHARDS, ShardedSettings};
+use super::sharded::{self, ShardedSettings};
+use super::switch::SHARDED;
 use super::{
     Bug, Bugs, ConfigError, Fsync, PROFILES, Prediction, Profile, SWITCHES, Settings, predict,
 };
@@ -12,11 +13,14 @@ use super::{
 pub(super) const LEADERS: &str = "leaders";
 pub(super) const LEADERS_VALUES: &str = "one, many, none";
 
+/// The switch that turns a single leader into several groups.
+const SHARDS: &str = "shards";
+
 /// The switches that determine where and how keys are stored. They can't change after the first
 /// start.
 const FIXED: [&str; 8] = [
     LEADERS,
-    "shards",
+    SHARDS,
     "replicas-per-shard",
     "partitioning",
     "splits",
@@ -130,7 +134,7 @@ impl Model {
         let found = Self::defaults().into_iter().find(|model| model.leaders() == leaders);
         let defaults = found.ok_or_else(|| ConfigError::Value {
             name: LEADERS,
-            expected: LEADERS_VALUES,
+            expected: LEADERS_VALUES.to_string(),
             got: leaders.to_string(),
         })?;
 
@@ -182,7 +186,7 @@ impl Model {
 
     /// The values of `leaders` for which a switch exists.
     pub(super) fn leaders_with_switch(switch: &str) -> Vec<&'static str> {
-        if sharded::SHARDED.iter().any(|known| known.name == switch) {
+        if SHARDED.iter().any(|known| known.name == switch) {
             return vec!["one"];
         }
         let models = Self::defaults().into_iter();

@@ -5,18 +5,19 @@
 
 mod predict;
 mod profile;
-mod switch;
 
 use std::time::Duration;
 
+use strum::{EnumIter, IntoStaticStr};
+
 use super::rule::{DAY, Rule};
+use super::switch::{EVENTUAL, LEADERLESS, MULTI_LEADER, set, values};
 use super::{Bugs, ConfigError, Fsync};
 
 pub use predict::Cause;
 pub(super) use profile::{PROFILES, leaderless, multi_leader};
-pub(super) use switch::{COMMON, LEADERLESS, MULTI_LEADER};
 
-/// The values of all switches. The tables in `switch.rs` describe each field under the same name.
+/// The values of all switches. The tables in `switch/table.rs` describe each field under the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the tables of switches describe each field")]
 pub struct EventualSettings {
@@ -67,7 +68,8 @@ pub struct Leaderless {
 }
 
 /// The replication topology between leaders.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Feeds {
     /// Every node sends to every other node.
     All,
@@ -78,28 +80,31 @@ pub enum Feeds {
 }
 
 /// Which concurrent writes to one key survive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Conflicts {
-    /// On each node, the write that arrived there last (MySQL row-based replication).
-    Arrival,
     /// The write with the greatest timestamp (Cassandra).
     LastWriterWins,
     /// All concurrent writes, until a later write that has seen them replaces them (Dynamo, Riak,
     /// CouchDB).
     Siblings,
+    /// On each node, the write that arrived there last (MySQL row-based replication).
+    Arrival,
 }
 
 /// Where a write's timestamp comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Timestamps {
-    /// The node's wall clock.
-    Wall,
     /// A hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", 2014).
     Hybrid,
+    /// The node's wall clock.
+    Wall,
 }
 
 /// How `add` stores a counter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Counters {
     /// One total per writer (the PN-Counter of Shapiro et al., 2011).
     Crdt,
@@ -108,17 +113,34 @@ pub enum Counters {
 }
 
 /// What a read does about replicas that returned stale data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum ReadRepair {
-    /// Nothing.
-    Off,
     /// The read updates the stale replicas after responding (Dynamo, Riak).
     Background,
     /// The read responds only once `w` replicas hold its result (Cassandra 4; ABD's write-back).
     Blocking,
+    /// Nothing.
+    Off,
 }
 
 impl EventualSettings {
+    /// Sets a switch. Returns `None` if this model has no switch with that name.
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Option<Result<(), ConfigError>> {
+        set(EVENTUAL, self, name, value).or_else(|| match &mut self.leaders {
+            Leaders::Many(own) => set(MULTI_LEADER, own, name, value),
+            Leaders::None(own) => set(LEADERLESS, own, name, value),
+        })
+    }
+
+    pub(super) fn values(&self) -> Vec<(&'static str, String)> {
+        let own = match &self.leaders {
+            Leaders::Many(own) => values(MULTI_LEADER, own),
+            Leaders::None(own) => values(LEADERLESS, own),
+        };
+        [own, values(EVENTUAL, self)].concat()
+    }
+
     /// Returns [`ConfigError::Invalid`] for the first rule that the values break.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         match self.rules().into_iter().find(|rule| rule.is_broken) {

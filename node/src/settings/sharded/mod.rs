@@ -7,22 +7,18 @@
 
 mod predict;
 mod profile;
-mod switch;
 
 use std::time::Duration;
 
 use super::rule::{DAY, Rule};
+use super::switch::{SHARDED, SWITCHES, set, values};
 use super::{ConfigError, Election, Routing, Settings};
 pub use crate::state::Partitioning;
 use crate::state::{GroupId, KEY_BYTES_MAX, Shard, ShardMap};
 
 pub(super) use profile::PROFILES;
-pub(super) use switch::{SHARDED, SHARDS};
 
-/// The maximum number of groups. We limit it because each group sends its own heartbeats.
-const SHARDS_MAX: u8 = 64;
-
-/// The values of all switches. The table in `switch.rs` describes each field.
+/// The values of all switches. The table in `switch/table.rs` describes each field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table of switches describes each field")]
 pub struct ShardedSettings {
@@ -65,6 +61,15 @@ impl ShardedSettings {
             in_doubt_timeout: Some(Duration::from_millis(500)),
             locks_reads: true,
         }
+    }
+
+    /// Sets a switch. Returns `None` if this model has no switch with that name.
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Option<Result<(), ConfigError>> {
+        set(SHARDED, self, name, value).or_else(|| set(SWITCHES, &mut self.groups, name, value))
+    }
+
+    pub(super) fn values(&self) -> Vec<(&'static str, String)> {
+        [values(SHARDED, self), values(SWITCHES, &self.groups)].concat()
     }
 
     /// The number of replicas per group in a cluster of this size.

@@ -13,6 +13,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
 
 use crate::fnv::fnv1a;
 use crate::types::InvalidValue;
@@ -44,7 +45,8 @@ impl FromStr for GroupId {
 }
 
 /// How a key gets its position in the shard map.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, EnumIter, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Partitioning {
     /// One of 65,536 hash slots, written `0000` to `ffff` (Redis Cluster).
     Hash,

@@ -15,7 +15,8 @@ use crate::settings::{
 use crate::single_leader::tests::*;
 
 /// The values to try for a switch. If the switch takes keywords, we get them from the switch table.
-fn values(switch: &Switch) -> Vec<&'static str> {
+fn values(switch: &Switch) -> Vec<String> {
+    let keywords = (switch.values)();
     let values = match switch.name {
         "replicas" | "min-in-sync" => "1, 2, 3, 4",
         "fallback" => "never, after 1ms, after 50ms, after 18446744073709551s",
@@ -33,9 +34,9 @@ fn values(switch: &Switch) -> Vec<&'static str> {
         "suspicion-max" => "600ms, 1s",
         "ask-window" => "20ms, 150ms",
         "start-grace" => "150ms, 1s",
-        _ => switch.values,
+        _ => &keywords,
     };
-    values.split(", ").collect()
+    values.split(", ").map(String::from).collect()
 }
 
 /// Picks a profile with random switch changes and a schedule for it, and describes both as text.
@@ -58,7 +59,7 @@ fn draw(seed: u64) -> (Settings, ScheduleParameters, String) {
     for _ in 0..[3, 10, 30, 100][random.random_range(0..4)] {
         let switch = &SWITCHES[random.random_range(0..SWITCHES.len())];
         let values = values(switch);
-        let value = values[random.random_range(0..values.len())];
+        let value = &values[random.random_range(0..values.len())];
         let mut changed = settings.clone();
         switch.set(&mut changed, value).expect("the switch has this value");
         if changed != settings && is_valid(&changed) {
