@@ -1,18 +1,14 @@
 //! `splitbrain list`: prints the names that suites and reports use, each with a short description.
 
 use clap::ValueEnum as _;
-use splitbrain_faults::KINDS;
-use splitbrain_history::level::Level;
-use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::ExitCode;
-use splitbrain_record::{Diagnostic, Metric};
+use splitbrain_record::Diagnostic;
 use splitbrain_reports::text;
 use splitbrain_runner::suite;
-use splitbrain_targets::description::Description;
 use splitbrain_targets::embedded;
 use splitbrain_targets::loading::catalog;
-use splitbrain_workloads::WORKLOADS;
 
+use super::topics::{self, Category, Topic};
 use super::{CommandResult, Failure, print};
 
 #[derive(clap::Args)]
@@ -23,83 +19,11 @@ pub(super) struct Args {
     store: Option<String>,
 }
 
-#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
-enum Category {
-    /// Suites that you can run by name
-    Suites,
-    /// Stores that Splitbrain can start
-    Targets,
-    /// Faults that a test can inject
-    Faults,
-    /// What the clients can do
-    Workloads,
-    /// Limits that a test can set, such as the recovery time
-    Gates,
-    /// What the checkers can find
-    Anomalies,
-    /// Consistency and isolation levels
-    Levels,
-    /// The built-in store's replication modes
-    Profiles,
-    /// Built-in store safeguards that you can turn off
-    Switches,
-    /// Bugs that you can plant in the built-in store
-    Bugs,
-    /// What each exit code means
-    ExitCodes,
-}
-
 const SUITES_TITLE: &str = "suites: `splitbrain run NAME`";
 
 /// The built-in store's suites that appear in the short list.
 const MAIN_SUITES: [&str; 6] =
     ["release", "multi-leader", "leaderless", "shards", "seeded-bugs", "protections"];
-
-/// A name and its description.
-pub(super) struct Row {
-    pub(super) name: String,
-    pub(super) meaning: String,
-}
-
-impl Row {
-    fn new(name: impl ToString, meaning: impl ToString) -> Row {
-        Row { name: name.to_string(), meaning: meaning.to_string() }
-    }
-}
-
-/// One category's title and rows.
-struct Section {
-    title: &'static str,
-    rows: Vec<Row>,
-    overflow: Overflow,
-}
-
-/// What happens to a description that is too long for its line.
-#[derive(Clone, Copy)]
-enum Overflow {
-    Wrap,
-    Cut,
-}
-
-impl Section {
-    fn new(title: &'static str, rows: impl IntoIterator<Item = Row>) -> Section {
-        Section { title, rows: rows.into_iter().collect(), overflow: Overflow::Wrap }
-    }
-
-    /// Renders the title, and the rows in two columns.
-    fn render(&self) -> String {
-        let width = self.rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
-        let mut lines = Vec::new();
-        for Row { name, meaning } in &self.rows {
-            let label = format!("  {name:width$}  ");
-            lines.extend(match self.overflow {
-                Overflow::Wrap => text::wrapped(&label, meaning),
-                Overflow::Cut => cut_to_one_line(&label, meaning),
-            });
-        }
-        format!("{}\n{}\n", self.title, lines.join("\n"))
-    }
-}
 
 /// Like [`text::wrapped`], but replaces any words that would need a second line with `...`.
 fn cut_to_one_line(label: &str, meaning: &str) -> Vec<String> {
@@ -121,11 +45,29 @@ pub(super) fn main(args: &Args) -> CommandResult {
 
 /// Returns the requested list, followed by the commands that give more detail.
 fn render(args: &Args) -> Result<String, Failure> {
-    let section = match (args.category, &args.store) {
-        (None, _) => categories(),
-        (Some(category), None) => section(category)?,
-        (Some(Category::Suites), Some(store)) => suites_of_store(store)?,
-        (Some(Category::Targets), Some(store)) => settings_of_target(store)?,
+    let mut hint = "";
+    let list = match (args.category, &args.store) {
+        (None, _) => {
+            let categories: Vec<Topic> = Category::value_variants().iter().map(describe).collect();
+            columns("categories: `splitbrain list CATEGORY`", &categories, text::wrapped)
+        }
+        (Some(Category::Suites), None) => {
+            hint = "`splitbrain list suites STORE` shows a store's further suites\n";
+            columns(SUITES_TITLE, &main_suites(), cut_to_one_line)
+        }
+        (Some(Category::Suites), Some(store)) => {
+            columns(SUITES_TITLE, &suites_of_store(store)?, text::wrapped)
+        }
+        (Some(Category::Targets), None) => {
+            hint = "`splitbrain list targets NAME` shows a target's settings\n";
+            columns("targets", &Category::Targets.topics()?, cut_to_one_line)
+        }
+        (Some(Category::Targets), Some(name)) => {
+            columns("settings: `--set NAME=VALUE`", &settings_of_target(name)?, text::wrapped)
+        }
+        (Some(category), None) => {
+            columns(&describe(&category).summary, &category.topics()?, text::wrapped)
+        }
         (Some(_), Some(store)) => {
             return Err(Failure::usage(Diagnostic::new(
                 format!("only `suites` and `targets` take a name, got \"{store}\""),
@@ -133,86 +75,36 @@ fn render(args: &Args) -> Result<String, Failure> {
             )));
         }
     };
-
-    let hint = match (args.category, &args.store) {
-        (Some(Category::Suites), None) => {
-            "`splitbrain list suites STORE` shows a store's further suites\n"
-        }
-        (Some(Category::Targets), None) => {
-            "`splitbrain list targets NAME` shows a target's settings\n"
-        }
-        _ => "",
-    };
     Ok(text::fitted(&format!(
-        "{}\n`splitbrain explain NAME` explains a name or a term\n{hint}",
-        section.render()
+        "{list}\n`splitbrain explain NAME` explains a name or a term\n{hint}"
     )))
 }
 
-fn categories() -> Section {
-    let values = Category::value_variants().iter().filter_map(Category::to_possible_value);
-    let rows = values
-        .map(|value| Row::new(value.get_name(), value.get_help().expect("it has a doc comment")));
-    Section::new("categories: `splitbrain list CATEGORY`", rows)
+/// Renders a title, and the names and summaries in two columns. `fit` breaks a row into lines.
+fn columns(title: &str, topics: &[Topic], fit: fn(&str, &str) -> Vec<String>) -> String {
+    let width = topics.iter().map(|topic| topic.name.len()).max().unwrap_or(0);
+    let row = |topic: &Topic| fit(&format!("  {:width$}  ", topic.name), &topic.summary);
+    let lines: Vec<String> = topics.iter().flat_map(row).collect();
+    format!("{title}\n{}\n", lines.join("\n"))
 }
 
-/// Returns what `splitbrain list` prints for one category: a title, and a row for each name.
-fn section(category: Category) -> Result<Section, Failure> {
-    Ok(match category {
-        Category::Suites => main_suites(),
-        Category::Faults => {
-            Section::new("faults", KINDS.iter().map(|kind| Row::new(kind.name, kind.summary)))
-        }
-        Category::Workloads => {
-            Section::new("workloads", WORKLOADS.map(|(name, summary)| Row::new(name, summary)))
-        }
-        Category::Targets => {
-            Section { title: "targets", rows: target_rows()?, overflow: Overflow::Cut }
-        }
-        Category::Profiles => Section::new(
-            "profiles of the built-in store",
-            catalog::describe()?.profiles.iter().map(profile_row),
-        ),
-        Category::Switches => Section::new(
-            "switches of the built-in store",
-            catalog::describe()?.switches.iter().map(switch_row),
-        ),
-        Category::Bugs => Section::new(
-            "bugs: seeded bugs of the built-in store, and the anomaly that each causes",
-            catalog::describe()?.bugs.iter().map(bug_row),
-        ),
-        Category::Anomalies => Section::new(
-            "anomalies",
-            AnomalyKind::ALL.iter().map(|kind| Row::new(kind.name(), kind.meaning())),
-        ),
-        Category::Levels => Section::new(
-            "consistency levels, stronger ones first",
-            Level::all().map(|(name, meaning)| Row::new(name, meaning)),
-        ),
-        Category::Gates => Section::new(
-            "gates",
-            Metric::ALL.iter().map(|metric| Row::new(metric.name(), metric.meaning())),
-        ),
-        Category::ExitCodes => Section::new(
-            "exit codes",
-            ExitCode::ALL.iter().map(|code| Row::new(format!("{:3}", *code as u8), code.meaning())),
-        ),
-    })
+/// Describes a category by its help text.
+fn describe(category: &Category) -> Topic {
+    let value = category.to_possible_value().expect("no category is hidden");
+    Topic::row(value.get_name(), value.get_help().expect("it has a doc comment"))
 }
 
 /// Returns a short list of suites that fits on one screen: the built-in store's main suites, plus
 /// the suite named after each other store.
-fn main_suites() -> Section {
+fn main_suites() -> Vec<Topic> {
     let names = MAIN_SUITES.into_iter().chain(stores_with_suites());
-    let rows = names.filter_map(suite::named).map(|(file, text)| suite_row(file, text)).collect();
-    Section { title: SUITES_TITLE, rows, overflow: Overflow::Cut }
+    names.filter_map(suite::named).map(topics::suite).collect()
 }
 
 /// Returns all suites in a store's directory.
-fn suites_of_store(store: &str) -> Result<Section, Failure> {
+fn suites_of_store(store: &str) -> Result<Vec<Topic>, Failure> {
     if store == catalog::BUILTIN {
-        let rows = embedded::below("suites").map(|(file, text)| suite_row(file, text));
-        return Ok(Section::new(SUITES_TITLE, rows));
+        return Ok(embedded::below("suites").map(topics::suite).collect());
     }
 
     let stores = stores_with_suites();
@@ -223,8 +115,7 @@ fn suites_of_store(store: &str) -> Result<Section, Failure> {
         )));
     }
 
-    let suites = embedded::suites_beside(store);
-    Ok(Section::new(SUITES_TITLE, suites.into_iter().map(|(file, text)| suite_row(file, text))))
+    Ok(embedded::suites_beside(store).into_iter().map(topics::suite).collect())
 }
 
 /// Returns the directories in `workloads/stores/` that contain a suite with the same name.
@@ -233,27 +124,7 @@ fn stores_with_suites() -> Vec<&'static str> {
     stores.filter(|store| !embedded::suites_beside(store).is_empty()).collect()
 }
 
-/// Describes a suite by the first sentence of its introduction.
-fn suite_row(file: &str, text: &str) -> Row {
-    let introduction = introduction(text);
-    let first_sentence = introduction.split(". ").next().unwrap_or_default();
-    Row::new(file.trim_end_matches(".yaml"), first_sentence.trim_end_matches('.'))
-}
-
-/// Returns a suite's opening comment.
-pub(super) fn introduction(suite: &str) -> String {
-    let lines = suite.lines().map_while(|line| line.strip_prefix("# "));
-    lines.collect::<Vec<_>>().join(" ")
-}
-
-fn target_rows() -> Result<Vec<Row>, Failure> {
-    let row = |kind: &Description| {
-        Row::new(kind.name(), kind.general.about.as_deref().unwrap_or_default())
-    };
-    Ok(catalog::kinds()?.iter().map(row).collect())
-}
-
-fn settings_of_target(name: &str) -> Result<Section, Failure> {
+fn settings_of_target(name: &str) -> Result<Vec<Topic>, Failure> {
     let kinds = catalog::kinds()?;
     let kind = kinds.get(name).ok_or_else(|| {
         Failure::usage(Diagnostic::new(
@@ -262,52 +133,8 @@ fn settings_of_target(name: &str) -> Result<Section, Failure> {
         ))
     })?;
 
-    let nodes = Row::new("nodes", "the number of nodes");
-    Ok(Section::new("settings: `--set NAME=VALUE`", [nodes].into_iter().chain(setting_rows(kind))))
-}
-
-/// Returns a name and description for each of a target's settings.
-pub(super) fn setting_rows(kind: &Description) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for (name, setting) in &kind.general.set {
-        let values = match name.as_str() {
-            "profile" => "one of `splitbrain list profiles`".to_string(),
-            "bug" => "one of `splitbrain list bugs`".to_string(),
-            _ => setting.values.join(", "),
-        };
-        let default = if setting.default.is_empty() { "none" } else { &setting.default };
-        let colon = if values.is_empty() { "" } else { ": " };
-        rows.push(Row::new(name, format!("{}{colon}{values} (default {default})", setting.about)));
-    }
-
-    if kind.general.switches.is_some() {
-        let text = "change single switches of the profile: any of `splitbrain list switches`";
-        rows.push(Row::new("set", text));
-    }
-    rows
-}
-
-/// Describes a built-in store profile, with the anomalies that it allows.
-fn profile_row(profile: &catalog::Profile) -> Row {
-    let mut anomalies: Vec<&str> =
-        profile.may_show.iter().map(|predicted| predicted.anomaly.as_str()).collect();
-    anomalies.sort();
-    anomalies.dedup();
-
-    let prediction = if anomalies.is_empty() {
-        "no anomaly is predicted".to_string()
-    } else {
-        format!("can show {}", anomalies.join(", "))
-    };
-    Row::new(&profile.name, format!("{}; {prediction}", profile.meaning))
-}
-
-fn switch_row(switch: &catalog::Switch) -> Row {
-    Row::new(&switch.name, &switch.meaning)
-}
-
-fn bug_row(bug: &catalog::Bug) -> Row {
-    Row::new(&bug.name, format!("{} ({})", bug.meaning, bug.anomaly))
+    let nodes = Topic::row("nodes", "the number of nodes");
+    Ok([nodes].into_iter().chain(topics::settings(kind)).collect())
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ mod shrink;
 mod sources;
 mod style;
 mod subject;
-mod terms;
+mod topics;
 mod validate;
 
 use std::fmt::Display;

@@ -4,8 +4,6 @@
 //! returns the verdict `Fail` with a `lost-write` anomaly that names the write and a read. A
 //! verdict depends only on the history, not on the faults or on what the run expected.
 
-mod explain;
-
 use std::collections::BTreeMap;
 use std::fmt;
 

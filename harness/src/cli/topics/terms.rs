@@ -1,16 +1,60 @@
-//! The terms that only reports use: results, checks, column names and failure reasons.
+//! The terms that are in no list: the words of reports, and the glossary.
 
-use splitbrain_record::Metric;
+use splitbrain_record::{Cause, Metric};
 use splitbrain_runner::suite::manual;
 
+use super::{Topic, paragraph};
+
+/// Adds all terms. We skip a glossary entry if its name already has a longer explanation.
+pub(in crate::cli) fn add_to(topics: &mut Vec<Topic>) {
+    topics.extend(all().map(|(name, text)| Topic::term(name, format!("{text}\n"))));
+    topics.extend(Cause::ALL.map(cause));
+    for (word, text) in glossary() {
+        let name = plain(word);
+        if !topics.iter().any(|topic| topic.is_called(&name)) {
+            topics.push(Topic::term(name, paragraph(&format!("{word}: "), &text)));
+        }
+    }
+    topics.extend(list_entries().into_iter().map(|(name, text)| Topic::term(name, text)));
+}
+
+/// Explains a reason why a check can be unknown, with its remedy.
+fn cause(cause: Cause) -> Topic {
+    let mut lines = include_str!("../../../../docs/reference/results.md").lines();
+    let row = lines.find_map(|line| line.strip_prefix(&format!("| `{cause}` | ")));
+    let text = row.expect("the page lists every cause").replace(" |", "");
+    let topic = Topic::term(cause, paragraph(&format!("{cause}: "), &text));
+    Topic { aliases: vec!["undecided".to_string()], ..topic }
+}
+
+/// Returns the glossary entries, without links to other pages.
+fn glossary() -> impl Iterator<Item = (&'static str, String)> {
+    include_str!("../../../../docs/reference/glossary.md").lines().filter_map(|line| {
+        let (word, text) = line.strip_prefix("- **")?.split_once("**: ")?;
+        Some((word, without_links(text)))
+    })
+}
+
+/// Removes the Markdown links in parentheses: ` ([title](page.md))`.
+fn without_links(text: &str) -> String {
+    let mut parts = text.split(" ([");
+    let mut plain = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        if let Some((_link, after_link)) = part.split_once("))") {
+            plain.push_str(after_link);
+        }
+    }
+    plain
+}
+
 /// Returns each term with its section in the manual.
-pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
+fn all() -> impl Iterator<Item = (&'static str, &'static str)> {
     manual::sections().filter(|(name, _)| name.parse::<Metric>().is_err())
 }
 
 /// Returns each name in the manual's lists, with its entry under the section's title. An entry can
 /// have several names: `- send, poll: ...`.
-pub(super) fn list_entries() -> Vec<(String, String)> {
+fn list_entries() -> Vec<(String, String)> {
     let mut entries = Vec::new();
     for (_, section) in all() {
         let title = section.lines().next().unwrap_or_default();
@@ -25,7 +69,7 @@ pub(super) fn list_entries() -> Vec<(String, String)> {
 }
 
 /// Alternative spellings from reports and the literature, each with its canonical name.
-pub(super) const SPELLINGS: [(&str, &str); 15] = [
+const SPELLINGS: [(&str, &str); 15] = [
     ("cas", "compare-and-set"),
     ("healed", "heal"),
     ("mismatches", "mismatch"),
@@ -45,7 +89,7 @@ pub(super) const SPELLINGS: [(&str, &str); 15] = [
 
 /// Normalizes a name for lookup: `Read Skew (G-single)` becomes `read-skew`, and `check:mine`
 /// becomes `check:`.
-pub(super) fn plain(name: &str) -> String {
+pub(in crate::cli) fn plain(name: &str) -> String {
     let without_remark = name.split(" (").next().unwrap_or_default();
     let generic = without_remark.split_inclusive(':').next().unwrap_or_default();
     let hyphenated = generic.trim().to_lowercase().replace([' ', '_'], "-");
@@ -58,6 +102,7 @@ pub(super) fn plain(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_history::verdict::AnomalyKind;
     use splitbrain_record::CheckName;
 
     use super::*;
@@ -70,6 +115,25 @@ mod tests {
             let is_listed = entries.iter().any(|entry| entry.0 == name);
             assert!(is_listed || manual::section(&name).is_some(), "{name}");
         }
+    }
+
+    #[test]
+    fn every_alternative_spelling_has_a_topic() {
+        let mut topics = Vec::new();
+        add_to(&mut topics);
+
+        for (_, known) in SPELLINGS {
+            let is_kind = AnomalyKind::ALL.into_iter().any(|kind| kind.name() == known);
+            assert!(is_kind || topics.iter().any(|topic| topic.is_called(known)), "{known}");
+        }
+    }
+
+    #[test]
+    fn the_glossary_is_explained_as_plain_text() {
+        let words: Vec<_> = glossary().collect();
+        assert!((40..=60).contains(&words.len()), "{}", words.len());
+        let (_, fault) = words.iter().find(|(word, _)| *word == "fault").expect("it is there");
+        assert!(fault.ends_with("until it is healed.") && !fault.contains(".md"), "{fault}");
     }
 
     #[test]
