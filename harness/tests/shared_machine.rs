@@ -76,10 +76,12 @@ fn a_run_goes_on_when_splitbrain_is_replaced() {
 }
 
 /// Returns a store whose program is a script in `directory`. Its first start runs `line`, in which
-/// `$0` is that script.
+/// `$0` is that script. Its interpreter is the link `sh` beside it.
 fn store_that_changes_itself(directory: &Path, line: &str) -> Toy {
     let script = directory.join("server");
-    fs::write(&script, format!("#!/bin/sh\n{line}\nexec \"$@\"\n")).unwrap();
+    let shell = directory.join("sh");
+    std::os::unix::fs::symlink("/bin/sh", &shell).unwrap();
+    fs::write(&script, format!("#!{}\n{line}\nexec \"$@\"\n", shell.display())).unwrap();
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
     Toy::new().command(&format!("{} {COMMAND}", script.display())).run(KILL)
 }
@@ -115,6 +117,6 @@ fn results_do_not_go_where_another_user_could_replace_them() {
 #[test]
 fn a_program_that_cannot_be_executed_is_not_a_crash() {
     let directory = tempfile::tempdir().unwrap();
-    store_that_changes_itself(directory.path(), r#"chmod a-x "$0""#)
-        .ends(ENVIRONMENT, &["Permission denied"]);
+    store_that_changes_itself(directory.path(), r#"rm "${0%/*}/sh""#)
+        .ends(ENVIRONMENT, &["No such file"]);
 }
