@@ -299,7 +299,6 @@ fn the_parts_of_the_kubernetes_job_merge_and_a_missing_one_is_detected() {
     let suite = format!("target: store\ntests: [{}]", runs.collect::<Vec<_>>().join(", "));
     let runner = Runner::with(&suite);
     let home = runner.directory.path();
-    fs::rename(home.join("my-store.yaml"), home.join("my-suite.yaml")).unwrap();
     let results = home.join("results");
     let argv: Vec<String> = argv
         .map(|argument| argument.as_str().unwrap().replace("/results", results.to_str().unwrap()))

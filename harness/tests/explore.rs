@@ -156,12 +156,12 @@ fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
 
     let log = directory.path().join("first/latest/campaign.jsonl");
     let recorded = fs::read_to_string(&log).unwrap();
-    fs::write(&log, recorded.replacen(r#""programs":[""#, r#""programs":["older "#, 1)).unwrap();
-    merge_with_second_part(" tested ");
+    fs::write(&log, recorded.replacen(r#"of Splitbrain",""#, r#"of Splitbrain","0"#, 1)).unwrap();
+    merge_with_second_part("the build of Splitbrain differs");
 
     fs::write(&log, recorded).unwrap();
     let known = "explore: { known: [{ symptoms: [no-crash], log: lease, issue: number-7 }] }";
     let suite = Toy::new().target(known).write_to(&directory);
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
-    merge_with_second_part("belongs to a different search");
+    merge_with_second_part("the plan differs");
 }

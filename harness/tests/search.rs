@@ -236,11 +236,8 @@ fn a_failing_run_shrinks_to_the_fault_that_breaks_it_and_the_search_can_be_resum
 
     let other = directory().join("other");
     fs::create_dir(&other).unwrap();
-    fs::write(
-        other.join("campaign.jsonl"),
-        before.replace(r#""fingerprint":""#, r#""fingerprint":"0"#),
-    )
-    .unwrap();
+    fs::write(other.join("campaign.jsonl"), before.replace(r#"["plan",""#, r#"["plan","0"#))
+        .unwrap();
     let (code, _, stderr) =
         program::run(directory(), &["shrink", "first/latest", "--resume", "other"]);
     assert_eq!(code, 2);
@@ -309,5 +306,5 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     assert!(code == 1 && stdout.contains("Tried 2 plans in"), "{stdout}\n{stderr}");
     let (code, _, stderr) =
         program::run(directory(), &["merge", "explored/latest", "explored/latest"]);
-    assert!(code == 2 && stderr.contains("is part 1 again"), "{stderr}");
+    assert!(code == 2 && stderr.contains("are both part 1/1"), "{stderr}");
 }

@@ -1,8 +1,8 @@
-//! Commands that use earlier results to decide which plans to run next.
+//! Decides which plans to run, and runs them in one loop, the [`campaign`].
 //!
-//! The [`standard`] suite scales a fixed list of tests to a store. [`explore`] goes on to search
-//! for a plan that fails, [`shrink`] minimizes a failing plan, and [`replay`] repeats a recorded run.
-//! These three are strategies for the shared [`campaign`] loop.
+//! A [`suite`] proposes a fixed list, and the [`standard`] suite scales that list to a store.
+//! [`explore`] goes on to search for a plan that fails, [`shrink`] minimizes a failing plan, and
+//! [`replay`] repeats a recorded run.
 //!
 //! For example, `explore` may find that a plan with five faults loses a write. `shrink` then
 //! reduces it to the two faults that matter, and `replay -n 10` measures how often those two
@@ -19,6 +19,7 @@ pub mod replay;
 pub mod shrink;
 pub mod standard;
 pub mod subject;
+pub mod suite;
 #[cfg(test)]
 mod testing;
 mod upgrade;
@@ -26,7 +27,6 @@ mod upgrade;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_results::hash::{hexadecimal, sha256};
-use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_targets::KnownTargets;
 
@@ -40,12 +40,12 @@ fn fingerprint(data: &impl serde::Serialize) -> String {
 
 /// Serializes a plan as a suite with a single test.
 fn to_yaml(plan: &PlannedRun) -> String {
-    suite::write(&plan.to_suite(&plan.name), &[])
+    splitbrain_runner::suite::write(&plan.to_suite(&plan.name), &[])
 }
 
 /// Parses what [`to_yaml`] wrote. `file` names the source in error messages.
 fn from_yaml(file: &str, yaml: &str, kinds: &KnownTargets) -> anyhow::Result<PlannedRun> {
-    let suite = suite::parse(file, yaml, kinds)?;
+    let suite = splitbrain_runner::suite::parse(file, yaml, kinds)?;
     // A serialized plan has its own seed and no random choices left.
     let runs = plan::expand(&suite, kinds, Seed(0), None)
         .map_err(|error| usage(format!("{file}: {error}")))?;

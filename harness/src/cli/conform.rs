@@ -8,6 +8,7 @@ use splitbrain_judge::ExitCode;
 use splitbrain_record::Diagnostic;
 use splitbrain_runner::batch::Targets;
 use splitbrain_runner::suite::{conformance, plan};
+use splitbrain_search::suite::SuiteRun;
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::loading::{TargetSpec, standalone};
 
@@ -46,7 +47,7 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
         let batch = args.output.batch(pool, targets, suite.suite.clone(), seed, None)?;
         batch.directory.link_as_latest().context("cannot link `latest` to the new results")?;
 
-        let summary = batch.run(&runs, args.output.progress())?;
+        let (summary, batch) = SuiteRun::complete(batch, &runs, args.output.progress())?;
         args.output.publish_suite(&batch.directory, &summary, verbose)?;
         Ok(ExitCode::from_result(summary.result))
     })

@@ -21,6 +21,7 @@ use splitbrain_results::url_password;
 use splitbrain_runner::batch::{Progress, Targets};
 use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_search::suite::SuiteRun;
 use splitbrain_testbed::host::kubernetes;
 
 use super::output::{Output, command_line};
@@ -87,7 +88,8 @@ pub(super) fn main(
             test.name
         ));
         let progress = Connections(output.progress_without_results());
-        let mut summary = batch.run(std::slice::from_ref(&plan), Arc::new(progress))?;
+        let (mut summary, batch) =
+            SuiteRun::complete(batch, std::slice::from_ref(&plan), Arc::new(progress))?;
         summary.database = measure(&batch.directory, &summary, &args.urls);
         batch.write(&summary)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;

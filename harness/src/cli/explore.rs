@@ -120,7 +120,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
     })
 }
 
-/// The state that every kind of search needs.
+/// A search that is about to start.
 struct Search<'a> {
     args: &'a Args,
     pool: &'a Pool,
@@ -161,8 +161,9 @@ impl Search<'_> {
 
         super::output::warn_about_machine(&explorer.untestable(), &args.waive);
 
-        let batch = self.start_batch("explore", &explorer.targets(), &log)?;
-        let (report, result) = explorer.run(Campaign::new(&batch, log, self.parallelism())?)?;
+        let mut campaign = Campaign::new(self.start_batch(&explorer.targets(), &log)?, log)?;
+        let (report, result) = explorer.run(&mut campaign)?;
+        let batch = campaign.batch;
         let code = self.pool.signals.exit_code(ExitCode::from_result(result));
         // Shrinking can take minutes, so we save the report first. We print it last, so that it
         // stays on the screen.
@@ -193,8 +194,7 @@ impl Search<'_> {
             Output { out: batch.directory.path().join("shrunk"), ..self.args.output.clone() };
         let recorded =
             RecordedRun::open(Path::new(&finding.directory), None, &splitbrain_targets::kinds()?)?;
-        shrink::shrink(self.pool, self.parallelism(), recorded, budget, None, &output, Some(code))
-            .map(drop)
+        shrink::shrink(self.pool, self.jobs, recorded, budget, None, &output, Some(code)).map(drop)
     }
 
     fn print_step(&self, step: &ExploreStep<'_>) {
@@ -203,18 +203,13 @@ impl Search<'_> {
     }
 
     /// Opens the targets for `plans`, and starts the search's batch with the seed from `log`.
-    fn start_batch(
-        &self,
-        name: &str,
-        plans: &[PlannedRun],
-        log: &Log,
-    ) -> Result<Batch<'_>, Failure> {
+    fn start_batch(&self, plans: &[PlannedRun], log: &Log) -> Result<Batch<'_>, Failure> {
         let targets = Targets::open(plans, self.jobs.unwrap_or(self.pool.size()))?;
         let seed = Seed(log.header.seed);
         let batch = self.args.output.batch(
             self.pool,
             targets,
-            name.to_string(),
+            "explore".to_string(),
             seed,
             self.resume.as_deref(),
         )?;
@@ -223,10 +218,6 @@ impl Search<'_> {
             // If this fails, we only lose the link.
             batch.directory.link_as_latest().ok();
         }
-        Ok(batch)
-    }
-
-    fn parallelism(&self) -> Parallelism {
-        Parallelism::new(self.jobs, self.pool.size())
+        Ok(Batch { jobs: self.jobs, ..batch })
     }
 }

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_runner::batch::merge;
-use splitbrain_search::campaign;
 use splitbrain_search::campaign::log::Kind;
+use splitbrain_search::campaign::merge::{self, Results};
 use splitbrain_search::explore::outcome;
 
 use super::output::Output;
@@ -36,35 +35,21 @@ pub(super) struct Args {
 
 pub(super) fn main(args: &Args) -> CommandResult {
     let output = Output { out: args.out.clone(), quiet: true, style: args.style };
-    if campaign::merge::is_campaign(&args.parts[0]) {
-        return merge_campaign(&args.parts, &output);
-    }
-
     let parts = merge::open(&args.parts)?;
-    let directory = output.create_directory(&parts[0].summary.suite)?;
-    let summary = merge::merge(&parts, &directory)?;
+    let Results { directory, summary, log } =
+        merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
     directory.link_as_latest().context("cannot link `latest` to the merged results")?;
 
-    print(&(text::wrapped("", &merge::describe_comparison(&parts)).join("\n") + "\n\n"));
-    let width = text::name_width(summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose)));
-    for run in &summary.runs {
-        print(&text::test_line(run, width, &style::stdout(args.style)));
+    let style = style::stdout(args.style);
+    if log.header.kind == Kind::Explore {
+        let report = outcome::save(&log, &summary, &directory)?;
+        output.save(&directory, &|style| text::explore(&report, style))?;
+        print(&text::explore_brief(&report, &style));
+    } else {
+        let names = summary.runs.iter().map(|run| (run.name.as_str(), &run.purpose));
+        let width = text::name_width(names);
+        summary.runs.iter().for_each(|run| print(&text::test_line(run, width, &style)));
+        output.publish_suite(&directory, &summary, false)?;
     }
-    output.publish_suite(&directory, &summary, false)?;
     Ok(ExitCode::from_result(summary.result))
-}
-
-fn merge_campaign(paths: &[PathBuf], output: &Output) -> CommandResult {
-    let parts = campaign::merge::open(paths)?;
-    let whole = campaign::merge::merge(&parts, output.create_directory(&parts[0].summary.suite)?)?;
-    whole.directory.link_as_latest().context("cannot link `latest` to the merged results")?;
-    if whole.log.header.kind != Kind::Explore {
-        output.publish_suite(&whole.directory, &whole.summary, false)?;
-        return Ok(ExitCode::from_result(whole.summary.result));
-    }
-
-    let report = outcome::save(&whole.log, &whole.summary, &whole.directory)?;
-    output.save(&whole.directory, &|style| text::explore(&report, style))?;
-    print(&text::explore_brief(&report, &style::stdout(output.style)));
-    Ok(ExitCode::from_result(whole.summary.result))
 }

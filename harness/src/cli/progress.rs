@@ -73,7 +73,7 @@ impl Progress for Results {
         self.live.event(at, event, operations_ok);
     }
 
-    fn run_ends(&self, run: &RunRecord) {
+    fn run_ends(&self, run: &RunRecord, _took: Micros) {
         let line = text::with_width(style::columns(), || {
             text::test_line(run, *self.name_width.lock(), &self.style)
         });

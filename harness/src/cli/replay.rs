@@ -5,19 +5,20 @@
 //! recorded run did.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_judge::ExitCode;
 use splitbrain_judge::measure::rate;
 use splitbrain_record::{RunRecord, SuiteRecord, Symptom};
 use splitbrain_reports::text::{self, FailureRate, Repetition, Replay};
 use splitbrain_results::directory::SuiteDirectory;
-use splitbrain_runner::batch::Targets;
+use splitbrain_runner::batch::{Batch, Progress, Targets};
 use splitbrain_runner::pool::Pool;
-use splitbrain_runner::pool::parallelism::Parallelism;
-use splitbrain_search::campaign::Campaign;
 use splitbrain_search::campaign::log::Log;
-use splitbrain_search::replay::{RecordedRun, Repetitions, ReplayPlan, first_anomaly};
+use splitbrain_search::replay::{RecordedRun, ReplayPlan, first_anomaly};
+use splitbrain_search::suite::{self, SuiteRun};
 
 use super::output::Output;
 use super::{CommandResult, JobsArg, number, print, style, with_pool};
@@ -72,25 +73,32 @@ impl Replayer<'_> {
     fn run(&self, pool: &Pool) -> CommandResult {
         let args = self.args;
         let plans = self.replay.runs(args.runs, args.fresh, &self.symptom);
-        let progress = |records: &[RunRecord], took| print_rate(args, &self.symptom, records, took);
-        let repetitions = Repetitions { plans: &plans, progress: &progress };
+        let seed = self.replay.plan.seed;
         let resume = args.resume.as_deref();
-        let log = Log::open(repetitions.header(), resume)?;
+        let log = Log::open(suite::header(&plans, None, seed, None)?, resume)?;
 
         let targets = Targets::open(&plans, self.jobs)?;
         let name = format!("{}-replay", self.replay.plan.name);
-        let batch = args.output.batch(pool, targets, name, self.replay.plan.seed, resume)?;
+        let batch = args.output.batch(pool, targets, name, seed, resume)?;
+        let mut replays = SuiteRun::new(Batch { jobs: Some(self.jobs), ..batch }, log)?;
 
+        let rate = RateSoFar {
+            output: args.output.clone(),
+            symptom: self.symptom.clone(),
+            planned: args.runs.into(),
+            finished: Mutex::new(replays.campaign.records.clone()),
+        };
+        let progress = if args.runs == 1 { args.output.progress() } else { Arc::new(rate) };
+        replays.run(&plans, progress)?;
+
+        let summary = replays.conclude()?;
+        let directory = &replays.campaign.batch.directory;
         if args.runs == 1 {
-            let summary = batch.run(&plans, args.output.progress())?;
-            self.publish_comparison(&batch.directory, &summary)?;
-            Ok(ExitCode::from_result(summary.result))
+            self.publish_comparison(directory, &summary)?;
         } else {
-            let campaign = Campaign::new(&batch, log, Parallelism::fixed(self.jobs))?;
-            let summary = repetitions.run(campaign)?;
-            self.publish_failure_rate(&batch.directory, &summary)?;
-            Ok(ExitCode::from_result(summary.result))
+            self.publish_failure_rate(directory, &summary)?;
         }
+        Ok(ExitCode::from_result(summary.result))
     }
 
     /// Reports a single replay: how it differs from the recorded run, and then its own result.
@@ -149,16 +157,27 @@ impl Replayer<'_> {
     }
 }
 
-/// Prints a line for the replay that just finished, with the failure rate so far.
-fn print_rate(args: &Args, symptom: &Symptom, finished: &[RunRecord], took: Micros) {
-    let run = finished.last().expect("a replay has ended");
-    let line = Repetition {
-        number: finished.len() as u64,
-        planned: args.runs.into(),
-        run,
-        failed: rate::shows(symptom, run),
-        so_far: rate::share(symptom, finished),
-        took,
-    };
-    args.output.note(&text::repetition(&line, &style::file(args.output.style)));
+/// Prints a line for each replay, with the failure rate so far.
+struct RateSoFar {
+    output: Output,
+    symptom: Symptom,
+    planned: u64,
+    finished: Mutex<Vec<RunRecord>>,
+}
+
+impl Progress for RateSoFar {
+    fn run_ends(&self, run: &RunRecord, took: Micros) {
+        let mut finished = self.finished.lock();
+        finished.push(run.clone());
+
+        let line = Repetition {
+            number: finished.len() as u64,
+            planned: self.planned,
+            run,
+            failed: rate::shows(&self.symptom, run),
+            so_far: rate::share(&self.symptom, &finished),
+            took,
+        };
+        self.output.note(&text::repetition(&line, &style::file(self.output.style)));
+    }
 }

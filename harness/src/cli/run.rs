@@ -11,7 +11,7 @@ use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{
-    Cause, Diagnostic, PartRecord, Purpose, RunResult, Scenario, SuitePlan, SuiteRecord, Waiver,
+    Cause, Diagnostic, Purpose, RunRecord, RunResult, Scenario, SuitePlan, SuiteRecord, Waiver,
     units,
 };
 use splitbrain_reports::text;
@@ -25,7 +25,9 @@ use splitbrain_runner::suite::plan::{self, PlannedRun};
 use splitbrain_runner::suite::settings::{self, Assignment};
 use splitbrain_runner::suite::stop::Stop;
 use splitbrain_runner::suite::{Suite, scenarios};
+use splitbrain_search::campaign::log::{Header, Log};
 use splitbrain_search::standard::StandardSuite;
+use splitbrain_search::suite::SuiteRun;
 use splitbrain_targets::KnownTargets;
 
 use super::output::Output;
@@ -90,7 +92,7 @@ struct PlannedSuite {
     name: String,
     sha256: String,
     seed: Seed,
-    part: Option<PartRecord>,
+    header: Header,
     /// The standard tests, which are planned as their measurements come in.
     standard: Option<StandardSuite>,
     /// The suite's own tests.
@@ -227,15 +229,14 @@ fn prepare(
 
     // `--part` keeps only its own share of the runs, but records the runs in all parts, because
     // `merge` needs that list.
-    let mut part_record = None;
+    let runs_of_all_parts = plan_runs(&suite, args.repeat, seed, kinds)?;
+    let header =
+        splitbrain_search::suite::header(&runs_of_all_parts, standard.as_ref(), seed, args.part)?;
     if let Some(part) = args.part {
-        let selected = part.select(&suite);
         if fixed_seed.is_none() {
             return Err(part_needs_seed(part));
         }
-        let runs_of_all_parts = plan_runs(&suite, args.repeat, seed, kinds)?;
-        part_record = Some(part.record(&runs_of_all_parts)?);
-        suite = selected;
+        suite = part.select(&suite);
     }
     if args.stop_on_violation {
         stop_runs_on_violation(&mut suite);
@@ -251,7 +252,7 @@ fn prepare(
         name: suite.suite,
         sha256,
         seed,
-        part: part_record,
+        header,
         standard,
         runs,
         targets,
@@ -271,16 +272,10 @@ fn prepare_standard(
     if !args.is_standard() && !suite.has_standard_tests() {
         return Ok(None);
     }
-    if args.part.is_some() {
-        return Err(Failure::usage(Diagnostic::new(
-            "--part cannot split the standard suite, whose first tests decide the others",
-            "write it to a file with `splitbrain plan --standard`, and split that",
-        )));
-    }
 
     let mut subject = args.upgrade.apply(subject::for_standard_suite(suite, &args.set, kinds)?)?;
     subject.probe_driver(pool);
-    let standard = StandardSuite::new(subject, args.only.as_deref(), args.repeat)?;
+    let standard = StandardSuite::new(subject, args.only.as_deref(), args.repeat, args.part)?;
     if args.is_standard() {
         suite.tests.clear();
     }
@@ -335,14 +330,23 @@ fn run_suite(
     pool: &Pool,
     kinds: &KnownTargets,
 ) -> anyhow::Result<RunResult> {
-    let PlannedSuite { name, sha256, seed, part, standard, runs, targets, alternatives, scenarios } =
-        suite;
+    let PlannedSuite {
+        name,
+        sha256,
+        seed,
+        header,
+        standard,
+        runs,
+        targets,
+        alternatives,
+        scenarios,
+    } = suite;
 
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
     batch.jobs = jobs(args);
     batch.origin.suite_sha256 = Some(sha256);
-    batch.origin.part = part;
+    batch.origin.part = args.part.map(Part::record);
     batch.origin.repeat = (args.repeat > 1).then_some(args.repeat);
     batch.origin.has_answer = alternatives.is_some();
     batch.origin.scenarios = scenarios;
@@ -358,23 +362,27 @@ fn run_suite(
         ));
     }
 
-    let mut summary = match &standard {
-        Some(standard) => run_standard(args, &batch, standard, &runs)?,
-        None => batch.run(&runs, args.output.progress())?,
-    };
+    let mut suite = SuiteRun::new(batch, Log::open(header, None)?)?;
+    let progress = args.output.progress();
+    if let Some(standard) = &standard {
+        super::output::warn_about_machine(&standard.untestable(), &args.waive);
+        suite.run_standard(standard, &args.waive, &progress)?;
+    }
+    suite.run(&runs, progress)?;
 
     // Trying alternatives adds unplanned runs. `splitbrain merge` doesn't expect any in `--part`
     // results, and `--stop-on-violation` asks us to finish quickly.
     let may_add_runs = args.part.is_none() && !args.stop_on_violation;
     if may_add_runs && let Some(alternatives) = &alternatives {
-        let tried = try_alternatives(args, &mut batch, &runs, alternatives, kinds, &mut summary);
+        let tried = try_alternatives(args, &mut suite, &runs, alternatives, kinds);
         // An error must not hide the violation that we already proved.
         if let Err(error) = tried {
             eprint(&format!("error: {error:#}"));
         }
     }
 
-    match args.output.publish_suite(&batch.directory, &summary, verbose) {
+    let summary = suite.conclude()?;
+    match args.output.publish_suite(&suite.campaign.batch.directory, &summary, verbose) {
         Ok(()) => {}
         // A full disk must not hide a proven violation.
         Err(error) if summary.result == RunResult::Fail => eprint(&format!("error: {error:#}")),
@@ -383,86 +391,45 @@ fn run_suite(
     Ok(summary.result)
 }
 
-/// Runs the standard tests stage by stage, and then the suite's `own` tests.
-fn run_standard(
-    args: &Args,
-    batch: &Batch<'_>,
-    standard: &StandardSuite,
-    own: &[PlannedRun],
-) -> anyhow::Result<SuiteRecord> {
-    let progress = args.output.progress();
-    progress.expect_names(&standard.names());
-    super::output::warn_about_machine(&standard.untestable(), &args.waive);
-
-    // The summary must not pass if this process is killed between two stages.
-    let mut summary = batch.summary(SuitePlan::default(), Vec::new());
-    summary.plan.add_gap(Cause::Interrupted, "the standard suite has not finished");
-
-    let mut parallelism = batch.parallelism();
-    while !batch.pool.signals.is_interrupted() {
-        let due = standard.due(&summary.runs, batch.origin.seed);
-        if due.is_empty() {
-            let mut untested = Vec::new();
-            for test in standard.image_tests(&summary.runs) {
-                untested.extend(test.run(batch, &mut summary, &*progress)?);
-            }
-            summary.plan.gaps.clear();
-            standard.conclude(&summary.runs, &untested, &args.waive, &mut summary.plan);
-            break;
-        }
-        summary = batch.run_after(summary, &due, &mut parallelism, progress.clone())?;
-    }
-    batch.run_after(summary, own, &mut parallelism, progress)
-}
-
 /// Repeats each run that showed an anomaly with alternative settings, until it passes with one of them.
-/// Adds these runs to `summary`.
 fn try_alternatives(
     args: &Args,
-    batch: &mut Batch<'_>,
+    suite: &mut SuiteRun<'_>,
     runs: &[PlannedRun],
     alternatives: &Alternatives,
     kinds: &KnownTargets,
-    summary: &mut SuiteRecord,
 ) -> anyhow::Result<()> {
     for attempt in 0..TRIES_MAX {
         // Each attempt takes the next alternative of every run that still needs one.
         let plans: Vec<PlannedRun> = runs
             .iter()
-            .filter(|run| needs_alternative(run, summary))
+            .filter(|run| needs_alternative(run, &suite.campaign.records))
             .filter_map(|run| alternatives.for_run(run, kinds).into_iter().nth(attempt))
             .filter(has_usable_target)
             .collect();
         // An attempt without plans does not end the loop: a later alternative may have a usable target.
-        if plans.is_empty() || batch.pool.signals.is_interrupted() {
+        if plans.is_empty() || suite.campaign.batch.pool.signals.is_interrupted() {
             continue;
         }
 
         let count = units::counted(plans.len() as u64, "failed run");
         args.output.note(&format!("repeating {count} with other settings"));
-        batch.targets = Targets::open(&plans, 1)?;
-        *summary = batch.run_after(
-            summary.clone(),
-            &plans,
-            &mut batch.parallelism(),
-            args.output.progress_without_results(),
-        )?;
+        suite.campaign.batch.targets = Targets::open(&plans, 1)?;
+        suite.run(&plans, args.output.progress_without_results())?;
     }
     Ok(())
 }
 
 /// Returns whether `run` failed with an anomaly, and none of its alternatives has passed yet.
-fn needs_alternative(run: &PlannedRun, summary: &SuiteRecord) -> bool {
-    let showed_anomaly = summary.runs.iter().any(|own| {
+fn needs_alternative(run: &PlannedRun, finished: &[RunRecord]) -> bool {
+    let showed_anomaly = finished.iter().any(|own| {
         own.name == run.name && own.result == RunResult::Fail && own.verdict == Verdict::Fail
     });
 
     // An alternative is recorded as a control of its run.
     let control = Purpose::Control { of: run.name.clone() };
-    let has_passing_alternative = summary
-        .runs
-        .iter()
-        .any(|other| other.purpose == control && other.result == RunResult::Pass);
+    let has_passing_alternative =
+        finished.iter().any(|other| other.purpose == control && other.result == RunResult::Pass);
 
     showed_anomaly && !has_passing_alternative
 }

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 use splitbrain_config::units::Time;
 use splitbrain_judge::ExitCode;
 use splitbrain_reports::text;
-use splitbrain_runner::batch::Targets;
+use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::Pool;
-use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_search::campaign::Campaign;
 use splitbrain_search::campaign::log::Log;
 use splitbrain_search::replay::RecordedRun;
@@ -43,7 +42,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
             RecordedRun::open(&args.run, args.only.as_deref(), &splitbrain_targets::kinds()?)?;
         shrink(
             pool,
-            Parallelism::fixed(pool.size()),
+            Some(pool.size()),
             recorded,
             args.budget,
             args.resume.as_deref(),
@@ -57,7 +56,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
 /// `splitbrain explore` calls this as its last step, `explore_code` is that command's exit code.
 pub(super) fn shrink(
     pool: &Pool,
-    parallelism: Parallelism,
+    jobs: Option<u32>,
     recorded: RecordedRun,
     budget: Time,
     resume: Option<&Path>,
@@ -71,10 +70,14 @@ pub(super) fn shrink(
     let targets = Targets::open(std::slice::from_ref(plan), pool.size())?;
     let batch = output.batch(pool, targets, format!("{}-shrink", plan.name), plan.seed, resume)?;
 
-    let campaign = Campaign::new(&batch, log, parallelism)?;
+    let mut campaign = Campaign::new(Batch { jobs, ..batch }, log)?;
     let on_progress = |progress: Progress<'_>| print_progress(progress, output);
-    let outcome =
-        failure.shrink(campaign, &splitbrain_targets::kinds()?, budget.duration(), &on_progress)?;
+    let outcome = failure.shrink(
+        &mut campaign,
+        &splitbrain_targets::kinds()?,
+        budget.duration(),
+        &on_progress,
+    )?;
 
     match outcome {
         Outcome::NotReproduced(runs) => {
@@ -91,7 +94,7 @@ pub(super) fn shrink(
                 let reason = format!("{}; {own_reason}", explore_code.meaning());
                 report.exit = (explore_code as u8, reason);
             }
-            output.publish(&batch.directory, &|style| text::shrink(&report, style))?;
+            output.publish(&campaign.batch.directory, &|style| text::shrink(&report, style))?;
             Ok(code)
         }
     }

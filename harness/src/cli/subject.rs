@@ -175,7 +175,7 @@ pub(super) fn with_standard_tests(suite: Suite, kinds: &KnownTargets) -> Result<
     if !suite.has_standard_tests() {
         return Ok(suite);
     }
-    let standard = StandardSuite::new(for_standard_suite(&suite, &[], kinds)?, None, 1)?;
+    let standard = StandardSuite::new(for_standard_suite(&suite, &[], kinds)?, None, 1, None)?;
     standard.check_names(&suite)?;
     let mut whole = standard.preview(&suite.suite);
 

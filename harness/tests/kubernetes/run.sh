@@ -168,7 +168,7 @@ test_search() {
 job_in_the_guide() {
   sed -n '/^apiVersion: batch/,/claimName/p' "$here/../../../docs/guides/ci-advanced.md" |
     sed 's|registry.example.org/.*|lab/splitbrain:1|; s/generateName: .*/name: splitbrain-suite/; /cpu: /d
-      /securityContext/d; s/my-suite.yaml/release/; s/parallelism: 5/parallelism: 2/'
+      /securityContext/d; s/my-store.yaml/release/; s/parallelism: 5/parallelism: 2/'
 }
 is_midway() { kubectl exec "$(kubectl get pod --selector $first_part -o name)" -- sh -c 'ls /results/0/latest/*/events.jsonl'; }
 verdicts() { awk '$1 ~ /^(PASS|FAIL|UNDECIDED)$/ && $2 ~ /^[a-z]/ { print $1, $2 }' "$1" | sort -u; }

@@ -82,15 +82,6 @@ impl SuiteRecord {
         self.plan.standard.iter().flat_map(|scope| &scope.tests).any(|test| test == name)
     }
 
-    /// Inserts a run at its place in the plan, replacing any earlier run with the same name.
-    pub fn insert_run(&mut self, run: RunRecord) {
-        self.runs.retain(|other| other.name != run.name);
-        self.runs.push(run);
-
-        let goals = &self.plan.goals;
-        self.runs.sort_by_cached_key(|run| goals.iter().position(|goal| goal.name == run.name));
-    }
-
     /// Returns the planned tests that have no run, by name.
     pub fn not_started(&self) -> Vec<&str> {
         let tests = self.plan.goals.iter().filter(|goal| goal.is_test());
@@ -99,7 +90,7 @@ impl SuiteRecord {
     }
 }
 
-/// One part of a split suite, and the values that must match for parts to be merged.
+/// One part of a split suite.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PartRecord {
@@ -107,14 +98,6 @@ pub struct PartRecord {
     pub number: u32,
     /// The number of parts.
     pub of: u32,
-    /// The run names across all parts, in order.
-    pub suite_runs: Vec<String>,
-    /// The SHA-256 over all runs' plans, in hexadecimal.
-    pub plans: String,
-    /// The user's commands and check scripts in all runs.
-    pub inputs: super::FileHashes,
-    /// The Splitbrain binary's SHA-256, in hexadecimal.
-    pub build: String,
 }
 
 /// The machine that ran a suite.

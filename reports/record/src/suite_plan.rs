@@ -85,6 +85,7 @@ impl SuitePlan {
             missing.retain(|other| *other != number);
             part.goals.iter().for_each(|goal| whole.add_goal(goal.clone()));
             part.gaps.iter().for_each(|gap| whole.add_gap(gap.cause, &gap.why));
+            part.standard.iter().for_each(|scope| whole.add_scope(scope));
         }
 
         if !missing.is_empty() {
@@ -94,6 +95,19 @@ impl SuitePlan {
             whole.is_part = true;
         }
         whole
+    }
+
+    /// Adds what one part of the standard suite covered. Each part measures the store for itself.
+    fn add_scope(&mut self, scope: &StandardScope) {
+        let Some(known) = self.standard.iter_mut().find(|known| known.guarantee == scope.guarantee)
+        else {
+            return self.standard.push(scope.clone());
+        };
+        for untested in &scope.untested {
+            if !known.untested.contains(untested) {
+                known.untested.push(untested.clone());
+            }
+        }
     }
 }
 

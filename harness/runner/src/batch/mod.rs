@@ -1,13 +1,11 @@
 //! A batch is all the runs from one command. They share a directory, targets and a summary.
 //!
 //! For example, `splitbrain run` on a suite with three tests makes a batch with three runs. We open
-//! each target once, hand the runs to the pool, and rewrite `summary.json` as each run finishes. If
-//! an overloaded machine left a run undecided, we repeat that run on its own at the end.
+//! each target once, and turn each plan into a job for the pool. A campaign decides which jobs run
+//! when.
 
-mod in_order;
 pub mod inputs;
 pub mod machine;
-pub mod merge;
 pub mod selection;
 mod targets;
 
@@ -18,7 +16,7 @@ use splitbrain_history::Micros;
 use splitbrain_history::seed::Seed;
 use splitbrain_judge::{self as judge, ExitCode};
 use splitbrain_record::{
-    Cause, Event, Goal, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
+    Cause, Event, HostRecord, PartRecord, RunRecord, RunResult, SCHEMA_VERSION, Scenario,
     SuitePlan, SuiteRecord, TargetRecord,
 };
 
@@ -27,10 +25,9 @@ pub use targets::{OpenTarget, Targets};
 use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_testbed::clock::micros;
 
-use self::in_order::InOrder;
+use crate::pool::Pool;
 use crate::pool::job::Job;
 use crate::pool::parallelism::Parallelism;
-use crate::pool::{FinishedJob, Pool};
 use crate::run::Listener;
 use crate::run::prompt::Prompt;
 use crate::run::setup;
@@ -47,8 +44,8 @@ pub trait Progress: Send + Sync {
     /// Reports a run event. If the event is `None`, this only updates the time and the successful
     /// operation count.
     fn event(&self, _at: Micros, _event: Option<&Event>, _operations_ok: u64) {}
-    /// Reports a judged run.
-    fn run_ends(&self, _run: &RunRecord) {}
+    /// Reports a judged run, and how long it took.
+    fn run_ends(&self, _run: &RunRecord, _took: Micros) {}
     /// Reports a run that was left undecided by an overloaded machine, and will be repeated.
     fn run_deferred(&self, _run: &RunRecord) {}
 }
@@ -139,131 +136,13 @@ impl Batch<'_> {
         }
     }
 
-    /// Executes each plan once and returns the summary, with the runs in the same order as `plans`.
-    ///
-    /// We rewrite the summary after each run, so that a killed harness only loses the current run.
-    pub fn run(
-        &self,
-        plans: &[PlannedRun],
-        progress: Arc<dyn Progress>,
-    ) -> anyhow::Result<SuiteRecord> {
-        let summary = self.summary(SuitePlan::default(), Vec::new());
-        self.run_after(summary, plans, &mut self.parallelism(), progress)
-    }
-
     /// Returns a limit on the runs that execute side by side. It learns from the runs that use it.
     pub fn parallelism(&self) -> Parallelism {
         Parallelism::new(self.jobs, self.pool.size())
     }
 
-    /// Executes `plans` and adds their results to `summary`, saving it after each run.
-    ///
-    /// If a run was undecided only because the machine was overloaded, we repeat it once, on its
-    /// own. We never repeat any other run, because a second try must not turn a failure into a
-    /// pass.
-    pub fn run_after(
-        &self,
-        mut summary: SuiteRecord,
-        plans: &[PlannedRun],
-        parallelism: &mut Parallelism,
-        progress: Arc<dyn Progress>,
-    ) -> anyhow::Result<SuiteRecord> {
-        progress.batch_begins(plans);
-        plans.iter().for_each(|plan| summary.plan.add_goal(Goal::test(&plan.name)));
-        summary = self.save(summary)?;
-
-        let (alone, together): (Vec<PlannedRun>, Vec<PlannedRun>) = plans
-            .iter()
-            .cloned()
-            .partition(|plan| self.jobs == Some(1) || self.targets.must_run_alone(plan));
-        summary = self.execute(summary, &together, parallelism, &progress)?;
-        summary = self.execute(summary, &alone, &mut Parallelism::fixed(1), &progress)?;
-
-        let mut again = plans.to_vec();
-        again.retain(|plan| self.needs_repetition(plan, &summary));
-        summary.repeated.extend(again.iter().map(|plan| plan.name.clone()));
-        summary = self.execute(summary, &again, &mut Parallelism::fixed(1), &progress)?;
-
-        self.conclude(summary)
-    }
-
-    /// Executes each of `plans`, and puts its record into `summary`.
-    fn execute(
-        &self,
-        mut summary: SuiteRecord,
-        plans: &[PlannedRun],
-        parallelism: &mut Parallelism,
-        progress: &Arc<dyn Progress>,
-    ) -> anyhow::Result<SuiteRecord> {
-        let progress = InOrder::new(progress.clone());
-        let mut waiting = (1..).zip(plans);
-        let mut next_job = || {
-            let (number, plan) = waiting.next()?;
-            Some(self.announce_job(plan, number, plans.len(), &progress))
-        };
-
-        let mut queue = self.pool.queue();
-        while let Some(job) = queue.next(parallelism, &mut next_job)? {
-            let FinishedJob { index, plan, record, .. } = job;
-            let record = match record {
-                Ok(record) => record,
-                // An environment error must not hide a violation from an earlier run.
-                Err(error) if summary.result == RunResult::Fail => {
-                    self.record_of_error(&plan, &error)
-                }
-                Err(error) => return Err(error),
-            };
-            summary.insert_run(record.clone());
-
-            if self.needs_repetition(&plan, &summary) {
-                progress.update(index, move |shown| shown.run_deferred(&record));
-            } else {
-                progress.update(index, move |shown| shown.run_ends(&record));
-            }
-            progress.finish(index);
-            summary = self.save(summary)?;
-        }
-        Ok(summary)
-    }
-
-    fn needs_repetition(&self, plan: &PlannedRun, summary: &SuiteRecord) -> bool {
-        // We must not put somebody's running database through a second failover.
-        let is_ours = !self.targets.get(plan).target.description().is_external();
-        let record = summary.runs.iter().find(|run| run.name == plan.name);
-
-        // Until a test has got past its setup, an error more likely means that the target is wrong.
-        let can_start = summary.runs.iter().any(|run| run.result != RunResult::Environment);
-        is_ours
-            && can_start
-            && record.is_some_and(judge::was_overloaded)
-            && !summary.repeated.contains(&plan.name)
-            && !self.pool.signals.is_interrupted()
-    }
-
-    /// Tells `progress` that run `number` of `total` is starting, and returns a job that reports to
-    /// it.
-    fn announce_job(
-        &self,
-        plan: &PlannedRun,
-        number: usize,
-        total: usize,
-        progress: &Arc<InOrder>,
-    ) -> Job {
-        let job = self.job(plan.clone(), &self.directory);
-        let plan = plan.clone();
-        let target = job.target_record.clone();
-        progress.update(number - 1, move |shown| shown.run_begins(number, total, &plan, &target));
-
-        let progress = progress.clone();
-        let listener: Listener = Box::new(move |at, event, ok| {
-            let event = event.cloned();
-            progress.update(number - 1, move |shown| shown.event(at, event.as_ref(), ok));
-        });
-        Job { listener, ..job }
-    }
-
     /// Returns the record for a run whose job failed with an environment error.
-    fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
+    pub fn record_of_error(&self, plan: &PlannedRun, error: &anyhow::Error) -> RunRecord {
         let OpenTarget { target, record } = self.targets.get(plan);
         let setup = setup(plan, target, record.clone());
         judge::without_files(RunRecord::new(&setup), Cause::Setup, format!("{error:#}"))

@@ -5,21 +5,17 @@
 //! run, and each run's plan still derives from its name.
 
 use std::fmt;
-use std::path::Path;
 use std::str::FromStr;
 
-use anyhow::Context as _;
 use splitbrain_config::usage::usage;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Diagnostic, PartRecord};
-use splitbrain_results::hash::{hash, hexadecimal, sha256};
+use splitbrain_results::hash::sha256;
 use splitbrain_targets::KnownTargets;
-use splitbrain_targets::loading::TargetSpec;
 
-use super::inputs;
-use crate::suite::plan::{self, PlannedRun};
-use crate::suite::{self, Suite, limits};
+use crate::suite::plan::{self};
+use crate::suite::{Suite, limits};
 
 /// The slice of a suite that one machine runs. `2/5` is the second of five parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,35 +52,20 @@ impl Part {
         usize::from(u16::from_be_bytes([hash[0], hash[1]])) % self.of + 1 == self.number
     }
 
-    /// Returns the suite with only this part's runs. We deal runs out round-robin, because
-    /// neighboring runs often take about as long. A part is empty if its number exceeds the number
-    /// of runs.
-    pub fn select(self, suite: &Suite) -> Suite {
-        let runs = suite.tests.iter().skip(self.number - 1).step_by(self.of).cloned().collect();
-        Suite { tests: runs, ..suite.clone() }
+    /// Returns this part's share of a list. We deal the items out round-robin, because neighboring
+    /// tests often take about as long. A part is empty if its number exceeds the number of items.
+    pub fn share<T>(self, all: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+        all.skip(self.number - 1).step_by(self.of)
     }
 
-    /// Returns the record that `merge` needs. `planned` holds the runs from all parts.
-    pub fn record(self, planned: &[PlannedRun]) -> anyhow::Result<PartRecord> {
-        // An inline target description contains paths, which differ between machines.
-        let portable = |target: &TargetSpec| TargetSpec { own: None, ..target.clone() };
-        let mut plans = String::new();
-        for run in planned {
-            let target = portable(&run.target);
-            let control = run.control.as_ref().map(portable);
-            let run = PlannedRun { target, control, ..run.clone() };
-            plans.push_str(&suite::write(&run.to_suite(&run.name), &[]));
-        }
+    /// Returns the suite with only this part's tests.
+    pub fn select(self, suite: &Suite) -> Suite {
+        Suite { tests: self.share(suite.tests.iter().cloned()).collect(), ..suite.clone() }
+    }
 
-        let build = hash(Path::new("/proc/self/exe"));
-        Ok(PartRecord {
-            number: self.number as u32,
-            of: self.of as u32,
-            suite_runs: planned.iter().map(|run| run.name.clone()).collect(),
-            plans: hexadecimal(&sha256(plans)),
-            inputs: planned.iter().flat_map(inputs::hash_test).collect(),
-            build: build.context("cannot read the splitbrain executable")?,
-        })
+    /// Returns the record for a summary.
+    pub fn record(self) -> PartRecord {
+        PartRecord { number: self.number as u32, of: self.of as u32 }
     }
 }
 
@@ -134,18 +115,20 @@ pub fn numbered_names(name: &str, times: u32) -> impl Iterator<Item = String> {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use splitbrain_record::Purpose;
 
     use super::*;
+    use crate::suite;
+    use crate::suite::plan::PlannedRun;
     use crate::suite::testing::kinds;
 
-    pub(crate) fn builtin() -> Suite {
+    fn builtin() -> Suite {
         let (name, text) = suite::builtin();
         suite::parse(name, text, &kinds()).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    pub(crate) fn plans(suite: &Suite) -> Vec<PlannedRun> {
+    fn plans(suite: &Suite) -> Vec<PlannedRun> {
         plan::expand(suite, &kinds(), Seed(1), None).unwrap()
     }
 

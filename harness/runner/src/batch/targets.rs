@@ -1,6 +1,6 @@
 //! Opens a batch's targets, and checks that this machine can run its plans.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -83,16 +83,9 @@ impl Targets {
         Ok(Targets { opened })
     }
 
-    /// Returns each program's name, version and hash.
-    pub fn programs(&self) -> BTreeSet<String> {
-        let records = self.opened.iter().map(|(_, opened)| &opened.record);
-        records
-            .map(|record| {
-                let TargetRecord { name, version, binary, inputs, .. } = record;
-                let scripts = inputs.iter().map(|(file, hash)| format!(", {file} {hash:.12}"));
-                format!("{name} {version} (sha256 {binary:.12}{})", scripts.collect::<String>())
-            })
-            .collect()
+    /// Returns each target with what the report says about it.
+    pub fn records(&self) -> impl Iterator<Item = (&TargetSpec, &TargetRecord)> {
+        self.opened.iter().map(|(spec, opened)| (spec, &opened.record))
     }
 
     /// Returns whether other runs at the same time could change this run's result, or its nodes

@@ -24,12 +24,14 @@ pub struct Job {
     pub plan: PlannedRun,
     /// The store under test.
     pub target: Arc<Target>,
-    pub(crate) target_record: TargetRecord,
+    /// What the report says about the target.
+    pub target_record: TargetRecord,
     /// Where the run's files go.
     pub directory: RunDirectory,
     /// The header comment lines for `plan.yaml`.
     pub header: Vec<String>,
-    pub(crate) listener: Listener,
+    /// Receives the run's events as they happen.
+    pub listener: Listener,
     /// Whether to keep the nodes' data even if the run passes.
     pub keep_data: bool,
     /// See [`RunContext::prompt`].

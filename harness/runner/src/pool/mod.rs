@@ -10,7 +10,8 @@
 //!
 //! ```text
 //! let mut queue = pool.queue();
-//! while let Some(finished) = queue.next(&mut parallelism, &mut || plans.next().map(job))? { ... }
+//! queue.start(job);
+//! while queue.wait(TICK)?.is_none() { ... }
 //! ```
 
 pub mod job;
@@ -32,7 +33,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::job::Job;
-use self::parallelism::Parallelism;
 use self::signals::Signals;
 use crate::suite::plan::PlannedRun;
 
@@ -116,7 +116,6 @@ impl Pool {
             pool: self,
             idle: self.workers.clone(),
             running: JoinSet::new(),
-            started: 0,
             stop: watch::Sender::new(false),
         }
     }
@@ -127,15 +126,12 @@ pub struct Queue<'a> {
     pool: &'a Pool,
     idle: Vec<Arc<Processes>>,
     running: JoinSet<(Arc<Processes>, FinishedJob)>,
-    started: usize,
     /// Asks the running jobs to end early.
     stop: watch::Sender<bool>,
 }
 
 /// A job that has ended.
 pub struct FinishedJob {
-    /// The number of jobs that the queue started before this one.
-    pub index: usize,
     /// The plan that was executed.
     pub plan: PlannedRun,
     /// The directory with the run's files.
@@ -147,33 +143,6 @@ pub struct FinishedJob {
 }
 
 impl Queue<'_> {
-    /// Starts as many jobs from `source` as `parallelism` allows, and returns when one finishes.
-    ///
-    /// Returns `None` when there are no jobs left. After a signal, we start no new jobs. The
-    /// running jobs end early, but are still judged and returned.
-    pub fn next(
-        &mut self,
-        parallelism: &mut Parallelism,
-        source: &mut dyn FnMut() -> Option<Job>,
-    ) -> anyhow::Result<Option<FinishedJob>> {
-        loop {
-            while !self.pool.signals.is_interrupted()
-                && parallelism.allows_another(self.running.len())
-                && let Some(job) = source()
-            {
-                self.start(job);
-            }
-            if self.running.is_empty() {
-                return Ok(None);
-            }
-
-            if let Some(job) = self.wait(TICK)? {
-                job.record.iter().for_each(|record| parallelism.learn(record));
-                return Ok(Some(job));
-            }
-        }
-    }
-
     /// Waits until one job ends. Returns `None` after `limit`, or if no job is running.
     pub fn wait(&mut self, limit: Duration) -> anyhow::Result<Option<FinishedJob>> {
         let mut interrupt = self.pool.signals.interrupt.subscribe();
@@ -218,15 +187,13 @@ impl Queue<'_> {
     pub fn start(&mut self, job: Job) {
         let worker = self.idle.pop().expect("a worker is idle");
         let stop = self.stop.subscribe();
-        let index = self.started;
-        self.started += 1;
 
         let task = async move {
             let plan = job.plan.clone();
             let directory = job.directory.clone();
             let began = Instant::now();
             let record = job.execute(worker.clone(), stop).await;
-            (worker, FinishedJob { index, plan, directory, record, took: micros(began.elapsed()) })
+            (worker, FinishedJob { plan, directory, record, took: micros(began.elapsed()) })
         };
         self.running.spawn_on(task, self.pool.runtime.handle());
     }

@@ -4,7 +4,6 @@
 //! For example, if a search is killed during its 41st run, the log holds 40 runs. On `--resume`, we
 //! check that the header describes the same search and the same programs, and continue from there.
 
-use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::Path;
 
@@ -15,17 +14,20 @@ use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunOutcome, RunRecord, RunResult, SuitePlan};
 use splitbrain_reports::text::Offer;
+use splitbrain_results::hash::hash;
 use splitbrain_results::input;
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_runner::batch::selection::Part;
+use splitbrain_targets::OWN_PROGRAM;
 
+use super::identity::Identity;
 use super::trial::{TestedImage, Trial};
 
 /// The log's file name.
-pub(super) const FILE: &str = "campaign.jsonl";
+const FILE: &str = "campaign.jsonl";
 
 /// The log's format version.
-const VERSION: u32 = 7;
+const VERSION: u32 = 8;
 
 /// A campaign gives up once this many runs in a row fail to start. The first limit applies if no
 /// run has started yet, and the second applies later on.
@@ -36,12 +38,12 @@ const LATER_ERRORS_MAX: usize = 12;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
+    /// `run`
+    Run,
     /// `explore`
     Explore,
     /// `shrink`
     Shrink,
-    /// `replay -n`
-    Replay,
 }
 
 /// The log's first line, which identifies the campaign.
@@ -52,11 +54,10 @@ pub struct Header {
     pub kind: Kind,
     /// A human-readable description of what we test.
     pub subject: String,
-    /// A hash of everything that must match for `--resume` and `merge`.
-    pub fingerprint: String,
-    /// The programs under test, which must match too. Empty until the targets are opened.
-    #[serde(default)]
-    pub programs: BTreeSet<String>,
+    /// Everything that must match for `--resume` and `merge`.
+    pub identity: Identity,
+    /// For a split suite, the runs in all its parts, in order.
+    pub tests: Vec<String>,
     /// The seed for the plans.
     pub seed: u64,
     /// This part's number, and the total number of parts.
@@ -70,14 +71,22 @@ pub struct Header {
 }
 
 impl Header {
-    /// Creates a header for a new campaign.
+    /// Creates a header for a new campaign. `fingerprint` is a hash of what it plans to test.
     pub(crate) fn new(kind: Kind, subject: String, fingerprint: String, seed: Seed) -> Header {
+        let mut identity = Identity::default();
+        identity.add("command", format!("{kind:?}").to_lowercase());
+        // The parts of a search may have different seeds.
+        if kind == Kind::Run {
+            identity.add("seed", seed);
+        }
+        identity.add("plan", fingerprint);
+
         Header {
             version: VERSION,
             kind,
             subject,
-            fingerprint,
-            programs: BTreeSet::new(),
+            identity,
+            tests: Vec::new(),
             seed: seed.0,
             part: (1, 1),
             command: None,
@@ -87,41 +96,32 @@ impl Header {
     }
 
     /// Limits the campaign to one part.
-    pub(crate) fn with_part(self, part: Option<Part>) -> Header {
-        let part = part.map_or((1, 1), |Part { number, of }| (number as u64, of as u64));
-        Header { part, ..self }
+    pub(crate) fn with_part(mut self, part: Option<Part>) -> anyhow::Result<Header> {
+        let Part { number, of } = part.unwrap_or(Part { number: 1, of: 1 });
+        self.identity.add("number of parts", of);
+        if of > 1 {
+            let build =
+                hash(OWN_PROGRAM.as_ref()).context("cannot read the splitbrain executable")?;
+            self.identity.add("build of Splitbrain", build);
+        }
+        Ok(Header { part: (number as u64, of as u64), ..self })
     }
 
     /// Records the programs under test. Fails if an earlier session tested different programs,
     /// because its passes would say nothing about the new ones.
-    pub(super) fn set_programs(&mut self, programs: BTreeSet<String>) -> anyhow::Result<()> {
-        if let Some(why) = self.why_other_programs(&programs) {
-            let message = format!("this search {why}");
-            return Err(usage(Diagnostic::new(message, "start a new one, without --resume")));
+    pub(super) fn add_programs(&mut self, programs: Identity) -> anyhow::Result<()> {
+        if let Some(difference) = self.identity.difference(&programs) {
+            let message = format!("the earlier session tested something else: {difference}");
+            return Err(usage(Diagnostic::new(message, "start again, without --resume")));
         }
-        self.programs = programs;
+        self.identity.extend(programs);
         Ok(())
-    }
-
-    /// Describes how `programs` differ from the programs that the campaign tested, or returns
-    /// `None` if they don't conflict.
-    pub(super) fn why_other_programs(&self, programs: &BTreeSet<String>) -> Option<String> {
-        let tested = self.programs.difference(programs).next()?;
-        let now = programs.difference(&self.programs).next()?;
-        Some(format!("tested {tested}, not {now}"))
     }
 
     /// Returns whether the header has the current version and a valid part number.
     fn is_valid(&self) -> bool {
         let (number, of) = self.part;
         self.version == VERSION && (1..=of).contains(&number)
-    }
-
-    /// Returns whether both headers belong to the same campaign.
-    pub(super) fn belongs_with(&self, other: &Header) -> bool {
-        self.kind == other.kind
-            && self.fingerprint == other.fingerprint
-            && self.part.1 == other.part.1
     }
 }
 
@@ -141,7 +141,9 @@ impl Log {
         let Some(directory) = resume else { return Ok(Log { header, trials: Vec::new() }) };
 
         let log = Log::read(directory)?;
-        if log.header.belongs_with(&header) && log.header.part == header.part {
+        if log.header.identity.difference(&header.identity).is_none()
+            && log.header.part == header.part
+        {
             return Ok(log);
         }
 
@@ -257,7 +259,7 @@ fn parse_trial(line: &str) -> anyhow::Result<Trial> {
     let trial: Trial = serde_json::from_str(line)?;
 
     // We use the name as a path, so it must be safe.
-    if !trial.name.starts_with(char::is_alphanumeric) || trial.name.contains('/') {
+    if !nofollow::stays_below(trial.name.as_ref()) {
         bail!("expected the name of a run");
     }
     Ok(trial)
@@ -272,11 +274,15 @@ mod tests {
     #[test]
     fn a_campaign_is_not_resumed_with_another_program() {
         let mut header = Header::new(Kind::Explore, "kv".into(), "one".into(), Seed(7));
-        let mut resume = |program: &str| header.set_programs([program.to_string()].into());
+        let mut resume = |version: &str| {
+            let mut programs = Identity::default();
+            programs.add("version of kv", version);
+            header.add_programs(programs)
+        };
 
-        assert!(resume("kv 1.0").is_ok());
-        assert!(resume("kv 1.0").is_ok());
-        assert!(resume("kv 2.0").unwrap_err().to_string().contains("tested kv 1.0, not kv 2.0"));
+        assert!(resume("1.0").is_ok());
+        assert!(resume("1.0").is_ok());
+        assert!(resume("2.0").unwrap_err().to_string().contains("kv is 1.0 in one, and 2.0 in"));
     }
 
     #[test]

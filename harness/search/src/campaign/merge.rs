@@ -1,18 +1,20 @@
-//! Merges campaign parts that ran on separate machines.
+//! Merges the parts of a suite or a search that ran on separate machines.
 //!
-//! For example, after `explore --part 1/2` and `explore --part 2/2`, we check that both logs belong
-//! to the same search, copy their kept runs into one directory, and combine the logs in time order.
+//! We check that all logs belong to the same campaign, copy the kept runs into one directory, and
+//! judge them together. For example, merging parts `1/3` and `3/3` can't pass even if all their runs
+//! did, because part `2/3` is missing.
 
 use std::path::{Path, PathBuf};
 
 use splitbrain_config::usage::usage;
 use splitbrain_judge as judge;
-use splitbrain_record::{Diagnostic, SuitePlan, SuiteRecord};
+use splitbrain_record::{Diagnostic, Goal, Purpose, RunRecord, RunResult, SuitePlan, SuiteRecord};
 use splitbrain_results::directory::SuiteDirectory;
+use splitbrain_results::nofollow::stays_below;
 use splitbrain_results::sparse::{Links, copy};
 use splitbrain_results::{abandoned, summary};
 
-use super::log::{self, Log};
+use super::log::{Kind, Log};
 
 /// The results from a whole campaign, or from one part.
 #[derive(Clone)]
@@ -25,100 +27,277 @@ pub struct Results {
     pub log: Log,
 }
 
-/// Returns whether `path` is a campaign directory.
-pub fn is_campaign(path: &Path) -> bool {
-    path.join(log::FILE).is_file()
-}
-
 /// Opens the parts and checks that they belong together.
 pub fn open(paths: &[PathBuf]) -> anyhow::Result<Vec<Results>> {
-    let mut parts = Vec::new();
+    let mut parts: Vec<Results> = Vec::new();
     for path in paths {
         let (directory, summary) = summary::open(path)?;
-        let part = Results { directory, summary, log: Log::read(path)? };
+        let part = Results { log: Log::read(directory.path())?, directory, summary };
 
-        if let Some(problem) = why_unfit(&part, &parts) {
-            return Err(usage(Diagnostic::new(
-                format!("{} {problem}", path.display()),
-                "give each part of one `explore --part` once, after it has finished",
-            )));
-        }
+        part.check_complete().map_err(usage)?;
+        parts.iter().try_for_each(|earlier| check_compatible(earlier, &part)).map_err(usage)?;
         parts.push(part);
     }
+
+    parts.sort_by_key(|part| part.log.header.part);
     Ok(parts)
 }
 
-/// Returns why a part cannot be merged with the `earlier` parts, or `None` if it can.
-fn why_unfit(part: &Results, earlier: &[Results]) -> Option<String> {
-    let header = &part.log.header;
-    for other in earlier {
-        if !header.belongs_with(&other.log.header) {
-            return Some(format!(
-                "belongs to a different search than {}",
-                other.directory.path().display()
+impl Results {
+    /// Checks that this is a finished part, with the files of every run that didn't pass.
+    fn check_complete(&self) -> Result<(), Diagnostic> {
+        let Results { directory, summary, log } = self;
+        let path = directory.path().display();
+
+        if summary.part.is_none() && log.header.kind != Kind::Explore {
+            return Err(Diagnostic::new(
+                format!("{path} is not a part of a suite: it was run without --part"),
+                "`splitbrain run SUITE --part 1/3 --seed 7` runs the first of three parts",
             ));
         }
-        if let Some(why) = header.why_other_programs(&other.log.header.programs) {
-            return Some(why);
+        if abandoned::writer(directory.path()).is_some_and(|writer| writer.alive) {
+            let help = "merge the parts when all have finished";
+            return Err(Diagnostic::new(format!("{path} is still running"), help));
         }
-        if header.part == other.log.header.part {
-            return Some(format!("is part {} again", header.part.0));
+
+        // The summary is untrusted input, and these names become paths.
+        let help = "copy the part again from the machine that ran it";
+        let mut names = summary.runs.iter().map(|run| &run.directory).chain([&summary.suite]);
+        if let Some(name) = names.find(|name| !stays_below(name.as_ref())) {
+            let message =
+                format!("{path}: expected a directory name in summary.json, got `{name}`");
+            return Err(Diagnostic::new(message, help));
         }
+
+        let mut failed = summary.runs.iter().filter(|run| run.result != RunResult::Pass);
+        if let Some(run) = failed.find(|run| !directory.run(&run.directory).path().exists()) {
+            let message =
+                format!("{path} lacks the directory {} of a run that did not pass", run.directory);
+            return Err(Diagnostic::new(message, help));
+        }
+        Ok(())
+    }
+}
+
+fn check_compatible(first: &Results, second: &Results) -> Result<(), Diagnostic> {
+    let both =
+        format!("{} and {}", first.directory.path().display(), second.directory.path().display());
+
+    if let Some(difference) = first.log.header.identity.difference(&second.log.header.identity) {
+        return Err(Diagnostic::new(
+            format!("{both} did not test the same thing: {difference}"),
+            "run all parts with the same scripts, programs, suite and options",
+        ));
     }
 
-    let is_running = abandoned::writer(part.directory.path()).is_some_and(|writer| writer.alive);
-    is_running.then(|| "is still running".to_string())
+    let (number, of) = first.log.header.part;
+    if second.log.header.part == (number, of) {
+        return Err(Diagnostic::new(
+            format!("{both} are both part {number}/{of}"),
+            "give each part once",
+        ));
+    }
+    Ok(())
 }
 
 /// Copies all parts' kept runs to `directory`, and writes the merged log and summary there. `parts`
 /// must not be empty.
 pub fn merge(parts: &[Results], directory: SuiteDirectory) -> anyhow::Result<Results> {
-    let mut whole = parts[0].without_runs(directory);
-    for part in parts {
-        whole.add(part)?;
+    let mut runs = Vec::new();
+    for (part, run) in worst_runs(parts) {
+        // A passing run's directory may have been left out to save space.
+        let source = part.directory.run(&run.directory);
+        if source.path().exists() {
+            copy(source.path(), directory.run(&run.directory).path(), Links::Skip)?;
+        }
+        runs.push(run.clone());
     }
-    whole.log.header.duplicate_images =
-        parts.iter().map(|part| part.log.header.duplicate_images).sum();
-    whole.log.trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
 
-    let plans = parts.iter().map(|part| &part.summary.plan);
-    let numbers = parts.iter().map(|part| part.log.header.part.0);
-    whole.summary = judge::conclude(SuiteRecord {
-        plan: SuitePlan::join(numbers.zip(plans), parts[0].log.header.part.1),
-        discarded: whole.log.discarded(&whole.summary.runs),
-        took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
-        ..whole.summary
-    });
-
-    whole.log.write(whole.directory.path())?;
-    whole.directory.write_summary(&whole.summary)?;
-    Ok(whole)
+    let log = merge_logs(parts);
+    let summary = merge_summaries(parts, runs, &log, directory.path());
+    log.write(directory.path())?;
+    directory.write_summary(&summary)?;
+    Ok(Results { directory, summary, log })
 }
 
-impl Results {
-    /// Returns empty results for the merged campaign in `directory`, based on this part's header
-    /// and summary.
-    fn without_runs(&self, directory: SuiteDirectory) -> Results {
-        let mut whole = Results { directory, ..self.clone() };
-        whole.log.header.part = (1, 1);
-        whole.log.header.command = None;
-        whole.log.trials.clear();
-
-        whole.summary.runs.clear();
-        whole.summary.directory = whole.directory.path().display().to_string();
-        whole
-    }
-
-    /// Adds a part's trials and records, and copies its kept runs.
-    fn add(&mut self, part: &Results) -> anyhow::Result<()> {
-        for trial in &part.log.trials {
-            let source = part.directory.run(&trial.name);
-            if source.path().exists() {
-                copy(source.path(), self.directory.run(&trial.name).path(), Links::Skip)?;
+/// Returns all kept runs in the suite's order, each with its part. Every part of the standard suite
+/// runs the tests that measure the store, and the worst of those runs counts.
+fn worst_runs(parts: &[Results]) -> Vec<(&Results, &RunRecord)> {
+    let mut chosen: Vec<(&Results, &RunRecord)> = Vec::new();
+    for part in parts {
+        for run in &part.summary.runs {
+            match chosen.iter_mut().find(|(_, known)| known.name == run.name) {
+                Some(known) if run.result > known.1.result => *known = (part, run),
+                Some(_) => {}
+                None => chosen.push((part, run)),
             }
         }
-        self.log.trials.extend(part.log.trials.clone());
-        self.summary.runs.extend(part.summary.runs.clone());
-        Ok(())
+    }
+
+    chosen.sort_by_key(|(part, run)| position(run, &part.log.header.tests));
+    chosen
+}
+
+/// Returns a run's position among a suite's `tests`.
+///
+/// Controls and fault-free runs use their canary's position, because their own names may not be in
+/// the list. Canaries that would share one fault-free run in the whole suite each get their own if
+/// they're in different parts.
+fn position(run: &RunRecord, tests: &[String]) -> Option<usize> {
+    let key = match &run.purpose {
+        Purpose::Control { of } | Purpose::FaultFree { of, .. } => of,
+        Purpose::Test | Purpose::Canary => &run.name,
+    };
+    tests.iter().position(|name| name == key)
+}
+
+fn merge_logs(parts: &[Results]) -> Log {
+    let mut trials: Vec<_> = parts.iter().flat_map(|part| part.log.trials.clone()).collect();
+    trials.sort_by(|a, b| a.seconds.total_cmp(&b.seconds));
+
+    let mut header = parts[0].log.header.clone();
+    header.part = (1, 1);
+    header.command = None;
+    header.duplicate_images = parts.iter().map(|part| part.log.header.duplicate_images).sum();
+    Log { header, trials }
+}
+
+/// Returns the whole campaign's summary. It never passes if a part or a run is missing.
+fn merge_summaries(
+    parts: &[Results],
+    runs: Vec<RunRecord>,
+    log: &Log,
+    directory: &Path,
+) -> SuiteRecord {
+    let (_, of) = parts[0].log.header.part;
+    let plans = parts.iter().map(|part| (part.log.header.part.0, &part.summary.plan));
+    let mut plan = SuitePlan::join(plans, of);
+    if plan.is_part {
+        // Name the tests that the missing parts had.
+        log.header.tests.iter().for_each(|name| plan.add_goal(Goal::test(name)));
+    }
+
+    judge::conclude(SuiteRecord {
+        // The parts are meant to run in parallel, so the longest one counts.
+        took: parts.iter().map(|part| part.summary.took).max().unwrap_or_default(),
+        command: without_part_option(&parts[0].summary.command),
+        directory: directory.display().to_string(),
+        part: None,
+        plan,
+        discarded: log.discarded(&runs),
+        runs,
+        repeated: parts.iter().flat_map(|part| part.summary.repeated.clone()).collect(),
+        ..parts[0].summary.clone()
+    })
+}
+
+/// Strips `--part` from a command line, so that we can show the command for the whole suite.
+fn without_part_option(command: &str) -> String {
+    let mut arguments = command.split(' ');
+    let mut remaining = Vec::new();
+    while let Some(argument) = arguments.next() {
+        match argument {
+            "--part" => drop(arguments.next()),
+            _ if argument.starts_with("--part=") => {}
+            _ => remaining.push(argument),
+        }
+    }
+    remaining.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_history::seed::Seed;
+    use splitbrain_record::PartRecord;
+
+    use super::*;
+    use crate::campaign::log::Header;
+
+    const SETUP: &str = r#"{
+        "name": "", "purpose": "test", "began": "2027-01-01T10:00:00Z", "day": "2027-01-01",
+        "target": { "name": "kv", "nodes": 1, "settings": {}, "version": "", "binary": "" },
+        "spares": 0, "is_external": false, "reads_locally": true, "guarantees_progress": false,
+        "workload": { "set": {} }, "clients": 3, "rate": 80, "timeout": 1, "settle_bound": 1,
+        "restart": "nothing", "faults": 0, "has_backup": false, "expectation": "pass"
+    }"#;
+
+    /// Returns one of two parts. Both run `baseline`, and then part 1 runs `b` and part 2 runs `a`.
+    fn part(number: u64) -> Results {
+        let names = ["baseline", if number == 1 { "b" } else { "a" }].map(String::from);
+        let run = |name: &String| RunRecord {
+            name: name.clone(),
+            directory: name.clone(),
+            result: RunResult::Pass,
+            ..RunRecord::new(&serde_json::from_str(SETUP).unwrap())
+        };
+        let summary = SuiteRecord {
+            suite: "s".to_string(),
+            command: format!("splitbrain run --part {number}/2 --seed 7"),
+            plan: SuitePlan::for_tests(&names),
+            runs: names.iter().map(run).collect(),
+            part: Some(PartRecord { number: number as u32, of: 2 }),
+            ..summary::empty(RunResult::Pass)
+        };
+
+        let mut header = Header::new(Kind::Run, String::new(), String::new(), Seed(7));
+        header.part = (number, 2);
+        header.tests = ["baseline", "a", "b"].map(String::from).into();
+        let directory = SuiteDirectory::at(format!("part-{number}").as_ref());
+        Results { directory, summary, log: Log { header, trials: Vec::new() } }
+    }
+
+    fn merged(parts: &[Results]) -> SuiteRecord {
+        let directory = tempfile::tempdir().unwrap();
+        merge(parts, SuiteDirectory::at(directory.path())).unwrap().summary
+    }
+
+    #[test]
+    fn merged_runs_are_in_the_order_of_the_suite() {
+        let whole = merged(&[part(1), part(2)]);
+
+        let names: Vec<&str> = whole.runs.iter().map(|run| run.name.as_str()).collect();
+        assert_eq!(names, ["baseline", "a", "b"]);
+        assert_eq!(whole.result, RunResult::Pass);
+        assert_eq!(whole.command, "splitbrain run --seed 7");
+    }
+
+    #[test]
+    fn a_test_that_every_part_runs_must_pass_in_all_of_them() {
+        for index in 0..2 {
+            for result in [RunResult::Undecided, RunResult::Fail] {
+                let mut parts = [part(1), part(2)];
+                parts[index].summary.runs[0].result = result;
+                assert_eq!(merged(&parts).result, result);
+            }
+        }
+    }
+
+    #[test]
+    fn a_missing_part_or_run_prevents_a_pass_but_masks_no_failure() {
+        let mut first = part(1);
+        let reason = merged(std::slice::from_ref(&first)).exit_reason;
+        assert!(reason.starts_with("missing: part 2/2") && reason.ends_with(": a"), "{reason}");
+
+        first.summary.runs.pop();
+        assert_eq!(merged(&[first.clone(), part(2)]).result, RunResult::Undecided);
+
+        first.summary.runs[0].result = RunResult::Fail;
+        assert_eq!(merged(&[first]).result, RunResult::Fail);
+    }
+
+    #[test]
+    fn a_duplicate_a_whole_suite_and_a_path_outside_the_part_are_refused() {
+        assert!(part(1).check_complete().is_ok() && check_compatible(&part(1), &part(2)).is_ok());
+        assert!(check_compatible(&part(1), &part(1)).is_err());
+
+        let mut whole = part(1);
+        whole.summary.part = None;
+        assert!(whole.check_complete().is_err());
+
+        for outside in ["../runs", "/tmp", "", ".."] {
+            let mut part = part(1);
+            part.summary.runs[0].directory = outside.to_string();
+            assert!(part.check_complete().is_err(), "{outside}");
+        }
     }
 }

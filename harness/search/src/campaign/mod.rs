@@ -1,5 +1,4 @@
-//! The main loop for all commands that choose their runs as they go: `explore`, `shrink`
-//! and `replay -n`.
+//! The one loop that executes runs, for a suite as well as for `explore`, `shrink` and `replay`.
 //!
 //! A `Strategy` proposes plans and interprets their results. The campaign runs as many plans at
 //! once as the machine allows, enforces the time budget, and writes a log so that it can be resumed
@@ -10,6 +9,7 @@
 //! With a 20-minute budget, no run starts after 20 minutes, and any run still going at 21 minutes
 //! is cut short.
 
+pub(crate) mod identity;
 pub mod log;
 pub mod merge;
 pub mod trial;
@@ -23,13 +23,16 @@ use splitbrain_record::{
     Cause, Event, EventRecord, FaultRecord, Phase, RunRecord, RunResult, SuitePlan, SuiteRecord,
 };
 use splitbrain_results::directory::{RunDirectory, SuiteDirectory};
+use splitbrain_results::url_password;
 use splitbrain_runner::batch::Batch;
 use splitbrain_runner::evaluate::read_events;
+use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::pool::{FinishedJob, Queue, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::log_tail;
 
+use self::identity::Identity;
 use self::log::Log;
 use self::trial::Trial;
 
@@ -43,6 +46,9 @@ pub(crate) trait Strategy {
     /// there are none.
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal>;
 
+    /// Lets the strategy follow a job that is about to start.
+    fn starting(&mut self, _job: &mut Job) {}
+
     /// Fills in a finished run's trial before we log it, and decides whether to keep the run's
     /// files.
     fn assess(&mut self, log: &Log, run: &mut FinishedRun) -> Files;
@@ -50,6 +56,12 @@ pub(crate) trait Strategy {
     /// Returns whether to log runs that were cut short by the budget or a signal. If not, we forget
     /// them, and a resumed campaign proposes them again.
     fn logs_unfinished_runs(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a repetition takes the place of its plan's earlier run. If not, it gets a
+    /// new name.
+    fn replaces_runs(&self) -> bool {
         false
     }
 
@@ -113,10 +125,11 @@ impl FinishedRun {
 
 /// A campaign in progress.
 pub struct Campaign<'a> {
-    pub(crate) batch: &'a Batch<'a>,
+    /// The directory and the targets.
+    pub batch: Batch<'a>,
     pub(crate) log: Log,
     /// The records for the runs whose files we kept.
-    pub(crate) records: Vec<RunRecord>,
+    pub records: Vec<RunRecord>,
     /// The directory that contains the run directories.
     pub(crate) runs: SuiteDirectory,
     running: Vec<StartedRun>,
@@ -129,24 +142,20 @@ pub struct Campaign<'a> {
 
 impl<'a> Campaign<'a> {
     /// Starts or resumes the campaign that `log` describes, in the batch's directory.
-    pub fn new(
-        batch: &'a Batch<'a>,
-        mut log: Log,
-        parallelism: Parallelism,
-    ) -> anyhow::Result<Self> {
-        let directory = &batch.directory;
-        log.header.set_programs(batch.targets.programs())?;
-        log.header.command.get_or_insert_with(|| batch.origin.command.clone());
+    pub fn new(batch: Batch<'a>, mut log: Log) -> anyhow::Result<Self> {
+        let directory = batch.directory.clone();
+        log.header.add_programs(Identity::from_targets(&batch.targets))?;
+        log.header.command.get_or_insert_with(|| url_password::masked(&batch.origin.command));
         log.write(directory.path())?;
 
         let has_summary = directory.summary().exists();
         let records = if has_summary { directory.read_summary()?.runs } else { Vec::new() };
         Ok(Campaign {
+            parallelism: batch.parallelism(),
             batch,
             records,
-            runs: directory.clone(),
+            runs: directory,
             running: Vec::new(),
-            parallelism,
             earlier_seconds: log.seconds(),
             earlier_trials: log.trials.len(),
             log,
@@ -165,7 +174,7 @@ impl<'a> Campaign<'a> {
             while self.may_start(budget)
                 && let Some(proposal) = strategy.propose(self)
             {
-                self.start(&mut queue, proposal)?;
+                self.start(&mut queue, proposal, strategy);
             }
             if self.running.is_empty() {
                 return Ok(());
@@ -227,7 +236,7 @@ impl<'a> Campaign<'a> {
         self.batch.conclude(self.summary(plan))
     }
 
-    fn summary(&self, plan: SuitePlan) -> SuiteRecord {
+    pub(crate) fn summary(&self, plan: SuitePlan) -> SuiteRecord {
         SuiteRecord {
             discarded: self.log.discarded(&self.records),
             took: Micros((self.seconds() * 1e6) as u64),
@@ -247,13 +256,15 @@ impl<'a> Campaign<'a> {
             && self.parallelism.allows_another(self.running.len())
     }
 
-    fn start(&mut self, queue: &mut Queue<'_>, proposal: Proposal) -> anyhow::Result<()> {
-        let name = self.unused_name(&proposal.plan.name);
+    fn start(&mut self, queue: &mut Queue<'_>, proposal: Proposal, strategy: &mut dyn Strategy) {
+        let plan = &proposal.plan;
+        let name =
+            if strategy.replaces_runs() { plan.name.clone() } else { self.unused_name(&plan.name) };
 
-        let plan = PlannedRun { name: name.clone(), ..proposal.plan.clone() };
-        queue.start(self.batch.job(plan, &self.runs));
+        let mut job = self.batch.job(PlannedRun { name: name.clone(), ..plan.clone() }, &self.runs);
+        strategy.starting(&mut job);
+        queue.start(job);
         self.running.push(StartedRun { name, proposal });
-        Ok(())
     }
 
     fn unused_name(&self, plan: &str) -> String {
@@ -278,7 +289,13 @@ impl<'a> Campaign<'a> {
         let index = self.running.iter().position(|run| run.name == job.plan.name);
         let index = index.expect("the campaign has started this job");
         let proposal = self.running.remove(index).proposal;
-        let record = job.record?;
+        let record = match job.record {
+            // An environment error must not hide a violation from an earlier run.
+            Err(error) if self.records.iter().any(|run| run.result == RunResult::Fail) => {
+                self.batch.record_of_error(&job.plan, &error)
+            }
+            record => record?,
+        };
 
         // An unfinished repetition may show only a part of its plan's failure, which would look like
         // a new one.
@@ -310,12 +327,17 @@ impl<'a> Campaign<'a> {
         let mut run =
             FinishedRun { trial, plan: job.plan, record, events, directory: job.directory };
 
+        self.records.retain(|earlier| earlier.name != run.record.name);
         match strategy.assess(&self.log, &mut run) {
             Files::Keep => self.records.push(run.record),
             Files::Remove => run.directory.remove()?,
         }
 
-        self.log.append(self.batch.directory.path(), run.trial.clone())?;
+        let logged = self.log.append(self.batch.directory.path(), run.trial.clone());
+        // A full disk must not hide a violation.
+        if self.records.iter().all(|run| run.result != RunResult::Fail) {
+            logged?;
+        }
         strategy.observe(self, &run.trial)
     }
 }

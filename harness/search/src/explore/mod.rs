@@ -127,7 +127,7 @@ impl<'a> Explorer<'a> {
             options.shapes, options.workloads, options.posix
         ));
         let header = Header::new(Kind::Explore, subject.variants[0].describe(), fingerprint, seed);
-        let log = Log::open(header.with_part(options.part), resume)?;
+        let log = Log::open(header.with_part(options.part)?, resume)?;
 
         let catalog = Catalog::load(&subject, options.parts_file.as_deref())?;
         let recordings = log.trials.iter().filter_map(|trial| trial.recording.as_ref());
@@ -162,16 +162,19 @@ impl<'a> Explorer<'a> {
     }
 
     /// Runs plans until a limit is reached.
-    pub fn run(mut self, mut campaign: Campaign<'_>) -> anyhow::Result<(ExploreReport, RunResult)> {
-        self.save_offer(&mut campaign)?;
-        save_unfinished(&campaign)?;
+    pub fn run(
+        mut self,
+        campaign: &mut Campaign<'_>,
+    ) -> anyhow::Result<(ExploreReport, RunResult)> {
+        self.save_offer(campaign)?;
+        save_unfinished(campaign)?;
 
         let budget = self.options.budget;
         let searched = campaign.run(&mut self, budget);
-        images::remove_recordings(&campaign);
+        images::remove_recordings(campaign);
         searched?;
 
-        self.save_offer(&mut campaign)?;
+        self.save_offer(campaign)?;
         let summary = campaign.conclude(goals::plan(&campaign.log))?;
         Ok((outcome::save(&campaign.log, &summary, &campaign.batch.directory)?, summary.result))
     }

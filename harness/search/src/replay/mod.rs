@@ -9,7 +9,6 @@
 
 mod by_role;
 mod recorded;
-mod repeat;
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::{rate, schedule};
@@ -17,7 +16,6 @@ use splitbrain_record::{FaultId, RunRecord, Symptom};
 use splitbrain_reports::text::ReplayedFault;
 
 pub use recorded::RecordedRun;
-pub use repeat::Repetitions;
 
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::batch::selection::numbered_names;

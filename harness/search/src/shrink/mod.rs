@@ -25,7 +25,6 @@ use splitbrain_judge::measure::rate::HitRate;
 use splitbrain_record::{Diagnostic, FaultId, Symptom};
 use splitbrain_reports::text::{ShrinkReport, ShrinkStep};
 use splitbrain_results::directory::{self, RunDirectory};
-use splitbrain_runner::batch::Batch;
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun};
@@ -135,22 +134,20 @@ impl RecordedFailure {
     /// spent.
     pub fn shrink(
         &self,
-        mut campaign: Campaign<'_>,
+        campaign: &mut Campaign<'_>,
         kinds: &KnownTargets,
         budget: Duration,
         progress: &dyn Fn(Progress<'_>),
     ) -> anyhow::Result<Outcome> {
-        let batch = campaign.batch;
-        campaign.runs = batch.directory.attempts();
-        Shrinker { failure: self, batch, campaign, kinds, budget, progress, steps: 0 }.run()
+        campaign.runs = campaign.batch.directory.attempts();
+        Shrinker { failure: self, campaign, kinds, budget, progress, steps: 0 }.run()
     }
 }
 
 /// A running search.
-struct Shrinker<'a> {
+struct Shrinker<'a, 'pool> {
     failure: &'a RecordedFailure,
-    batch: &'a Batch<'a>,
-    campaign: Campaign<'a>,
+    campaign: &'a mut Campaign<'pool>,
     kinds: &'a KnownTargets,
     budget: Duration,
     progress: &'a dyn Fn(Progress<'_>),
@@ -179,7 +176,7 @@ enum Tested {
     CutShort,
 }
 
-impl Shrinker<'_> {
+impl Shrinker<'_, '_> {
     /// Measures the original plan, searches for a smaller plan, and measures the result.
     fn run(mut self) -> anyhow::Result<Outcome> {
         let original = self.measure_original()?;
@@ -210,7 +207,7 @@ impl Shrinker<'_> {
                     accepted.push(*failing);
                 }
                 Tested::Holds => {}
-                Tested::CutShort if self.batch.pool.signals.is_interrupted() => {
+                Tested::CutShort if self.campaign.batch.pool.signals.is_interrupted() => {
                     return Ok(End::Interrupted);
                 }
                 Tested::CutShort => return Ok(End::OutOfTime),
@@ -230,7 +227,7 @@ impl Shrinker<'_> {
     ) -> anyhow::Result<Outcome> {
         let RecordedFailure { recorded, symptom, plan: original } = self.failure;
 
-        let code = self.batch.pool.signals.exit_code(ExitCode::Pass);
+        let code = self.campaign.batch.pool.signals.exit_code(ExitCode::Pass);
         let reason = if code != ExitCode::Pass {
             code.meaning()
         } else if confirmed.is_some() {
@@ -256,7 +253,7 @@ impl Shrinker<'_> {
             ended: end.describe(),
             steps: self.steps,
             runs: self.campaign.log.trials.len() as u64,
-            took: micros(self.batch.began.elapsed()),
+            took: micros(self.campaign.batch.began.elapsed()),
             recorded_faults: original.faults.len(),
             faults: best.faults.iter().map(describe_fault).collect(),
             before,
@@ -305,7 +302,7 @@ impl Shrinker<'_> {
             faults,
             fails: decision,
             failures: sample.failures,
-            elapsed: micros(self.batch.began.elapsed()),
+            elapsed: micros(self.campaign.batch.began.elapsed()),
         }));
 
         let tested =
@@ -353,14 +350,18 @@ impl Shrinker<'_> {
         enough: &mut dyn FnMut(HitRate, bool) -> bool,
     ) -> anyhow::Result<FailureSample> {
         let plan = PlannedRun { name: label.to_string(), ..plan.clone() };
-        sample::take(&mut self.campaign, plan, &self.failure.symptom, deadline, enough)
+        sample::take(self.campaign, plan, &self.failure.symptom, deadline, enough)
     }
 
     /// Writes `plan` to `shrunk.yaml`, and returns the path.
     fn write_suite(&self, plan: &PlannedRun, failures: HitRate) -> anyhow::Result<String> {
         let RecordedFailure { recorded, symptom, .. } = self.failure;
         let header = [
-            format!("splitbrain {}, {}", splitbrain_runner::VERSION, self.batch.origin.started),
+            format!(
+                "splitbrain {}, {}",
+                splitbrain_runner::VERSION,
+                self.campaign.batch.origin.started
+            ),
             format!("shrunk from {}", recorded.directory.path().display()),
             match failures.of {
                 0 => format!("{symptom}, rate not measured yet"),
@@ -368,7 +369,7 @@ impl Shrinker<'_> {
             },
         ];
 
-        let path = self.batch.directory.path().join("shrunk.yaml");
+        let path = self.campaign.batch.directory.path().join("shrunk.yaml");
         let suite = plan.to_suite(&format!("{}-shrunk", plan.name));
         directory::write(&path, suite::write(&suite, &header))?;
         Ok(path.display().to_string())

@@ -7,10 +7,9 @@
 //! ```
 //!
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `survey` decides which
-//! are due. [`StandardSuite`] hands them to `splitbrain run`. A search opens with the same tests.
+//! are due. [`StandardSuite`] hands them to a suite's campaign. A search opens with the same tests.
 
 mod fit;
-mod images;
 pub(crate) mod list;
 pub(crate) mod survey;
 #[cfg(test)]
@@ -23,11 +22,10 @@ use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunRecord, StandardScope, SuitePlan, Untested, Waiver};
-use splitbrain_runner::batch::selection::numbered_names;
+use splitbrain_runner::batch::selection::{Part, numbered_names};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
-pub use self::images::ImageTest;
 use self::list::{Instance, Measurement, TESTS, instances};
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
@@ -44,6 +42,15 @@ pub struct StandardSuite {
     only: Pattern,
     /// How many times each test runs.
     repeat: u32,
+    /// This machine's share, if the suite is split across machines.
+    part: Option<Part>,
+}
+
+/// One guarantee's test of crash images.
+pub(crate) struct ImageTest {
+    pub name: String,
+    pub subject: Subject,
+    pub time: Option<Time>,
 }
 
 impl StandardSuite {
@@ -52,14 +59,19 @@ impl StandardSuite {
     /// # Errors
     ///
     /// If the target's `explore` key is invalid, or leaves a guarantee without any workload.
-    pub fn new(subject: Subject, only: Option<&str>, repeat: u32) -> anyhow::Result<StandardSuite> {
+    pub fn new(
+        subject: Subject,
+        only: Option<&str>,
+        repeat: u32,
+        part: Option<Part>,
+    ) -> anyhow::Result<StandardSuite> {
         let catalog = Catalog::load(&subject, None)?;
         let space =
             Space { subject, catalog, workloads: Vec::new(), file_operations: BTreeSet::new() };
         check_skips(&space)?;
 
         let only = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
-        let suite = StandardSuite { space, only, repeat };
+        let suite = StandardSuite { space, only, repeat, part };
         for survey in suite.surveys(&Outcomes::new(), None) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
                 let why = survey.scope.untested[0].obstacle.why();
@@ -123,7 +135,7 @@ impl StandardSuite {
 
     /// Returns the plans that can start now that the `finished` runs have ended. There are none
     /// once the suite is complete, or its baseline did not pass.
-    pub fn due(&self, finished: &[RunRecord], seed: Seed) -> Vec<PlannedRun> {
+    pub(crate) fn due(&self, finished: &[RunRecord], seed: Seed) -> Vec<PlannedRun> {
         let outcomes = self.outcomes(finished);
         let subject = &self.space.subject;
 
@@ -135,7 +147,9 @@ impl StandardSuite {
             for test in survey.tests.iter().filter(|test| !outcomes.contains_key(&test.run.name)) {
                 let is_needed =
                     last_selected.is_some_and(|last| test.template.stage() < last.stage());
-                if is_needed || self.only.matches(&test.run.name) {
+                let is_selected =
+                    self.only.matches(&test.run.name) && self.is_in_part(&test.run.name);
+                if is_needed || is_selected {
                     let names = self.run_names(&test.run.name).into_iter();
                     plans.extend(names.map(|name| test.plan(&self.space, name, seed)));
                 }
@@ -145,7 +159,7 @@ impl StandardSuite {
     }
 
     /// Returns the tests of crash images, which follow once nothing else is due.
-    pub fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
+    pub(crate) fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
         let subject = &self.space.subject;
         let mut tests = Vec::new();
         for (variant, survey) in
@@ -153,7 +167,10 @@ impl StandardSuite {
         {
             let Some(template) = survey.images else { continue };
             let name = test_name(subject, variant, &Instance { template, victim: None });
-            for name in self.run_names(&name).into_iter().filter(|_| self.only.matches(&name)) {
+            if !self.only.matches(&name) || !self.is_in_part(&name) {
+                continue;
+            }
+            for name in self.run_names(&name) {
                 tests.push(ImageTest {
                     name,
                     subject: subject.with_only(variant),
@@ -167,7 +184,7 @@ impl StandardSuite {
     /// Records in `plan` what the `finished` runs covered. Anything that this machine or a missing
     /// failover ruled out prevents a pass, unless it is `waived`. `without_images` lists the image
     /// tests that found nothing to test.
-    pub fn conclude(
+    pub(crate) fn conclude(
         &self,
         finished: &[RunRecord],
         without_images: &[Untested],
@@ -198,6 +215,35 @@ impl StandardSuite {
         if !with_faults.is_empty() && !with_faults.iter().any(|name| outcomes.contains_key(name)) {
             plan.add_gap(Cause::FaultMissed, "none of the selected faults could be tested");
         }
+    }
+
+    /// Returns whether a test belongs to this machine's share. Every part measures the store for
+    /// itself, so only the other tests are divided. The shares don't depend on those measurements.
+    fn is_in_part(&self, name: &str) -> bool {
+        let Some(part) = self.part else { return true };
+        let subject = &self.space.subject;
+
+        let mut divided = Vec::new();
+        for variant in &subject.variants {
+            let tests = instances(variant).filter(|test| test.template.measures.is_none());
+            divided.extend(tests.map(|test| test_name(subject, variant, &test)));
+        }
+        divided.retain(|test| self.only.matches(test));
+        !divided.iter().any(|test| test == name)
+            || part.share(divided.iter()).any(|test| test == name)
+    }
+
+    /// Returns a hash of everything that decides the tests.
+    pub(crate) fn fingerprint(&self) -> String {
+        self.space.subject.fingerprint(&format!("{} {}", self.only, self.repeat))
+    }
+
+    /// Returns the names of the selected runs in all parts, if the store uses every resource.
+    pub(crate) fn possible_runs(&self) -> Vec<String> {
+        let mut tests: Vec<String> =
+            self.assumed_surveys().into_iter().flat_map(|survey| survey.scope.tests).collect();
+        tests.retain(|test| self.only.matches(test));
+        tests.iter().flat_map(|test| self.run_names(test)).collect()
     }
 
     /// Drops the untested items that `only` does not select.

@@ -17,7 +17,7 @@ const UNUSED: Resources = Resources {
 };
 
 fn standard(target: Description) -> StandardSuite {
-    StandardSuite::new(subject(target, Given::default()), None, 1).unwrap()
+    StandardSuite::new(subject(target, Given::default()), None, 1, None).unwrap()
 }
 
 /// Returns the survey once the baseline, the kill and the partition have ended, as far as given.
@@ -152,5 +152,20 @@ fn the_documentation_lists_every_test() {
         // A test for each process appears under an example's name, such as `db-outage`.
         let before = if test.for_each.is_some() { "-" } else { "| `" };
         assert!(page.contains(&format!("{before}{}` |", test.name)), "{}", test.name);
+    }
+}
+
+#[test]
+fn the_parts_share_the_measurements_and_divide_the_other_tests() {
+    let part = |number| {
+        let subject = subject(small("nodes: 3"), Given::default());
+        StandardSuite::new(subject, None, 1, Some(Part { number, of: 2 })).unwrap()
+    };
+    let parts = [part(1), part(2)];
+
+    for name in parts[0].names() {
+        let is_measurement = TESTS.iter().any(|test| test.name == name && test.measures.is_some());
+        let owners = parts.iter().filter(|part| part.is_in_part(&name)).count();
+        assert_eq!(owners, if is_measurement { 2 } else { 1 }, "{name}");
     }
 }

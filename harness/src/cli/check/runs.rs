@@ -99,7 +99,8 @@ pub(super) fn rejudge_run(path: &Path, args: &Args) -> Result<Option<CheckedRun>
         Some(suite) => suite.read_summary()?,
         None => summary::empty(RunResult::Undecided),
     };
-    summary.insert_run(run.clone());
+    summary.runs.retain(|other| other.name != run.name);
+    summary.runs.push(run.clone());
 
     let SuiteRecord { result, exit_reason: reason, .. } = judge::conclude_run(summary, &run.name);
     Ok(Some(CheckedRun { run, detail, result, reason }))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Progress;
+use splitbrain_runner::batch::Progress;
 
 type Update = Box<dyn FnOnce(&dyn Progress) + Send>;
 

@@ -1,0 +1,79 @@
+//! The standard test of crash images. It is a short search, whose worst run stands for it in the
+//! suite.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use splitbrain_config::units::Time;
+use splitbrain_record::{Goal, Obstacle, RunRecord, SuiteRecord, Untested};
+use splitbrain_reports::text::ExploreReport;
+use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
+
+use super::SuiteRun;
+use crate::campaign::Campaign;
+use crate::explore::{CRASH_POINT, Explorer, Options};
+use crate::standard::ImageTest;
+
+/// The time limit for the whole search. It only matters if the recording hangs.
+const BUDGET: Duration = Duration::from_secs(15 * 60);
+
+/// Runs the test, and adds its result to `suite`. If the store gave us no image to test, returns why
+/// instead.
+pub(super) fn run(
+    ImageTest { name, subject, time }: ImageTest,
+    suite: &mut SuiteRun<'_>,
+    progress: &dyn Progress,
+) -> anyhow::Result<Option<Untested>> {
+    let outer = &suite.campaign.batch;
+    let options = Options {
+        shapes: vec![CRASH_POINT.to_string()],
+        budget: BUDGET,
+        first: true,
+        time_for_images: time.map(Time::duration),
+        ..Options::default()
+    };
+    let (explorer, log) =
+        Explorer::new(subject, options, outer.origin.seed.child(&name), None, &|_| {})?;
+
+    let directory = outer.directory.inner(&format!("{name}.search"));
+    fs::create_dir(directory.path())?;
+    let batch = Batch {
+        targets: Targets::open(&explorer.targets(), 1)?,
+        directory: directory.clone(),
+        origin: Origin { part: None, ..outer.origin.clone() },
+        began: Instant::now(),
+        ..*outer
+    };
+    let (report, _) = explorer.run(&mut Campaign::new(batch, log)?)?;
+    let search = directory.read_summary()?;
+
+    let mut untested = None;
+    if let Some(worst) = worst_run(&search, &report) {
+        fs::rename(directory.run(&worst.name).path(), outer.directory.run(&name).path())?;
+        let record = RunRecord { crash_images: report.crash_images, ..renamed(worst, &name) };
+        progress.run_ends(&record, search.took);
+        suite.goals.add_goal(Goal::test(&name));
+        suite.campaign.records.push(record);
+    } else if report.crash_images.is_some_and(|images| images.images == 0) {
+        let obstacle = Obstacle::Target(search.exit_reason);
+        untested = Some(Untested { name, is_partial: false, obstacle });
+    } else {
+        let why_untested = Some(search.exit_reason);
+        suite.goals.add_goal(Goal { name, runs: Vec::new(), why_untested });
+    }
+
+    directory.remove()?;
+    Ok(untested)
+}
+
+/// Returns a run that has the search's result. Among runs that passed, the last one that was kept is
+/// an image.
+fn worst_run<'a>(search: &'a SuiteRecord, report: &ExploreReport) -> Option<&'a RunRecord> {
+    let is_shown =
+        |run: &RunRecord| report.findings.first().is_none_or(|finding| finding.run == run.name);
+    search.runs.iter().rfind(|run| run.result == search.result && is_shown(run))
+}
+
+fn renamed(run: &RunRecord, name: &str) -> RunRecord {
+    RunRecord { name: name.to_string(), directory: name.to_string(), ..run.clone() }
+}
