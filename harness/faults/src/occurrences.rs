@@ -210,7 +210,7 @@ impl Observer {
 /// Returns the current end position of each process's log.
 async fn ends_of_logs(injector: &Injector) -> BTreeMap<NodeId, LogPosition> {
     let injector = injector.root();
-    let mut nodes = injector.testbed.all_processes();
+    let mut nodes = injector.testbed.layout().processes.clone();
     nodes.extend(injector.status.borrow().nodes());
 
     let mut positions = BTreeMap::new();

@@ -176,8 +176,9 @@ impl Holder {
 
     /// Finds a process held by this fault that is either `process`'s sidecar or its parent node.
     fn find_sidecar_or_parent(&self, process: NodeId, testbed: &dyn Testbed) -> Option<NodeId> {
-        let is_related =
-            |held: NodeId| testbed.parent(held) == process || testbed.parent(process) == held;
+        let is_related = |held: NodeId| {
+            testbed.layout().parent(held) == process || testbed.layout().parent(process) == held
+        };
         self.nodes.iter().copied().find(|&held| held != process && is_related(held))
     }
 }

@@ -10,14 +10,11 @@ use anyhow::bail;
 use splitbrain_history::seed::Seed;
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::{self as judge, ExitCode};
-use splitbrain_record::{
-    Cause, Diagnostic, Purpose, RunRecord, RunResult, Scenario, SuitePlan, SuiteRecord, Waiver,
-    units,
-};
+use splitbrain_record::{Diagnostic, Purpose, RunRecord, RunResult, Scenario, Waiver, units};
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
+use splitbrain_runner::batch::Targets;
 use splitbrain_runner::batch::selection::{self, Part};
-use splitbrain_runner::batch::{Batch, Targets};
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};

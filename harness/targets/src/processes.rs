@@ -32,9 +32,10 @@ pub struct Process {
 }
 
 /// What a process is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ProcessRole {
     /// A node of the system under test.
+    #[default]
     Node,
     /// Something that the nodes depend on, such as a node of their database.
     Service,

@@ -6,23 +6,23 @@
 //! that ignores all changes, where the fault must report "no effect".
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::Leaders;
-use splitbrain_targets::description::{FilePattern, FileRole, Request, Task};
+use splitbrain_targets::RequestError;
+use splitbrain_targets::description::Request;
 use splitbrain_targets::disk::{DiskControl, DiskReport};
-use splitbrain_targets::{MemberChange, Members, Timeouts};
+use splitbrain_targets::{MemberChange, Members};
 use splitbrain_targets::{Membership, Settings};
-use splitbrain_targets::{ProcessRole, RequestError};
 use splitbrain_tracer::{ClocksRead, FunctionPattern, Skew, Stall};
 use tokio::sync::watch;
 
 use super::host::breakpoints::Breakpoints;
 use super::host::files::{DataChange, DataDir, FileName, Listing, LogPosition};
 use super::host::{ExitStatus, ProcessInfo, ProcessSample, Program};
+use super::layout::Layout;
 use super::network::Links;
 use super::status::ClusterStatus;
 use crate::linux::process_table::ProcessStat;
@@ -249,29 +249,15 @@ pub trait Testbed: Send + Sync {
 
     // The cluster's layout.
 
-    /// Returns the timeouts for waiting on the store.
-    fn timeouts(&self) -> Timeouts {
-        Timeouts::default()
-    }
-
-    /// Returns what this cluster's nodes are in the run.
-    fn role(&self) -> ProcessRole {
-        ProcessRole::Node
-    }
-
-    /// Returns how many leaders the store has.
-    fn leaders(&self) -> Leaders {
-        Leaders::One
+    /// Returns what never changes about the cluster.
+    fn layout(&self) -> &Layout {
+        static PLAIN: LazyLock<Layout> = LazyLock::new(Layout::default);
+        &PLAIN
     }
 
     /// Returns the nodes that can be added to the cluster: the unused spares, and then any former
     /// members.
     fn spares(&self) -> Vec<NodeId>;
-
-    /// Returns the processes that all nodes share, such as a lock service.
-    fn services(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
 
     /// Returns a service that is its own cluster, along with its status. The user's commands count
     /// as such a service.
@@ -284,39 +270,9 @@ pub trait Testbed: Send + Sync {
         BTreeMap::new()
     }
 
-    /// Returns every process that has a log.
-    fn all_processes(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
-    /// Returns this cluster's processes that have links of their own, including the spares.
-    fn link_ends(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
-    /// If this cluster is a service, returns the outside processes that it communicates with.
-    fn neighbors(&self) -> Vec<NodeId> {
-        Vec::new()
-    }
-
     /// Returns the time until which the workload wants faults suspended, or `None` if it has no way
     /// to ask.
     fn quiet_until(&self) -> Option<watch::Receiver<Instant>> {
-        None
-    }
-
-    /// Returns the node that a sidecar belongs to. Any other process is its own parent.
-    fn parent(&self, process: NodeId) -> NodeId {
-        process
-    }
-
-    /// Returns the target's task with this name.
-    fn task(&self, _name: &str) -> Option<Task> {
-        None
-    }
-
-    /// Returns the files that have this role, if the target names them.
-    fn files_with(&self, _role: FileRole) -> Option<FilePattern> {
         None
     }
 }

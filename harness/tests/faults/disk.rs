@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ use splitbrain_results::directory::SuiteDirectory;
 use splitbrain_targets::description::{FilePattern, FileRole};
 use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members, RequestError};
-use splitbrain_testbed::host::{LocalFiles, NodeFile, NodeFiles as _};
+use splitbrain_testbed::Layout;
+use splitbrain_testbed::host::{NodeFile, NodeFiles};
 use splitbrain_testbed::linux::{ProcessStat, RunAddress, limits};
 use splitbrain_testbed::network::{LinkChange, LinkEvidence, Links};
 use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
@@ -40,7 +42,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 struct StoreNode {
     processes: Processes,
     running: Mutex<Option<Process>>,
-    files: LocalFiles,
+    files: NodeFiles,
     _out: tempfile::TempDir,
     address: SocketAddr,
     _guard: RunAddress,
@@ -64,7 +66,7 @@ impl StoreNode {
         let store = Arc::new(StoreNode {
             processes: reaper.into_async().unwrap(),
             running: Mutex::default(),
-            files: LocalFiles(run),
+            files: NodeFiles(run),
             _out: out,
             address: address.port("client").unwrap(),
             _guard: address,
@@ -225,8 +227,12 @@ impl Testbed for StoreNode {
         self.files.read(node, NodeFile::Data(dir, file)).await
     }
 
-    fn files_with(&self, role: FileRole) -> Option<FilePattern> {
-        (role == FileRole::Snapshot).then(snapshots)
+    fn layout(&self) -> &Layout {
+        static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout {
+            files: [(FileRole::Snapshot, snapshots())].into(),
+            ..Layout::default()
+        });
+        &LAYOUT
     }
 
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport> {

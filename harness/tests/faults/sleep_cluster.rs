@@ -17,7 +17,7 @@ use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members, Replica, RequestError};
 use splitbrain_testbed::clock::Clock;
 use splitbrain_testbed::events::EventLog;
-use splitbrain_testbed::host::{LocalFiles, NodeFile, NodeFiles as _};
+use splitbrain_testbed::host::{NodeFile, NodeFiles};
 use splitbrain_testbed::linux::{ProcessStat, Root, RunAddress};
 use splitbrain_testbed::network::{LinkEvidence, Links, Proxies};
 use splitbrain_testbed::process::{Process, ProcessSpec, Processes, Purpose, Reaper};
@@ -67,8 +67,8 @@ impl SleepCluster {
         Arc::new(cluster)
     }
 
-    fn files(&self) -> LocalFiles {
-        LocalFiles(SuiteDirectory::at(self.directory.path()).run("run"))
+    fn files(&self) -> NodeFiles {
+        NodeFiles(SuiteDirectory::at(self.directory.path()).run("run"))
     }
 
     /// Starts a node and, like a store, creates its data directory if there is none.

@@ -62,7 +62,7 @@ impl Action for AbandonAction {
             sleep(SEND_TIME).await;
         }
 
-        let deadline = Instant::now() + ctx.timeouts().settle;
+        let deadline = Instant::now() + ctx.layout().timeouts.settle;
         while Instant::now() < deadline {
             sleep(SEND_TIME).await;
             if let Some(removed) = self.removed_nodes(ctx).await {

@@ -146,7 +146,7 @@ impl CommandAction {
         healed.and(ctx.set_cleanup(node, None).await)?;
 
         let Some(proof) = &self.command.proof else { return Ok(()) };
-        let deadline = tokio::time::Instant::now() + ctx.timeouts().settle;
+        let deadline = tokio::time::Instant::now() + ctx.layout().timeouts.settle;
         // A proof that failed to detect the fault cannot detect its end either.
         while self.contradiction.is_none() && ctx.probe(node, proof).await? == 0 {
             if tokio::time::Instant::now() > deadline {

@@ -267,7 +267,7 @@ impl MembershipAction {
     /// fault as an excuse. A member may have to start up and then copy all the data.
     async fn finish(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
         let mut undisturbed_since = Instant::now();
-        while !self.is_complete && undisturbed_since.elapsed() < ctx.timeouts().start {
+        while !self.is_complete && undisturbed_since.elapsed() < ctx.layout().timeouts.start {
             self.advance(ctx).await?;
             sleep(POLL_INTERVAL).await;
             if !ctx.is_alone() {

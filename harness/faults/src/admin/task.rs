@@ -224,8 +224,12 @@ fn excerpt(answer: &str) -> String {
 #[async_trait]
 impl Action for TaskAction {
     async fn inject(&mut self, ctx: &FaultContext<'_>) -> anyhow::Result<()> {
-        let task =
-            ctx.task(&self.name).with_context(|| format!("there is no task `{}`", self.name))?;
+        let task = ctx
+            .layout()
+            .tasks
+            .get(&self.name)
+            .cloned()
+            .with_context(|| format!("there is no task `{}`", self.name))?;
 
         // Observe twice, to detect a response that changes even without the task.
         let first = self.attempt(ctx, &task.observe).await?;

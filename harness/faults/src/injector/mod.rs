@@ -307,7 +307,7 @@ impl FaultTask {
         record: &mut FaultRecord,
     ) -> anyhow::Result<()> {
         let mut over = self.over.clone();
-        let timeout = self.shared.injector.testbed.timeouts().heal();
+        let timeout = self.shared.injector.testbed.layout().timeouts.heal();
         let too_late = async {
             over.wait_for(|over| *over).await.ok();
             tokio::time::sleep(timeout).await;
@@ -344,7 +344,7 @@ impl FaultTask {
     fn initial_record(&self) -> FaultRecord {
         let PlannedFault { id, fault, start, .. } = &self.fault;
         let Injector { testbed, status, .. } = &self.shared.injector;
-        let task = fault.needs().task.and_then(|name| testbed.task(&name));
+        let task = fault.needs().task.and_then(|name| testbed.layout().tasks.get(&name).cloned());
         let is_sharded = status.borrow().owners().is_some();
         let moves_keys = is_sharded && task.is_some_and(|task| !task.keeps_owners);
 

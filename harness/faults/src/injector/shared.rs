@@ -51,15 +51,15 @@ impl SharedState {
 
         ClusterView {
             nodes,
-            role: self.injector.testbed.role(),
-            leaders: self.injector.testbed.leaders(),
+            role: self.injector.testbed.layout().role,
+            leaders: self.injector.testbed.layout().leaders,
             groups,
             group,
             leader,
             followers,
-            services: self.injector.testbed.services(),
+            services: self.injector.testbed.layout().services.clone(),
             spares: self.injector.testbed.spares(),
-            neighbors: self.injector.testbed.neighbors(),
+            neighbors: self.injector.testbed.layout().neighbors.clone(),
             names: self.injector.names(),
             faulted: BTreeSet::new(),
             regions: self.regions.clone(),
@@ -75,6 +75,6 @@ impl SharedState {
 
     /// Returns the nodes to which `processes` belong.
     pub(super) fn nodes_of(&self, processes: &[NodeId]) -> BTreeSet<NodeId> {
-        processes.iter().map(|process| self.injector.testbed.parent(*process)).collect()
+        processes.iter().map(|process| self.injector.testbed.layout().parent(*process)).collect()
     }
 }

@@ -9,10 +9,12 @@ use splitbrain_record::Role;
 use splitbrain_targets::description::{Request, Task};
 use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members, Replica, RequestError};
+use splitbrain_testbed::Layout;
 use splitbrain_testbed::network::Links;
 use splitbrain_testbed::{
     DataDir, ExitStatus, FileName, Listing, NodeChange, ProcessInfo, Program,
 };
+use std::sync::LazyLock;
 
 use super::*;
 use crate::AnyFault;
@@ -41,8 +43,12 @@ fn status_led_by(leader: NodeId) -> ClusterStatus {
 
 #[async_trait]
 impl Testbed for TaskTestbed {
-    fn task(&self, _: &str) -> Option<Task> {
-        Some(only_task())
+    fn layout(&self) -> &Layout {
+        static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout {
+            tasks: [("move".to_string(), only_task())].into(),
+            ..Layout::default()
+        });
+        &LAYOUT
     }
 
     async fn try_request(&self, node: NodeId, request: &Request) -> Result<String, RequestError> {

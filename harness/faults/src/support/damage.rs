@@ -111,7 +111,7 @@ impl DamageAction {
             Some(Files::Pattern(pattern)) => Ok(Some(pattern)),
             Some(Files::Role(role)) => {
                 let missing = || format!("the target has no files for {}", role.name());
-                ctx.files_with(role).with_context(missing).map(Some)
+                ctx.layout().files.get(&role).cloned().with_context(missing).map(Some)
             }
         }
     }
@@ -185,7 +185,7 @@ impl DamageAction {
     /// Waits until the node is ready or exits, up to the start timeout. Returns whether it is
     /// ready.
     async fn becomes_ready(&self, ctx: &FaultContext<'_>) -> bool {
-        let deadline = tokio::time::Instant::now() + ctx.timeouts().start;
+        let deadline = tokio::time::Instant::now() + ctx.layout().timeouts.start;
         while ctx.exit(self.node).await.is_none() && tokio::time::Instant::now() < deadline {
             if ctx.is_ready(self.node).await {
                 return true;
@@ -281,7 +281,7 @@ impl Action for DamageAction {
                 "{} neither responded nor exited on the damaged data within {:?}; if it is only \
                  slow, raise `timeouts.start`",
                 self.node,
-                ctx.timeouts().start
+                ctx.layout().timeouts.start
             )));
         };
 

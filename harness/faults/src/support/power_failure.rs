@@ -205,7 +205,8 @@ impl Action for PowerFailureAction {
 
 /// Returns the links from the victims to their clients, and to all other hosts that they may talk to.
 fn outbound_links(ctx: &FaultContext<'_>) -> Vec<Link> {
-    let hosts: BTreeSet<NodeId> = ctx.link_ends().into_iter().chain(ctx.services()).collect();
+    let hosts: BTreeSet<NodeId> =
+        ctx.layout().link_ends.clone().into_iter().chain(ctx.layout().services.clone()).collect();
 
     let mut links = Vec::new();
     for &victim in ctx.victims {

@@ -8,13 +8,12 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{Diagnostic, Event, Leaders, TargetFailure};
+use splitbrain_record::{Diagnostic, Event, TargetFailure};
 use splitbrain_results::secret;
 use splitbrain_targets::Membership;
-use splitbrain_targets::ProcessRole;
-use splitbrain_targets::description::{FilePattern, FileRole, Request, ResponseCheck, Task};
-use splitbrain_targets::disk::{DiskControl, DiskReport};
-use splitbrain_targets::{MemberChange, Members, RequestError, Timeouts};
+use splitbrain_targets::description::{Request, ResponseCheck};
+use splitbrain_targets::disk::DiskReport;
+use splitbrain_targets::{MemberChange, Members, RequestError};
 use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
 use tokio::sync::watch;
 
@@ -28,6 +27,7 @@ use crate::interface::CommandProcess;
 use crate::interface::Configuration;
 use crate::interface::Restoration;
 use crate::interface::{NodeChange, Testbed};
+use crate::layout::Layout;
 use crate::network::Links;
 use crate::status::ClusterStatus;
 
@@ -56,7 +56,7 @@ impl Testbed for Cluster {
     }
 
     async fn promote(&self, node: NodeId) -> anyhow::Result<Option<String>> {
-        let result = self.target.promote(&self.topology, node, self.timeouts().command).await;
+        let result = self.target.promote(&self.topology, node, self.layout.timeouts.command).await;
         refusal("promote", self.target.description().admin.promote.as_ref(), node, result)
     }
 
@@ -99,8 +99,10 @@ impl Testbed for Cluster {
         // A task proves its success with `observe`. Its responses often lack what we require in
         // responses to clients, so we use the default check.
         let ok = ResponseCheck::default();
-        let answer =
-            self.target.try_step(&self.topology, request, &ok, node, self.timeouts().command).await;
+        let answer = self
+            .target
+            .try_step(&self.topology, request, &ok, node, self.layout.timeouts.command)
+            .await;
 
         let result = match &answer {
             Ok(text) => format!("succeeded: {text}"),
@@ -129,7 +131,7 @@ impl Testbed for Cluster {
         }
 
         let began = Instant::now();
-        let timeout = self.timeouts().settle;
+        let timeout = self.layout.timeouts.settle;
         let mut statuses = self.status();
         let mut wait = ReplicationWait::new(began);
         let settled = statuses.wait_for(|status| {
@@ -157,7 +159,7 @@ impl Testbed for Cluster {
 
     async fn is_ready(&self, node: NodeId) -> bool {
         let owner = self.owner(node);
-        owner.target.ready(&owner.topology, node, owner.timeouts().status).await.is_ok()
+        owner.target.ready(&owner.topology, node, owner.layout.timeouts.status).await.is_ok()
     }
 
     async fn clocks_read(&self, node: NodeId) -> anyhow::Result<ClocksRead> {
@@ -188,7 +190,7 @@ impl Testbed for Cluster {
     }
 
     async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
-        self.owner(node).host.files().list_data(node, dir).await
+        self.shared.files.list_data(node, dir).await
     }
 
     async fn read_data(
@@ -197,7 +199,7 @@ impl Testbed for Cluster {
         dir: DataDir,
         file: &FileName,
     ) -> anyhow::Result<Option<Vec<u8>>> {
-        self.owner(node).host.files().read(node, NodeFile::Data(dir, file)).await
+        self.shared.files.read(node, NodeFile::Data(dir, file)).await
     }
 
     async fn disk_report(&self, node: NodeId) -> Option<DiskReport> {
@@ -205,24 +207,16 @@ impl Testbed for Cluster {
             return None;
         }
         // The file layer doesn't write a report until it has something to count.
-        let report = self.host.files().read(node, NodeFile::DiskReport).await.ok().flatten();
+        let report = self.shared.files.read(node, NodeFile::DiskReport).await.ok().flatten();
         Some(report.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default())
     }
 
     async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
-        self.owner(node).host.files().new_log_lines(node, position).await
+        self.shared.files.new_log_lines(node, position).await
     }
 
     fn breakpoints(&self) -> Option<&Breakpoints> {
         self.host.breakpoints()
-    }
-
-    fn timeouts(&self) -> Timeouts {
-        self.target.description().timeouts()
-    }
-
-    fn leaders(&self) -> Leaders {
-        self.target.description().general.leaders
     }
 
     async fn restore(&self, node: NodeId) -> anyhow::Result<Restoration> {
@@ -230,11 +224,11 @@ impl Testbed for Cluster {
     }
 
     fn signal_command(&self, command: &CommandProcess, signal: nix::sys::signal::Signal) {
-        self.command_host().executions.lock().signal(command, signal);
+        self.shared.executions.lock().signal(command, signal);
     }
 
     fn running_commands(&self) -> Vec<CommandProcess> {
-        self.command_host().executions.lock().running()
+        self.shared.executions.lock().running()
     }
 
     fn configuration(&self, node: NodeId) -> anyhow::Result<Configuration> {
@@ -242,26 +236,17 @@ impl Testbed for Cluster {
     }
 
     fn membership(&self, process: NodeId) -> Membership {
-        self.processes.borrow()[process].membership
+        self.shared.processes.borrow()[process].membership
+    }
+
+    fn layout(&self) -> &Layout {
+        &self.layout
     }
 
     fn spares(&self) -> Vec<NodeId> {
         let mut outside = self.nodes_that_are(Membership::Outside);
-        outside.sort_by_key(|node| self.occasions.lock().contains_key(node));
+        outside.sort_by_key(|node| self.starts.occasions.lock().contains_key(node));
         outside
-    }
-
-    fn role(&self) -> ProcessRole {
-        self.target.spec().role
-    }
-
-    fn services(&self) -> Vec<NodeId> {
-        let mut services =
-            self.processes.borrow().select(|process| process.role == ProcessRole::Service);
-        services.retain(|process| {
-            !self.target.is_node(*process) && self.all_processes().contains(process)
-        });
-        services
     }
 
     fn service(&self, name: &str) -> Option<(Arc<dyn Testbed>, watch::Receiver<ClusterStatus>)> {
@@ -280,32 +265,8 @@ impl Testbed for Cluster {
         named
     }
 
-    fn all_processes(&self) -> Vec<NodeId> {
-        self.with_services().flat_map(|cluster| cluster.topology.nodes.keys()).copied().collect()
-    }
-
-    fn link_ends(&self) -> Vec<NodeId> {
-        self.topology.link_ends().collect()
-    }
-
-    fn neighbors(&self) -> Vec<NodeId> {
-        self.neighbors.clone()
-    }
-
     fn quiet_until(&self) -> Option<watch::Receiver<Instant>> {
-        Some(self.assertions.quiet_until())
-    }
-
-    fn parent(&self, process: NodeId) -> NodeId {
-        self.owner(process).topology.parent(process)
-    }
-
-    fn task(&self, name: &str) -> Option<Task> {
-        self.target.description().admin.tasks.get(name).cloned()
-    }
-
-    fn files_with(&self, role: FileRole) -> Option<FilePattern> {
-        self.target.description().launch.on_disk.get(&role).cloned()
+        Some(self.shared.assertions.quiet_until())
     }
 }
 
@@ -326,7 +287,7 @@ impl Cluster {
             NodeChange::Pause => self.signal(node, Signal::Pause).await?,
             NodeChange::PauseSome(sample) => self.signal(node, Signal::PauseSome(sample)).await?,
             NodeChange::Resume => {
-                let _guard = self.activity.read().await;
+                let _guard = self.starts.activity.read().await;
                 self.signal(node, Signal::Resume).await?;
             }
             // `Start` does not wait until the node is ready. `Restart` is `Start` and then `AwaitReady`.
@@ -345,17 +306,17 @@ impl Cluster {
             NodeChange::Revive => self.revive(node).await?,
             NodeChange::Configure(changed) => self.configure(node, changed).await?,
             NodeChange::Data(change) => self.change_data(node, change).await?,
-            NodeChange::Disk(orders) => self.send_disk_orders(node, orders).await?,
+            NodeChange::Disk(orders) => self.shared.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
             NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
             // While a stall is starting or ending, one thread is stopped and the others are
             // running. A freeze couldn't pause the process in that state.
             NodeChange::Stall(function, within) => {
-                let _guard = self.activity.read().await;
+                let _guard = self.starts.activity.read().await;
                 self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
             }
             NodeChange::EndStall(late) => {
-                let _guard = self.activity.read().await;
+                let _guard = self.starts.activity.read().await;
                 self.trace::<()>(node, TraceCall::EndStall(late)).await?;
             }
         }
@@ -363,35 +324,24 @@ impl Cluster {
     }
 
     pub(super) async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
-        let _guard = self.activity.read().await;
+        let _guard = self.starts.activity.read().await;
         if change.needs_node_down() && self.process(node).await.is_some() {
             bail!("{node} is still running, but its data can only be changed while it is down");
         }
-        self.host.files().change_data(node, change).await
-    }
-
-    async fn send_disk_orders(&self, node: NodeId, mut orders: DiskControl) -> anyhow::Result<()> {
-        // These two orders are one-shot, and the file layer may not have seen them yet, so carry
-        // them over.
-        let previous = self.disk_orders.lock().get(&node).cloned().unwrap_or_default();
-        orders.power_failure = orders.power_failure.or(previous.power_failure);
-        orders.sync_all |= previous.sync_all;
-        self.disk_orders.lock().insert(node, orders.clone());
-
-        self.host.files().write(node, NodeFile::DiskControl, &serde_json::to_vec(&orders)?).await
+        self.shared.files.change_data(node, change).await
     }
 
     /// Returns the timeout for listing or changing the members. We retry a request until the member
     /// list is right, so we can give up on an attempt early. A command must not be killed halfway.
     fn members_timeout(&self, request: Option<&Request>) -> Duration {
         let is_command = request.is_some_and(|request| request.command.is_some());
-        if is_command { self.timeouts().command } else { self.timeouts().status }
+        if is_command { self.layout.timeouts.command } else { self.layout.timeouts.status }
     }
 
     /// Signals a node and its sidecars concurrently.
     pub(super) async fn signal(&self, node: NodeId, signal: Signal) -> anyhow::Result<()> {
         // Wait for any start in progress.
-        drop(self.starting.lock().await);
+        drop(self.starts.starting.lock().await);
 
         if !matches!(signal, Signal::Kill | Signal::Terminate) {
             return self.send_signal(node, signal).await;
@@ -402,7 +352,7 @@ impl Cluster {
             self.exits.keep_down(process);
         }
         self.send_signal(node, signal).await?;
-        self.proxies.refresh(self.parent(node)).await?;
+        self.shared.proxies.refresh(self.layout.parent(node)).await?;
         Ok(())
     }
 
@@ -425,7 +375,7 @@ impl Cluster {
         let has_exited = self.exit(node).await.is_some();
         if !has_exited {
             // A kill could lose data that an orderly shutdown keeps, so we leave the node alone.
-            self.events.emit(Event::StopOverdue { node });
+            self.shared.events.emit(Event::StopOverdue { node });
             return Ok(());
         }
 
@@ -435,7 +385,7 @@ impl Cluster {
             ensure!(
                 self.exit(sidecar).await.is_some(),
                 "{node} was only partly stopped: its sidecar {sidecar} did not exit within {} s of {signal}",
-                self.timeouts().stop.as_secs()
+                self.layout.timeouts.stop.as_secs()
             );
         }
 
@@ -464,7 +414,7 @@ impl Cluster {
         if self.wait_until_ready(node).await? {
             return Ok(());
         }
-        let status = self.host.exit_status(node, self.timeouts().stop).await;
+        let status = self.host.exit_status(node, self.layout.timeouts.stop).await;
         let status = status.with_context(|| format!("{node} has no process after its restart"))?;
         bail!(self.describe_exit(node, status, "on restart").await)
     }

@@ -10,34 +10,30 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use parking_lot::Mutex;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::log_index::Indexer;
-use splitbrain_targets::ProcessList;
 use splitbrain_targets::ProcessRole;
 use splitbrain_targets::client::Driver;
 use splitbrain_targets::ipv6_of;
 use splitbrain_targets::loading::{TargetSpec, catalog};
 use splitbrain_targets::{COMMANDS, Target, Topology};
-use tokio::sync::RwLock;
 use tokio::sync::watch;
 
 use super::addresses::{self, Site};
+use super::database::Database;
 use super::exits::ExitLog;
 use super::services::{self, Service};
+use super::shared::Shared;
 use super::{Cluster, ClusterSpec, fixed_addresses};
-use crate::assertions::Assertions;
-use crate::assertions::files::NodeTails;
 use crate::events::EventLog;
 use crate::host::compose::ComposeHost;
 use crate::host::external::ExternalHost;
 use crate::host::kubernetes::PodHost;
-use crate::host::local::files::LocalFiles;
 use crate::host::local::{LocalHost, OnFork};
 use crate::host::{Host, Instrument};
 use crate::interface::Testbed as _;
+use crate::layout::Layout;
 use crate::linux::address::RunAddress;
 use crate::network::proxies::check_peer_identification;
 use crate::network::switch::NamespaceSwitch;
@@ -47,23 +43,12 @@ use crate::process::command::Commands;
 use crate::process::handle::{Processes, Purpose};
 use crate::status::{Polling, StatusPoller};
 
-/// What all clusters in a run share.
-#[derive(Clone)]
-struct Shared {
-    directory: RunDirectory,
-    events: Arc<EventLog>,
-    assertions: Arc<Assertions>,
-    reaper: Arc<Processes>,
-    proxies: Proxies,
-    processes: watch::Sender<ProcessList>,
-    /// Everything that carries traffic. Each kind of host adds its own links.
-    links: AllLinks,
-}
-
 /// What every kind of host is built from.
 struct Parts {
     target: Arc<Target>,
-    shared: Shared,
+    shared: Arc<Shared>,
+    /// Everything that carries traffic. Each kind of host adds its own links.
+    links: AllLinks,
     exits: Arc<ExitLog>,
     instruments: BTreeSet<Instrument>,
     commands: Commands,
@@ -87,20 +72,20 @@ impl Cluster {
         let site = Site::new(&target, &proxies, &placement, &directory, token)?;
         let (mut topology, services) = assign_addresses(&target, &spec, site).await?;
 
-        let assertions =
-            Arc::new(Assertions::new(events.clone(), spec.required_assertions.clone()));
         let links = local_links(&proxies)?;
-        let processes = watch::Sender::new(target.spec().processes(spec.has_commands));
-        let shared = Shared { directory, events, assertions, reaper, proxies, processes, links };
-        let services = create_services(services, &mut topology, &spec, &shared, &placement).await?;
+        let processes = target.spec().processes(spec.has_commands);
+        let required = spec.required_assertions.clone();
+        let shared = Arc::new(Shared::new(directory, events, reaper, proxies, processes, required));
+        let services =
+            create_services(services, &mut topology, &spec, &shared, &links, &placement).await?;
 
-        let mut parts = Parts::new(target, &mut topology, spec.instruments.clone(), shared);
+        let mut parts = Parts::new(target, &mut topology, spec.instruments.clone(), shared, links);
         parts.instrument_named(&spec);
         parts.shared.proxies.set_commands(parts.commands.clone());
-        parts.shared.links.callers.extend(
+        parts.links.callers.extend(
             services
                 .values()
-                .filter(|service| service.role() == ProcessRole::Commands)
+                .filter(|service| service.layout.role == ProcessRole::Commands)
                 .map(|commands| commands.topology.first()),
         );
         parts.record_local_exits(&services);
@@ -111,26 +96,13 @@ impl Cluster {
             Kind::Pods => parts.attach_to_pods(topology).await?,
             Kind::External => parts.attach_to_external(topology).await?,
         };
-        let cluster = Cluster { services, ..parts.into_cluster(placed, spec.polling) };
+        let cluster = parts.into_cluster(placed, services, spec.polling);
 
         for (link, distance) in spec.distances {
             cluster.links.change(&[link], LinkChange::SetDistance(distance)).await?;
         }
-        cluster.follow_files()?;
+        cluster.shared.follow_files(&cluster.layout.processes)?;
         Ok(cluster)
-    }
-
-    /// Starts following every process's logs and assertions.
-    fn follow_files(&self) -> anyhow::Result<()> {
-        let processes = self.all_processes();
-        let clock = self.events.clone();
-        let indexer = Indexer::start(&self.directory, &processes, move || clock.now());
-        *self.log_indexer.lock() = Some(indexer.context("cannot create the log index")?);
-
-        let tails =
-            processes.iter().map(|node| (*node, NodeTails::new(self.directory.node(*node))));
-        *self.assertion_files.lock() = tails.collect();
-        Ok(())
     }
 }
 
@@ -220,7 +192,8 @@ async fn create_services(
     services: Vec<Service>,
     main: &mut Topology,
     spec: &ClusterSpec,
-    shared: &Shared,
+    shared: &Arc<Shared>,
+    links: &AllLinks,
     placement: &Placement,
 ) -> anyhow::Result<BTreeMap<String, Arc<Cluster>>> {
     // The commands can use every process. The other services are used by the target's processes and
@@ -240,25 +213,24 @@ async fn create_services(
         let runs_commands = target.spec().runs_commands();
         let neighbors = if runs_commands { &used_by_commands } else { &users };
         let services =
-            Box::pin(create_services(services, &mut topology, spec, shared, placement)).await?;
+            Box::pin(create_services(services, &mut topology, spec, shared, links, placement))
+                .await?;
 
         // A crash image holds every process's files.
         let mut instruments = spec.named_instruments.get(&name).cloned().unwrap_or_default();
         instruments.extend(spec.instruments.get(&Instrument::Recording));
         let role_events = shared.events.detached(&topology.run_directory().join("events.jsonl"))?;
 
-        let mut parts = Parts::new(target, &mut topology, instruments, shared.clone());
-        parts.shared.links.callers = neighbors.clone();
+        let mut parts =
+            Parts::new(target, &mut topology, instruments, shared.clone(), links.clone());
+        parts.links.callers = neighbors.clone();
         let placed = parts.place_locally(topology, is_local).await?;
 
-        let cluster =
-            parts.into_cluster(placed, if runs_commands { Polling::Slow } else { spec.polling });
-        let cluster = Cluster {
-            services,
-            neighbors: neighbors.clone(),
-            role_events: Arc::new(role_events),
-            ..cluster
-        };
+        let polling = if runs_commands { Polling::Slow } else { spec.polling };
+        let mut cluster = parts.into_cluster(placed, services, polling);
+        cluster.layout.neighbors = neighbors.clone();
+        cluster.role_events = Arc::new(role_events);
+
         main.services.insert(name.clone(), cluster.topology.clone());
         clusters.insert(name, Arc::new(cluster));
     }
@@ -283,7 +255,8 @@ impl Parts {
         target: Arc<Target>,
         topology: &mut Topology,
         instruments: BTreeSet<Instrument>,
-        shared: Shared,
+        shared: Arc<Shared>,
+        links: AllLinks,
     ) -> Parts {
         let environment = target.command_environment(topology);
         let commands =
@@ -294,7 +267,7 @@ impl Parts {
         let exits =
             Arc::new(ExitLog::new(shared.events.clone(), by_design, shared.directory.path()));
         topology.exits = Some(exits.clone());
-        Parts { target, shared, exits, instruments, commands }
+        Parts { target, shared, links, exits, instruments, commands }
     }
 
     /// Adds the instruments needed by faults that name this cluster's own processes.
@@ -324,45 +297,34 @@ impl Parts {
         });
     }
 
-    fn into_cluster(self, (host, topology): Placed, polling: Polling) -> Cluster {
-        let Shared { directory, events, assertions, reaper, proxies, processes, links } =
-            self.shared;
+    fn into_cluster(
+        self,
+        (host, topology): Placed,
+        services: BTreeMap<String, Arc<Cluster>>,
+        polling: Polling,
+    ) -> Cluster {
+        let Parts { target, shared, links, exits, instruments, .. } = self;
+        let inner: Vec<&Layout> = services.values().map(|service| &service.layout).collect();
+        let layout = Layout::new(&target, &topology, &inner, &shared.processes.borrow());
+
         Cluster {
             named_address: watch::Sender::new(topology.nodes[&topology.first()].client),
-            poller: StatusPoller::new(polling, self.target.description().timeouts().status),
-            target: self.target,
+            poller: StatusPoller::new(polling, layout.timeouts.status),
+            database: Database::new(target.clone(), topology.clone(), shared.events.clone()),
+            role_events: shared.events.clone(),
+            is_traced: instruments.contains(&Instrument::Tracer),
+            shared,
+            target,
             topology,
+            layout,
             host,
-            proxies,
             links,
-            directory,
-            role_events: events.clone(),
-            events,
-            exits: self.exits,
-            assertions,
-            reaper,
-            is_traced: self.instruments.contains(&Instrument::Tracer),
-            services: BTreeMap::new(),
-            neighbors: Vec::new(),
-            relays: Default::default(),
-            assertion_files: Arc::default(),
-            log_indexer: Mutex::default(),
-            own_tables: Default::default(),
-            processes,
-            occasions: Mutex::default(),
+            exits,
+            services,
+            starts: Default::default(),
             restore_stage: Default::default(),
-            executions: Mutex::default(),
-            disk_orders: Mutex::default(),
             watchdog: Default::default(),
-            activity: RwLock::default(),
-            starting: Default::default(),
-            restart_turn: Default::default(),
-            restarting: Default::default(),
         }
-    }
-
-    fn files(&self) -> LocalFiles {
-        LocalFiles(self.shared.directory.clone())
     }
 
     /// Completes the topology by starting the driver, if the target has one.
@@ -410,7 +372,7 @@ impl Parts {
             on_fork: self.on_local_fork(topology.clone(), has_local_peers),
             target: self.target.clone(),
             topology: topology.clone(),
-            files: self.files(),
+            files: self.shared.files.clone(),
             commands: self.commands.clone(),
             events: self.shared.events.clone(),
             instruments: self.instruments.clone(),
@@ -442,7 +404,7 @@ impl Parts {
         let host = ComposeHost::create(
             self.target.clone(),
             topology.clone(),
-            self.files(),
+            self.shared.files.clone(),
             self.commands.clone(),
             self.shared.events.clone(),
             move |node, pid| starts.started(node, pid),
@@ -450,7 +412,7 @@ impl Parts {
         )
         .await?;
 
-        self.shared.links.parts.push(host.links());
+        self.links.parts.push(host.links());
         Ok((Box::new(host), topology))
     }
 
@@ -461,14 +423,13 @@ impl Parts {
         let host = PodHost::attach(
             self.target.clone(),
             topology.clone(),
-            self.files(),
             self.commands.clone(),
             self.shared.events.clone(),
             move |exit| exits.record(exit),
         )
         .await?;
 
-        self.shared.links.parts.push(host.links());
+        self.links.parts.push(host.links());
         Ok((Box::new(host), topology))
     }
 
@@ -477,7 +438,6 @@ impl Parts {
         let host = ExternalHost {
             target: self.target.clone(),
             topology: topology.clone(),
-            files: self.files(),
             commands: self.commands.clone(),
             undo: self.commands.with_own_cleanups(),
         };

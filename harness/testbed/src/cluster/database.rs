@@ -1,6 +1,7 @@
 //! Setup and cleanup for a run against an existing database at `urls`. The driver creates its own
 //! tables or keys at the start, and removes them at the end.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -9,30 +10,42 @@ use serde_json::Value as Json;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, Identity};
 use splitbrain_targets::client::Driver;
+use splitbrain_targets::{Target, Topology};
 use tokio::time::{Instant, sleep};
 
-use super::Cluster;
-use crate::interface::Testbed as _;
+use crate::events::EventLog;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// Whether the test's own tables or keys may exist. Logs a warning if dropped before they are
-/// removed.
-#[derive(Default)]
-pub(super) struct OwnTables(AtomicBool);
+/// A database that we reach through the driver. Logs a warning if dropped before the test's own
+/// tables or keys are removed.
+pub(super) struct Database {
+    target: Arc<Target>,
+    topology: Arc<Topology>,
+    events: Arc<EventLog>,
+    may_have_tables: AtomicBool,
+}
 
-impl Drop for OwnTables {
+impl Drop for Database {
     fn drop(&mut self) {
-        if *self.0.get_mut() {
+        if *self.may_have_tables.get_mut() {
             tracing::warn!("the test's own tables or keys were not removed");
         }
     }
 }
 
-impl Cluster {
+impl Database {
+    pub(super) fn new(
+        target: Arc<Target>,
+        topology: Arc<Topology>,
+        events: Arc<EventLog>,
+    ) -> Database {
+        Database { target, topology, events, may_have_tables: AtomicBool::new(false) }
+    }
+
     /// Checks that we can connect to every node before writing anything. Then creates the tables,
     /// and waits until every node has them.
-    pub(super) async fn prepare_database(&self) -> anyhow::Result<()> {
+    pub(super) async fn prepare(&self) -> anyhow::Result<()> {
         for node in NodeId::first(self.target.nodes()) {
             match self.identify(node).await {
                 Ok(identity) => self.events.emit(Event::Connected { node, identity }),
@@ -43,11 +56,11 @@ impl Cluster {
             }
         }
 
-        self.own_tables.0.store(true, Ordering::Relaxed);
+        self.may_have_tables.store(true, Ordering::Relaxed);
         if let Err(why) = self.ask_any_node("prepare").await {
             // No failover is under way, so there is no point in retrying the cleanup.
             self.ask_any_node("cleanup").await.ok();
-            self.own_tables.0.store(false, Ordering::Relaxed);
+            self.may_have_tables.store(false, Ordering::Relaxed);
             bail!(Diagnostic::new(
                 format!("the test's own tables or keys cannot be created: {why}"),
                 "one URL must point to the primary, with a user who may create them",
@@ -67,7 +80,7 @@ impl Cluster {
     /// Waits until every node has the tables or keys. If a standby were promoted without them,
     /// every read would fail.
     async fn await_own_tables(&self) -> anyhow::Result<()> {
-        let timeout = self.timeouts().start;
+        let timeout = self.target.description().timeouts().start;
         let deadline = Instant::now() + timeout;
         for node in NodeId::first(self.target.nodes()) {
             while let Err(why) = self.ask_driver(node, "prepare").await {
@@ -87,19 +100,19 @@ impl Cluster {
 
     /// Removes the tables or keys from every node that accepts writes. A failure doesn't affect the
     /// verdict, so we only log a warning.
-    pub(super) async fn clean_database(&self) {
-        if !self.own_tables.0.load(Ordering::Relaxed) {
+    pub(super) async fn clean(&self) {
+        if !self.may_have_tables.load(Ordering::Relaxed) {
             return;
         }
 
-        let deadline = Instant::now() + self.timeouts().start;
+        let deadline = Instant::now() + self.target.description().timeouts().start;
         while let Err(why) = self.ask_any_node("cleanup").await {
             if Instant::now() >= deadline {
                 return tracing::warn!("no server accepted the cleanup: {why}");
             }
             sleep(RETRY_PAUSE).await;
         }
-        self.own_tables.0.store(false, Ordering::Relaxed);
+        self.may_have_tables.store(false, Ordering::Relaxed);
 
         for node in NodeId::first(self.target.nodes()) {
             if self.ask_driver(node, "status").await.is_err() {
@@ -127,7 +140,8 @@ impl Cluster {
         let driver: &Driver = self.topology.driver.as_ref().expect("`urls` needs a driver");
         let address = self.topology.nodes[&node].client;
 
-        let done = driver.carry_out(address, request, self.timeouts().status).await;
+        let done =
+            driver.carry_out(address, request, self.target.description().timeouts().status).await;
         done.map_err(|why| anyhow!("URL {}: {why}", node.0))
     }
 }

@@ -1,7 +1,6 @@
 //! Starts and signals the user's commands, wherever they run.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -9,8 +8,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use nix::sys::signal::Signal as UnixSignal;
-use nix::sys::signal::killpg;
-use nix::unistd::Pid;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Link;
 use splitbrain_targets::Routes;
@@ -48,38 +45,9 @@ pub struct RunningCommand<'a> {
     parent: Option<(Lines<BufReader<OwnedReadHalf>>, OwnedWriteHalf)>,
 }
 
-/// The local commands that a fault can hit one at a time.
-#[derive(Default)]
-pub(super) struct Executions {
-    running: BTreeMap<u32, CommandProcess>,
-    /// The executions that a fault has killed, so that their exit codes mean nothing.
-    killed: BTreeSet<u32>,
-}
-
-impl Executions {
-    pub(super) fn running(&self) -> Vec<CommandProcess> {
-        self.running.values().cloned().collect()
-    }
-
-    pub(super) fn signal(&mut self, command: &CommandProcess, signal: UnixSignal) {
-        // After its exit, another process may have the command's ID.
-        if !self.running.contains_key(&command.number) && signal != UnixSignal::SIGCONT {
-            return;
-        }
-        if signal == UnixSignal::SIGKILL {
-            self.killed.insert(command.number);
-        }
-
-        // The group's signal can't miss a new child, but a child may have left the group.
-        let family = command.family();
-        killpg(Pid::from_raw(command.pid as i32), signal).ok();
-        family.iter().for_each(|process| process.signal(signal));
-    }
-}
-
 impl Drop for RunningCommand<'_> {
     fn drop(&mut self) {
-        self.cluster.command_host().executions.lock().running.remove(&self.number);
+        self.cluster.shared.executions.lock().running.remove(&self.number);
     }
 }
 
@@ -168,7 +136,7 @@ impl Cluster {
             && let Ok(pid) = pid.parse()
         {
             let process = CommandProcess { number, name: invocation.name, pid };
-            self.command_host().executions.lock().running.insert(number, process);
+            self.shared.executions.lock().running.insert(number, process);
         }
 
         running.parent = Some((replies, writer));
@@ -190,14 +158,14 @@ impl Cluster {
         }
 
         // Remove the socket, which would break tools that copy the results.
-        std::fs::remove_dir_all(self.directory.node(process).join(CONTROL)).ok();
+        std::fs::remove_dir_all(self.shared.directory.node(process).join(CONTROL)).ok();
         Ok(())
     }
 
     async fn connect(&self) -> io::Result<UnixStream> {
         // Socket paths are limited to 107 bytes, so we go through `/proc`.
         let directory =
-            File::open(self.directory.node(self.process_at(Place::Local)).join(CONTROL))?;
+            File::open(self.shared.directory.node(self.process_at(Place::Local)).join(CONTROL))?;
         UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd())).await
     }
 }
@@ -219,7 +187,7 @@ impl RunningCommand<'_> {
         let is_by_fault = (code != 0 || self.parent.is_none())
             && owner.exits.was_ended_since(process, self.began);
         let was_singled_out = code == 128 + UnixSignal::SIGKILL as u16
-            && owner.executions.lock().killed.contains(&self.number);
+            && owner.shared.executions.lock().killed.contains(&self.number);
         (!is_by_fault && !was_singled_out).then_some(code)
     }
 

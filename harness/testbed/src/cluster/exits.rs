@@ -182,7 +182,7 @@ impl ExitLog {
 impl Cluster {
     /// Returns the log tail from a node's latest process.
     pub(super) async fn latest_output(&self, node: NodeId) -> LogTail {
-        self.host.files().log_tail(node, self.topology.nodes[&node].log_offsets()).await
+        self.shared.files.log_tail(node, self.topology.nodes[&node].log_offsets()).await
     }
 
     /// Returns the members that are known to be down. After the last heal, nothing starts them again.

@@ -154,7 +154,7 @@ impl Cluster {
     /// exactly one process listens on. The cluster must be ready.
     pub fn forward_ports_to_commands(&self) -> anyhow::Result<()> {
         let commands = self.command_host().topology.first();
-        let mut namespaces = self.proxies.namespaces();
+        let mut namespaces = self.shared.proxies.namespaces();
         namespaces.remove(&commands);
 
         let mut listeners: BTreeMap<u16, BTreeMap<NodeId, Vec<IpAddr>>> = BTreeMap::new();
@@ -183,7 +183,11 @@ impl Cluster {
             let namespace = &namespaces[process];
             let address = SocketAddr::from((namespace.address().ip(), port));
             if ips.iter().all(|ip| *ip != address.ip() && !ip.is_unspecified()) {
-                self.relays.open(namespace, address, fixed((Ipv4Addr::LOCALHOST, port).into()))?;
+                self.shared.relays.open(
+                    namespace,
+                    address,
+                    fixed((Ipv4Addr::LOCALHOST, port).into()),
+                )?;
             }
             ports.insert(port, fixed(address));
         }
@@ -201,9 +205,12 @@ impl Cluster {
         process: NodeId,
         ports: &BTreeMap<u16, Destination>,
     ) -> anyhow::Result<()> {
-        let Some(namespace) = self.proxies.namespaces().remove(&process) else { return Ok(()) };
+        let Some(namespace) = self.shared.proxies.namespaces().remove(&process) else {
+            return Ok(());
+        };
         for (&port, destination) in ports {
-            self.relays
+            self.shared
+                .relays
                 .open(&namespace, (Ipv4Addr::LOCALHOST, port).into(), destination.clone())
                 .with_context(|| format!("cannot forward localhost:{port}"))?;
         }

@@ -45,7 +45,7 @@ impl Cluster {
     /// Pauses all nodes, copies their data to [`DataDir::Frozen`], and resumes them, even after an
     /// error.
     pub async fn freeze(&self) -> anyhow::Result<Frozen> {
-        let _guard = self.activity.write().await;
+        let _guard = self.starts.activity.write().await;
         let FreezePlan { running, with_data } = self.plan_freeze().await;
 
         let paused = self.signal_each(&running, Signal::Pause).await;
@@ -64,7 +64,7 @@ impl Cluster {
             return Err(error);
         }
 
-        self.events.emit(Event::Frozen { nodes: frozen.nodes.clone() });
+        self.shared.events.emit(Event::Frozen { nodes: frozen.nodes.clone() });
         Ok(frozen)
     }
 
@@ -103,7 +103,7 @@ impl Cluster {
             "its data is in a container"
         );
 
-        let files = self.host.files();
+        let files = &self.shared.files;
         let bytes = files.list_data(node, DataDir::Live).await?.context("there is no data")?.bytes;
         ensure!(
             bytes <= BYTES_MAX,

@@ -61,7 +61,7 @@ impl Cluster {
         self.forward_service_ports()?;
 
         if !self.target.description().external.urls.is_empty() {
-            return self.prepare_database().await;
+            return self.database.prepare().await;
         }
         if self.target.description().has_pods() {
             return self.await_pods().await;
@@ -105,7 +105,7 @@ impl Cluster {
             self.start_node(node).await?;
         }
         if self.target.description().pod_url().is_some() {
-            self.prepare_database().await?;
+            self.database.prepare().await?;
         }
         Ok(())
     }
@@ -117,7 +117,7 @@ impl Cluster {
         before: &[String],
     ) -> anyhow::Result<()> {
         self.prepare(node, before).await?;
-        let starting = self.starting.lock().await;
+        let starting = self.starts.starting.lock().await;
         self.start_node(node).await?;
         drop(starting);
 
@@ -132,7 +132,7 @@ impl Cluster {
         }
 
         if node == self.topology.first() {
-            self.await_seed().await;
+            super::seed::await_seed(&self.target, &self.topology).await;
         }
         Ok(())
     }
@@ -172,7 +172,7 @@ impl Cluster {
         let title = &step.title;
         let log = self.topology.run_directory().join("after.log");
         let help = format!("see {}", log.display());
-        let timeout = self.timeouts().start.max(self.timeouts().command);
+        let timeout = self.layout.timeouts.start.max(self.layout.timeouts.command);
 
         let began = Instant::now();
         let mut deadline = began + timeout;
@@ -248,7 +248,7 @@ impl Cluster {
     /// already spent. A command gets the full timeout right away, because it must not be killed
     /// halfway.
     fn attempt_timeout(&self, step: &Request, spent: Duration) -> Duration {
-        let whole = self.timeouts().command;
+        let whole = self.layout.timeouts.command;
         if step.command.is_some() { whole } else { whole.min(FIRST_RESEND + 2 * spent) }
     }
 
@@ -271,7 +271,7 @@ impl Cluster {
     }
 
     async fn readiness(&self, node: NodeId) -> String {
-        let answer = self.target.ready(&self.topology, node, self.timeouts().status).await;
+        let answer = self.target.ready(&self.topology, node, self.layout.timeouts.status).await;
         match answer {
             Ok(()) => format!("{node} is ready"),
             Err(why) => format!("{node} failed {why}"),
@@ -287,19 +287,19 @@ impl Cluster {
             let is_public = std::fs::metadata(original)?.mode() & nix::libc::S_IROTH != 0;
             let file =
                 if is_public { NodeFile::Config(name) } else { NodeFile::PrivateConfig(name) };
-            self.host.files().write(node, file, &contents).await?;
+            self.shared.files.write(node, file, &contents).await?;
         }
         Ok(())
     }
 
     /// Writes a node's `files`, saves its command line, and runs its `before` commands.
     async fn prepare(&self, node: NodeId, before: &[String]) -> anyhow::Result<()> {
-        let _guard = self.activity.read().await;
+        let _guard = self.starts.activity.read().await;
         self.copy_inputs(node).await?;
         self.write_files(node, self.target_of(node)?.files(node, &self.topology)?).await?;
         if self.target.description().has_own_processes() {
             let command = self.target.command(node, &self.topology, Occasion::Bootstrap)?;
-            append(&self.directory.command(node), &shell_line(&command)?)?;
+            append(&self.shared.directory.command(node), &shell_line(&command)?)?;
         }
 
         for line in before {
@@ -320,7 +320,7 @@ impl Cluster {
             let has_secret = has_password || secret::masked(&text) != text;
             let file =
                 if has_secret { NodeFile::PrivateConfig(&name) } else { NodeFile::Config(&name) };
-            self.host.files().write(node, file, text.as_bytes()).await?;
+            self.shared.files.write(node, file, text.as_bytes()).await?;
         }
         Ok(())
     }
@@ -328,11 +328,11 @@ impl Cluster {
     /// Runs one `before` command for a node, and logs its output.
     async fn run_before(&self, node: NodeId, line: &str) -> anyhow::Result<()> {
         let (code, output) = self
-            .run_for(node, line, self.timeouts().command)
+            .run_for(node, line, self.layout.timeouts.command)
             .await
             .with_context(|| format!("`{line}`"))?;
 
-        let log = self.directory.node(node).join("before.log");
+        let log = self.shared.directory.node(node).join("before.log");
         append(&log, &output)?;
         if code != 0 {
             let message = format!("`{line}` exited with code {code}{}", log_tail(&log));
@@ -349,27 +349,27 @@ impl Cluster {
         }
 
         // The lock is fair, so nodes get their turns in the order in which they asked.
-        let _turn = self.restart_turn.lock().await;
-        let previous = self.restarting.lock().take();
+        let _turn = self.starts.restart_turn.lock().await;
+        let previous = self.starts.restarting.lock().take();
         if let Some(previous) = previous.filter(|previous| *previous != node) {
             // If that node never becomes ready, whoever restarted it will report it.
             self.wait_until_ready(previous).await.ok();
         }
 
         self.start_node(node).await?;
-        *self.restarting.lock() = Some(node);
+        *self.starts.restarting.lock() = Some(node);
         Ok(())
     }
 
     /// Starts a node and its sidecars, without waiting for them.
     pub(super) async fn start_node(&self, node: NodeId) -> anyhow::Result<()> {
-        let _guard = self.activity.read().await;
+        let _guard = self.starts.activity.read().await;
         for process in self.with_sidecars(node) {
-            let settings = self.processes.borrow()[process].settings.clone();
+            let settings = self.shared.processes.borrow()[process].settings.clone();
             let occasion =
-                self.occasions.lock().get(&process).copied().unwrap_or(Occasion::Bootstrap);
+                self.starts.occasions.lock().get(&process).copied().unwrap_or(Occasion::Bootstrap);
             self.host.start(process, &Start { settings, occasion }).await?;
-            self.occasions.lock().entry(process).or_insert(Occasion::Restart);
+            self.starts.occasions.lock().entry(process).or_insert(Occasion::Restart);
         }
         Ok(())
     }
@@ -377,7 +377,7 @@ impl Cluster {
     /// Waits until a node is ready. Returns `false` if its process exits instead, unless the target
     /// declares that exit.
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
-        let timeout = self.timeouts().start;
+        let timeout = self.layout.timeouts.start;
         let deadline = Instant::now() + timeout;
         // A line in the log stays there after its process has exited.
         while self.exits.expected().needs_restart(node) || !self.is_ready(node).await {
@@ -398,8 +398,8 @@ impl Cluster {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        self.restarting.lock().take_if(|restarting| *restarting == node);
-        self.proxies.refresh(self.parent(node)).await?;
+        self.starts.restarting.lock().take_if(|restarting| *restarting == node);
+        self.shared.proxies.refresh(self.layout.parent(node)).await?;
         Ok(true)
     }
 }

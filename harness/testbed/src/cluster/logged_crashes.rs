@@ -14,7 +14,7 @@ impl Cluster {
     /// errors that a disk fault explains.
     pub async fn crashes_in_logs(&self) -> Vec<(NodeId, String)> {
         let mut crashes = Vec::new();
-        for node in self.all_processes() {
+        for node in self.layout.processes.clone() {
             if let Some(line) = self.owner(node).first_crash_line(node).await {
                 crashes.push((node, secret::masked(line.trim_end())));
             }
@@ -38,7 +38,7 @@ impl Cluster {
         }
 
         let exits = self.exits.clone();
-        let paths = logs::LOGS.map(|log| self.directory.node(node).join(log));
+        let paths = logs::LOGS.map(|log| self.shared.directory.node(node).join(log));
         let search = move || {
             let lines = paths.iter().flat_map(|log| logs::lines(log, 0));
             first_crash(lines, &markers, |error| exits.expected().excuses(node, error))

@@ -2,19 +2,13 @@
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Event;
-use splitbrain_targets::{Membership, Occasion, ProcessList};
-use tokio::sync::watch;
+use splitbrain_targets::{Membership, Occasion};
 
 use super::Cluster;
 use crate::host::Signal;
 use crate::host::files::{DataChange, DataDir};
 
 impl Cluster {
-    /// Returns a receiver for reading the run's processes, or awaiting a change to them.
-    pub fn process_list(&self) -> watch::Receiver<ProcessList> {
-        self.processes.subscribe()
-    }
-
     /// Returns the nodes that are members now.
     pub fn current_members(&self) -> Vec<NodeId> {
         self.nodes_that_are(Membership::Member)
@@ -28,14 +22,16 @@ impl Cluster {
     }
 
     pub(super) fn nodes_that_are(&self, wanted: Membership) -> Vec<NodeId> {
-        let mut nodes = self.processes.borrow().select(|process| process.membership == wanted);
+        let mut nodes =
+            self.shared.processes.borrow().select(|process| process.membership == wanted);
         nodes.retain(|node| self.target.is_node(*node));
         nodes
     }
 
     pub(super) fn set_membership(&self, node: NodeId, membership: Membership) {
         let before = self.current_members();
-        self.processes
+        self.shared
+            .processes
             .send_modify(|list| list.update(node, |process| process.membership = membership));
         self.poller.set_member(node, membership == Membership::Member);
 
@@ -48,14 +44,14 @@ impl Cluster {
     /// Starts a node with the same settings as the newest member. We don't wait for it, because it
     /// may not become ready until it has been added.
     pub(super) async fn join(&self, node: NodeId) -> anyhow::Result<()> {
-        let has_run = self.occasions.lock().contains_key(&node);
+        let has_run = self.starts.occasions.lock().contains_key(&node);
         if has_run && self.target.description().admin.rejoin_empty {
             self.change_data(node, DataChange::Delete(DataDir::Live)).await?;
-            self.occasions.lock().insert(node, Occasion::Join);
+            self.starts.occasions.lock().insert(node, Occasion::Join);
         }
 
         if let Some(newest) = self.current_members().pop() {
-            let settings = self.processes.borrow()[newest].settings.clone();
+            let settings = self.shared.processes.borrow()[newest].settings.clone();
             self.configure(node, settings).await?;
         }
 

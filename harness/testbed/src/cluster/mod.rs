@@ -4,9 +4,10 @@
 //! Faults then act on the cluster. For example, to kill n1, a fault sends `NodeChange::Kill`: we
 //! note that we are taking n1 down, ask the host to signal it, and record its exit as an event.
 //! Finally, [`Cluster::stop`] kills whatever is still running.
+//!
+//! A service is a cluster too. What all of a run's clusters have in common is in [`Shared`].
 
 mod addresses;
-mod assertions;
 mod control;
 mod create;
 mod database;
@@ -17,6 +18,7 @@ mod fixed_addresses;
 mod free_space;
 mod freeze;
 mod launch;
+mod local_commands;
 mod logged_crashes;
 mod members;
 pub mod preview;
@@ -27,6 +29,8 @@ mod restore;
 mod seed;
 mod services;
 mod settings;
+mod shared;
+mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,20 +38,22 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
 use futures_util::future::select_all;
-use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Link};
-use splitbrain_targets::{Occasion, ProcessList};
-use tokio::sync::{RwLock, watch};
+use tokio::sync::watch;
 
+use crate::layout::Layout;
+use database::Database;
 pub use executions::{Place, RunningCommand};
 use exits::ExitLog;
 pub use freeze::Frozen;
 pub use launch::BeforeFailed;
 pub use preview::preview;
 pub use restore::RestoreStage;
+pub use shared::Shared;
+use starts::Starts;
 
 use splitbrain_tracer::TraceCall;
 
@@ -55,17 +61,12 @@ use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
 use super::host::{Host, Instrument, run_line, run_template};
-use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _, Proxies};
+use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _};
 use super::process::handle::Processes;
 use super::status::{ClusterStatus, StatusPoller};
 use super::watchdog::{self, Watchdog};
-use crate::assertions::Assertions;
-use crate::assertions::files::NodeTails;
-use crate::network::relays::Relays;
 use crate::status::Polling;
 use splitbrain_results::directory::RunDirectory;
-use splitbrain_results::log_index::Indexer;
-use splitbrain_targets::disk::DiskControl;
 use splitbrain_targets::{Target, Topology};
 
 /// The parts of a run's plan that decide how its cluster is set up.
@@ -85,54 +86,33 @@ pub struct ClusterSpec {
     pub distances: Vec<(Link, LinkProfile)>,
 }
 
-/// A running cluster.
+/// One target's running nodes.
 pub struct Cluster {
+    /// What this cluster shares with the others in its run.
+    pub shared: Arc<Shared>,
     target: Arc<Target>,
     topology: Arc<Topology>,
-    host: Box<dyn Host>,
-    /// The proxies on this machine. They are also part of `links`.
-    proxies: Proxies,
-    links: AllLinks,
-    poller: StatusPoller,
-    directory: RunDirectory,
-    events: Arc<EventLog>,
-    exits: Arc<ExitLog>,
-    assertions: Arc<Assertions>,
-    assertion_files: Arc<Mutex<BTreeMap<NodeId, NodeTails>>>,
-    log_indexer: Mutex<Option<Indexer>>,
+    layout: Layout,
     /// The services, and the user's commands.
     services: BTreeMap<String, Arc<Cluster>>,
-    /// See [`Testbed::neighbors`](crate::Testbed::neighbors).
-    neighbors: Vec<NodeId>,
-    relays: Relays,
-    /// The client address that this cluster's name leads to.
-    named_address: watch::Sender<std::net::SocketAddr>,
-    reaper: Arc<Processes>,
+
+    host: Box<dyn Host>,
+    links: AllLinks,
+    /// Whether the nodes run under tracers.
+    is_traced: bool,
+    watchdog: Watchdog,
+
+    poller: StatusPoller,
     /// The log of role changes. A service has a separate log, because the judge only looks at one
     /// cluster's leaders.
     role_events: Arc<EventLog>,
-    /// Whether the nodes run under tracers.
-    is_traced: bool,
-    /// Whether the driver may have created tables or keys in a database at `urls`.
-    own_tables: database::OwnTables,
-    /// All processes in the run. The services share this list.
-    processes: watch::Sender<ProcessList>,
-    /// How each node starts next. A node that isn't listed has never been started.
-    occasions: Mutex<BTreeMap<NodeId, Occasion>>,
+    /// The client address that this cluster's name leads to.
+    named_address: watch::Sender<std::net::SocketAddr>,
+
+    starts: Starts,
+    exits: Arc<ExitLog>,
     restore_stage: watch::Sender<RestoreStage>,
-    executions: Mutex<executions::Executions>,
-    /// The latest orders for each node's file layer.
-    disk_orders: Mutex<BTreeMap<NodeId, DiskControl>>,
-    watchdog: Watchdog,
-    /// Starting or resuming a node, or touching its data, takes the read lock. A freeze takes the
-    /// write lock to prevent all that.
-    activity: RwLock<()>,
-    /// Held while we start a node outside of any fault, so that a kill can't overtake the start.
-    starting: tokio::sync::Mutex<()>,
-    /// With `one-by-one`, held while a restart waits for its turn.
-    restart_turn: tokio::sync::Mutex<()>,
-    /// With `one-by-one`, the node that was restarted last, until it is ready.
-    restarting: Mutex<Option<NodeId>>,
+    database: Database,
 }
 
 impl Cluster {
@@ -167,7 +147,7 @@ impl Cluster {
         // then.
         let interrupted = async {
             interrupted.await;
-            self.activity.write().await
+            self.starts.activity.write().await
         };
         tokio::select! {
             biased;
@@ -194,7 +174,7 @@ impl Cluster {
 
     /// Opens a proxy from one client to a node.
     pub fn client_proxy(&self, node: NodeId) -> anyhow::Result<ClientProxy> {
-        let proxy = self.proxies.client_proxy(node)?;
+        let proxy = self.shared.proxies.client_proxy(node)?;
         if let Some(driver) = &self.topology.driver
             && let Some(url) = driver.url_of(self.topology.nodes[&node].client)
         {
@@ -206,21 +186,11 @@ impl Cluster {
         Ok(proxy)
     }
 
-    /// Closes a proxy that its client no longer needs.
-    pub fn close_proxy(&self, proxy: ClientProxy) {
-        self.proxies.release(&proxy);
-    }
-
-    /// Lets programs other than the harness and its driver connect to the client proxies.
-    pub fn allow_unknown_clients(&self) {
-        self.proxies.allow_unknown_clients();
-    }
-
     /// Records any ways in which our network behaved differently from a real one. The nodes must
     /// still be running.
     pub fn record_network_findings(&self) -> anyhow::Result<()> {
         for finding in self.links.findings()? {
-            self.events.emit(Event::Network(finding));
+            self.shared.events.emit(Event::Network(finding));
         }
         Ok(())
     }
@@ -269,7 +239,7 @@ impl Cluster {
 
     /// Fails if the driver or the network has failed. The host checks its own instruments.
     fn check_instruments(&self) -> anyhow::Result<()> {
-        self.watchdog.check(&self.events, || {
+        self.watchdog.check(&self.shared.events, || {
             if let Some(fault) = self.topology.driver.as_ref().and_then(|driver| driver.fault()) {
                 let tail = log_tail(&self.topology.run_directory().join("driver.log"));
                 bail!("the driver is broken: {fault}{tail}");
@@ -302,24 +272,12 @@ impl Cluster {
         for cluster in self.with_services().collect::<Vec<_>>() {
             result = result.and(cluster.stop_processes().await);
         }
-        self.reaper.on_exit(|_| {});
-        self.relays.close();
-        self.proxies.shutdown().await;
-        self.read_assertions(true).await;
-        drop(self.log_indexer.lock().take());
-
-        if let Err(error) = self.directory.erase_secrets() {
-            tracing::warn!("a secret may be left in {}: {error}", self.directory.path().display());
-        }
-        if let Some(why) = self.proxies.exhausted() {
-            result = result.and(Err(anyhow!("a connection was not forwarded: {why}")));
-        }
-        result
+        result.and(self.shared.close().await)
     }
 
     async fn stop_processes(&self) -> anyhow::Result<()> {
         self.poller.stop().await;
-        self.clean_database().await;
+        self.database.clean().await;
 
         let result = self.host.shutdown().await.and(self.check_instruments());
         if let Some(driver) = &self.topology.driver {
@@ -338,7 +296,7 @@ impl Cluster {
     /// the node's log.
     pub async fn fetch_logs(&self) -> anyhow::Result<()> {
         let Some(line) = &self.target.description().external.logs else { return Ok(()) };
-        let files = self.host.files();
+        let files = &self.shared.files;
         for &node in self.topology.nodes.keys() {
             let (code, log) =
                 run_line(&*self.host, &self.target, &self.topology, node, line).await?;

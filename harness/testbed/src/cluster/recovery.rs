@@ -36,7 +36,7 @@ impl Cluster {
         // Until all nodes are back, a node may exit because its peers are missing, just as under
         // any fault.
         let _outage = self.exits.begin_shutdown();
-        self.occasions.lock().extend(restored.iter().map(|node| (*node, Occasion::Restart)));
+        self.starts.occasions.lock().extend(restored.iter().map(|node| (*node, Occasion::Restart)));
         for (name, service) in &self.services {
             if service.current_members().iter().any(|node| restored.contains(node)) {
                 Box::pin(service.recover(restored, None, Duration::ZERO)).await?;
@@ -76,7 +76,7 @@ impl Cluster {
     /// Starts just one node in a newly created cluster. Returns whether it logs `text` before it exits
     /// or runs out of time.
     pub async fn recover_alone(&self, node: NodeId, text: &str) -> anyhow::Result<bool> {
-        self.occasions.lock().insert(node, Occasion::Restart);
+        self.starts.occasions.lock().insert(node, Occasion::Restart);
         self.start_node(node).await?;
 
         let logs = async {
@@ -84,7 +84,7 @@ impl Cluster {
                 sleep(2 * POLL_INTERVAL).await;
             }
         };
-        let limit = self.timeouts().start.mul_f64(LONE_START_SHARE);
+        let limit = self.layout.timeouts.start.mul_f64(LONE_START_SHARE);
         tokio::select! {
             logged = timeout(limit, logs) => Ok(logged.is_ok()),
             _ = self.unexpected_exit() => Ok(false),

@@ -59,7 +59,7 @@ impl Cluster {
         self.host.exit_status(node, EXIT_GRACE).await;
         sleep(RESTART_DELAY).await;
 
-        let _starting = self.starting.lock().await;
+        let _starting = self.starts.starting.lock().await;
         if !self.exits.expected().needs_restart(node) {
             // Another caller may have restarted it.
             return Ok(self.host.main_process(node).await.is_some());

@@ -49,13 +49,14 @@ impl Cluster {
 
     async fn save_and_rebuild(&self, node: NodeId, steps: &Restore) -> anyhow::Result<Restoration> {
         let backup = self.topology.backup();
-        self.directory
+        self.shared
+            .directory
             .open_node(self.topology.first())?
             .remove(backup.file_name().expect("it has a name"))?;
         tokio::time::sleep(steps.lag.unwrap_or_default().duration()).await;
 
         let began = Instant::now();
-        let (code, output) = self.run_for(node, &steps.save, self.timeouts().command).await?;
+        let (code, output) = self.run_for(node, &steps.save, self.layout.timeouts.command).await?;
         if code != 0 {
             let output = secret::masked(output.trim());
             return Ok(Restoration::NoBackup(format!("`save` exited with code {code}: {output}")));
@@ -74,7 +75,7 @@ impl Cluster {
     /// Kills all nodes and deletes their data. The original nodes become the members again.
     async fn destroy(&self) -> anyhow::Result<()> {
         let mut started: Vec<NodeId> =
-            std::mem::take(&mut *self.occasions.lock()).into_keys().collect();
+            std::mem::take(&mut *self.starts.occasions.lock()).into_keys().collect();
         started.retain(|process| self.target.is_node(*process));
         try_join_all(started.iter().map(|node| self.signal(*node, Signal::Kill))).await?;
 

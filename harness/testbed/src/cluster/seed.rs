@@ -2,35 +2,31 @@
 
 use splitbrain_record::Role;
 use splitbrain_targets::description::Description;
-use splitbrain_targets::template;
+use splitbrain_targets::{Target, Topology, template};
 use tokio::time::{sleep, timeout};
 
-use super::Cluster;
 use crate::host::POLL_INTERVAL;
 
-impl Cluster {
-    /// If the other nodes join through the seed node, waits until the seed is the leader. Many
-    /// stores only try to join once.
-    ///
-    /// The seed may need the other nodes' votes to become leader, so we only wait briefly, and
-    /// timing out is not an error.
-    pub(super) async fn await_seed(&self) {
-        let description = self.target.description();
-        if self.target.nodes() == 1 || !joins_a_leading_seed(description) {
-            return;
-        }
-
-        let timeouts = description.timeouts();
-        let leads = async {
-            while let Some(status) =
-                self.target.status(&self.topology, self.topology.first(), timeouts.status).await
-                && !status.replicas.iter().any(|replica| replica.role == Role::Leader)
-            {
-                sleep(POLL_INTERVAL).await;
-            }
-        };
-        timeout(timeouts.start / 3, leads).await.ok();
+/// If the other nodes join through the seed node, waits until the seed is the leader. Many
+/// stores only try to join once.
+///
+/// The seed may need the other nodes' votes to become leader, so we only wait briefly, and
+/// timing out is not an error.
+pub(super) async fn await_seed(target: &Target, topology: &Topology) {
+    let description = target.description();
+    if target.nodes() == 1 || !joins_a_leading_seed(description) {
+        return;
     }
+
+    let timeouts = description.timeouts();
+    let leads = async {
+        while let Some(status) = target.status(topology, topology.first(), timeouts.status).await
+            && !status.replicas.iter().any(|replica| replica.role == Role::Leader)
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    timeout(timeouts.start / 3, leads).await.ok();
 }
 
 /// Returns whether we should wait for the seed to lead. A target with `ready` defines for itself

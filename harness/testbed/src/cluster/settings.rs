@@ -11,13 +11,13 @@ use crate::interface::Configuration;
 impl Cluster {
     /// Returns the target with a process's current settings.
     pub(super) fn target_of(&self, process: NodeId) -> anyhow::Result<Arc<Target>> {
-        let settings = self.processes.borrow()[process].settings.clone();
+        let settings = self.shared.processes.borrow()[process].settings.clone();
         Ok(self.target.with_settings(&settings)?)
     }
 
     pub(super) async fn configure(&self, node: NodeId, changed: Settings) -> anyhow::Result<()> {
         let old_files = self.target_of(node)?.files(node, &self.topology)?;
-        self.processes.send_modify(|list| {
+        self.shared.processes.send_modify(|list| {
             list.update(node, |process| process.settings.extend(changed.clone()))
         });
 

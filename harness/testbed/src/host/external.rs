@@ -17,8 +17,6 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_targets::{Launcher as _, Target, Topology};
 use tokio::time::Instant;
 
-use super::files::NodeFiles;
-use super::local::files::LocalFiles;
 use super::{
     ExitStatus, Host, POLL_INTERVAL, ProcessInfo, Program, Signal, Start, detached, run_line,
     with_pid,
@@ -40,8 +38,6 @@ const FORWARDERS: [&str; 7] =
 pub(crate) struct ExternalHost {
     pub(crate) target: Arc<Target>,
     pub(crate) topology: Arc<Topology>,
-    /// Holds the files for the user's commands, and the logs that were fetched.
-    pub(crate) files: LocalFiles,
     pub(crate) commands: Commands,
     /// Holds the commands that undo kills and pauses, separately from the cleanups for `command`
     /// faults.
@@ -118,10 +114,6 @@ impl Host for ExternalHost {
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
         self.commands.set_cleanup(&self.target, &self.topology, node, line).await
-    }
-
-    fn files(&self) -> &dyn NodeFiles {
-        &self.files
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {

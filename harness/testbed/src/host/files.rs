@@ -1,38 +1,10 @@
-//! The part of a host that deals with files. Files are named by their purpose rather than their
-//! path, and damage is described as data, so that the same request works on any host.
+//! Names a node's files by their purpose rather than their path, and describes damage as data.
 
 use std::fmt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use async_trait::async_trait;
-use splitbrain_history::operation::NodeId;
 use splitbrain_targets::description::FilePattern;
-
-use super::log_tail::LogTail;
-
-/// Access to the nodes' logs, configuration and data on a host.
-#[async_trait]
-pub trait NodeFiles: Send + Sync {
-    /// Reads a whole file; `None` if it does not exist.
-    async fn read(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<Option<Vec<u8>>>;
-
-    /// Replaces a file atomically.
-    async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()>;
-
-    /// Returns a node's log tail.
-    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail;
-
-    /// Returns the complete lines that a node has printed since `position`, and advances
-    /// `position`. Secrets are masked. One call returns at most a few megabytes.
-    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String;
-
-    /// Lists a data directory; `None` if it does not exist.
-    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>>;
-
-    /// Changes or copies a node's data. The caller checks [`DataChange::needs_node_down`].
-    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()>;
-}
 
 /// How many bytes of a node's standard output and standard error have been read.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,7 +1,7 @@
 //! The boundary between a cluster and the place where its nodes run.
 //!
-//! A [`Host`] starts, signals and lists processes, runs commands, and gives access to files. No
-//! path, `/proc` entry or closure crosses this boundary, and every call is async, so a host may be
+//! A [`Host`] starts, signals and lists processes, and runs commands. No
+//! `/proc` entry or closure crosses this boundary, and every call is async, so a host may be
 //! remote.
 //!
 //! For example, to pause n1, the cluster calls `signal` with `Signal::Pause`. The local host sends
@@ -20,11 +20,12 @@ pub(crate) mod files;
 pub mod kubernetes;
 pub mod local;
 pub mod log_tail;
+mod node_files;
 mod sample;
 mod stack_trace;
 
-pub use self::files::{NodeFile, NodeFiles};
-pub use self::local::files::LocalFiles;
+pub use self::files::NodeFile;
+pub use self::node_files::NodeFiles;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -112,9 +113,6 @@ pub trait Host: Send + Sync {
     fn containers(&self) -> Option<&dyn Containers> {
         None
     }
-
-    /// Returns the nodes' files.
-    fn files(&self) -> &dyn NodeFiles;
 
     /// Returns the load balancer that clients follow, if there is one.
     fn balancer(&self) -> Option<Balancer> {

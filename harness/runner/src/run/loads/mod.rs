@@ -1,11 +1,11 @@
 //! The three kinds of [`Load`]. This is the only code in a run that chooses among them.
 
 mod commands;
-mod generated;
+mod operations;
 pub mod prompt;
 
 use crate::run::loads::commands::CommandLoad;
-use crate::run::loads::generated::GeneratedLoad;
+use crate::run::loads::operations::OperationLoad;
 use crate::run::loads::prompt::Prompt;
 use crate::run::loads::prompt::PromptLoad;
 use crate::run::shared::load::Load;
@@ -24,7 +24,7 @@ pub(super) fn create<'a>(
         loads.push(match (prompt.take(), &workload.plan.workload) {
             (Some(prompt), _) => Box::new(PromptLoad::new(prompt, workload)),
             (None, WorkloadSpec::Commands(spec)) => Box::new(CommandLoad::new(spec, workload)?),
-            (None, _) => Box::new(GeneratedLoad::new(workload, is_first_history)),
+            (None, _) => Box::new(OperationLoad::new(workload, is_first_history)),
         });
     }
     Ok(loads)

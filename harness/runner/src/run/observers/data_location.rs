@@ -45,7 +45,7 @@ async fn await_data_change(cluster: &Cluster, events: &EventLog) -> NodeId {
 
     // Track the times per process, so that writes during a restart don't count.
     let mut nodes = cluster.nodes_with_file_layer();
-    nodes.extend(cluster.services());
+    nodes.extend(cluster.layout().services.clone());
     let mut modified = BTreeMap::new();
     loop {
         for &node in &nodes {

@@ -50,7 +50,7 @@ pub(super) async fn run_and_stop(run: &Run<'_>) -> anyhow::Result<()> {
         result = run_phases(run, &mut unfinished) => result,
         never = starvation::watch(&run.events) => match never {},
         never = watch_data(run.plan, &run.cluster, &run.events) => match never {},
-        never = run.cluster.watch_assertions() => match never {},
+        never = run.cluster.shared.watch_assertions() => match never {},
         error = run.main_load().supervise() => Err(error),
         full = run.cluster.runs_out_of_space() => Err(full),
         error = run.cluster.supervise() => Err(error),

@@ -89,7 +89,7 @@ impl Drop for Auditor {
         // The audit has many steps, whose connections would add up to our limit or the store's.
         for proxy in worker.proxies.into_values() {
             pool.proxies.lock().retain(|open| open.addr() != proxy.addr());
-            pool.cluster.close_proxy(proxy);
+            pool.cluster.shared.close_proxy(proxy);
         }
     }
 }

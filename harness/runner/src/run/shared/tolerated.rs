@@ -27,7 +27,7 @@ pub(crate) async fn record_known_bugs(
     }
 
     cluster.fetch_logs().await?;
-    for node in cluster.all_processes() {
+    for node in cluster.layout().processes.clone() {
         for text in &texts {
             for start in cluster.starts_that_logged(node, text).await {
                 let event = Event::KnownBugLogged { node, start, text: text.to_string() };

@@ -33,8 +33,7 @@ use super::links::Agents;
 use super::message::{ComposeCall, NodeProcesses, ProcessCall};
 use super::startup::{ProjectPlan, StartedProject, compose_arguments};
 use crate::events::EventLog;
-use crate::host::files::NodeFiles;
-use crate::host::local::files::LocalFiles;
+use crate::host::NodeFiles;
 use crate::host::{Containers, ExitStatus, Host, ProcessInfo, Program, Signal, Start};
 use crate::network::Links;
 use crate::process::command::Commands;
@@ -74,7 +73,7 @@ pub(crate) struct ComposeHost {
     target: Arc<Target>,
     topology: Arc<Topology>,
     /// Only holds the logs. The nodes' data is in their containers.
-    files: LocalFiles,
+    files: NodeFiles,
     commands: Commands,
     events: Arc<EventLog>,
     /// Callbacks that tell the cluster when a node's main process starts and exits.
@@ -140,7 +139,7 @@ impl ComposeHost {
     pub(crate) async fn create(
         target: Arc<Target>,
         topology: Arc<Topology>,
-        files: LocalFiles,
+        files: NodeFiles,
         commands: Commands,
         events: Arc<EventLog>,
         on_start: impl Fn(NodeId, u32) + Send + Sync + 'static,
@@ -489,10 +488,6 @@ impl Host for ComposeHost {
 
     fn containers(&self) -> Option<&dyn Containers> {
         Some(self)
-    }
-
-    fn files(&self) -> &dyn NodeFiles {
-        &self.files
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {

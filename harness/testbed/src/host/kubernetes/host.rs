@@ -20,8 +20,6 @@ use super::members::{Member, Members, Stopped};
 use super::session::{PID, Session};
 use super::survey;
 use crate::events::EventLog;
-use crate::host::files::NodeFiles;
-use crate::host::local::files::LocalFiles;
 use crate::host::{Balancer, ExitStatus, Host, ProcessInfo, Program, Signal, Start};
 use crate::network::Links;
 use crate::process::command::Commands;
@@ -37,8 +35,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct PodHost {
     session: Arc<Session>,
     target: Arc<Target>,
-    /// Holds our copies of the logs.
-    files: LocalFiles,
     commands: Commands,
 }
 
@@ -47,7 +43,6 @@ impl PodHost {
     pub(crate) async fn attach(
         target: Arc<Target>,
         topology: Arc<Topology>,
-        files: LocalFiles,
         commands: Commands,
         events: Arc<EventLog>,
         on_exit: impl Fn(Exit) + Send + Sync + 'static,
@@ -76,7 +71,7 @@ impl PodHost {
             is_over: watch::Sender::default(),
         });
         session.start();
-        Ok(PodHost { session, target, files, commands })
+        Ok(PodHost { session, target, commands })
     }
 
     pub(crate) fn links(&self) -> Arc<dyn Links> {
@@ -239,10 +234,6 @@ impl Host for PodHost {
 
     async fn set_cleanup(&self, node: NodeId, line: Option<&str>) -> anyhow::Result<()> {
         self.commands.set_cleanup(&self.target, &self.session.topology, node, line).await
-    }
-
-    fn files(&self) -> &dyn NodeFiles {
-        &self.files
     }
 
     fn balancer(&self) -> Option<Balancer> {

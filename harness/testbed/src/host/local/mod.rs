@@ -4,7 +4,6 @@
 //! on the file layer, inside its network namespace if it has one. The reaper forks the process, we
 //! tell the proxies its PID, and only then do we let the program run.
 
-pub(crate) mod files;
 pub(crate) mod hashes;
 pub mod intercept;
 pub(crate) mod observer;
@@ -26,15 +25,14 @@ use splitbrain_record::{Diagnostic, Event, ProcessChange, TargetFailure};
 use splitbrain_targets::{Launcher as _, Target, Topology};
 use splitbrain_tracer::{TraceCall, Tracer};
 
-use self::files::LocalFiles;
 use self::hashes::Hashes;
 use self::observer::Observer;
 use self::tracers::Tracers;
 use crate::assertions;
 use crate::events::EventLog;
 use crate::file_layer;
+use crate::host::NodeFiles;
 use crate::host::breakpoints::{Breakpoints, FileCall};
-use crate::host::files::NodeFiles;
 use crate::host::{ExitStatus, Host, Instrument, ProcessInfo, Program, Signal, Start};
 use crate::linux::limits;
 use crate::linux::namespace::Namespace;
@@ -53,7 +51,7 @@ pub(crate) type OnFork = Box<dyn Fn(NodeId, u32, &[Root]) + Send + Sync>;
 pub(crate) struct LocalHost {
     pub(crate) target: Arc<Target>,
     pub(crate) topology: Arc<Topology>,
-    pub(crate) files: LocalFiles,
+    pub(crate) files: NodeFiles,
     pub(crate) commands: Commands,
     pub(crate) reaper: Arc<Processes>,
     pub(crate) events: Arc<EventLog>,
@@ -188,10 +186,6 @@ impl Host for LocalHost {
 
     fn breakpoints(&self) -> Option<&Breakpoints> {
         Some(&self.state.breakpoints)
-    }
-
-    fn files(&self) -> &dyn NodeFiles {
-        &self.files
     }
 
     async fn shutdown(&self) -> anyhow::Result<()> {
@@ -361,7 +355,7 @@ impl LocalHost {
     /// Builds a node's command line and environment, including its instrumentation and namespace.
     fn spec(&self, node: NodeId, start: &Start) -> anyhow::Result<ProcessSpec> {
         // All paths are absolute, because the node has a different working directory.
-        let LocalFiles(run) = &self.files;
+        let NodeFiles(run) = &self.files;
         let target = self.target.with_settings(&start.settings)?;
         let command = target.command(node, &self.topology, start.occasion)?;
         let mut env = target.environment(node, &self.topology);
@@ -388,7 +382,7 @@ impl LocalHost {
     /// rest. From the inside out, they are: the tracer, the system call filter, the file layer (a
     /// FUSE file system that injects disk faults), and the network namespace.
     fn wrap(&self, node: NodeId, mut argv: Vec<String>) -> anyhow::Result<Vec<String>> {
-        let LocalFiles(run) = &self.files;
+        let NodeFiles(run) = &self.files;
 
         // The tracer is innermost, so that the file layer's server isn't traced.
         if let Some(tracer) = self.tracer(node)? {

@@ -73,7 +73,7 @@ impl Executor {
         write_stop_faults(&workload.directory.path().join(Execution::PARENT))?;
 
         Ok(Executor {
-            files: CommandFiles::new(workload.cluster.assertions()),
+            files: CommandFiles::new(workload.cluster.shared.assertions.clone()),
             activity: Meter::new(workload),
             environment: Environment::new(spec, workload)?,
             known: workload.plan.known.clone(),

@@ -69,8 +69,8 @@ impl Load for CommandLoad<'_> {
     async fn prepare(&self) -> anyhow::Result<bool> {
         let succeeded = self.scheduler.prepare(&self.workload).await?;
 
-        self.workload.cluster.read_assertions(false).await;
-        self.workload.cluster.assertions().begin_load();
+        self.workload.cluster.shared.read_assertions(false).await;
+        self.workload.cluster.shared.assertions.clone().begin_load();
         Ok(succeeded)
     }
 

@@ -84,7 +84,10 @@ pub(super) async fn find(
 
     // We cannot know whether a project sends this message, so its absence is not an error.
     let limit = workload.target.description().timeouts().start;
-    if tokio::time::timeout(limit, workload.cluster.assertions().await_setup()).await.is_err() {
+    if tokio::time::timeout(limit, workload.cluster.shared.assertions.clone().await_setup())
+        .await
+        .is_err()
+    {
         let note = format!("no container reported `setup_complete` within {} s", limit.as_secs());
         workload.events.emit(Event::Note(note));
     }

@@ -32,7 +32,7 @@ pub(super) fn open_endpoints(
     cluster: &Cluster,
     clients: &ClientPool,
 ) -> anyhow::Result<Vec<Endpoint>> {
-    cluster.allow_unknown_clients();
+    cluster.shared.allow_unknown_clients();
     let leader = cluster.status().borrow().leader(GroupId::DEFAULT);
 
     let mut endpoints = Vec::new();

@@ -40,7 +40,7 @@ pub(crate) async fn recover_from(
     let deleted = keys_to_delete(workload);
     start_script::save(run.main_load(), image, &deleted)?;
 
-    run.cluster.assertions().begin_load();
+    run.cluster.shared.assertions.clone().begin_load();
     run.events.emit(Event::Phase(Phase::Heal));
     if image.examination == Examination::LoneStart {
         restart_alone(run, image).await?;

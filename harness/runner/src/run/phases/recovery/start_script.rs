@@ -67,7 +67,7 @@ pub(super) fn save(load: &dyn Load, image: &CrashImage, deleted: &[Key]) -> anyh
 
 fn start_nodes(workload: &Workload<'_>, image: &CrashImage) -> anyhow::Result<Vec<String>> {
     let Workload { target, cluster, directory, .. } = workload;
-    let processes = cluster.process_list().borrow().clone();
+    let processes = cluster.shared.process_list().borrow().clone();
     let (late, head_start) = image.late.unzip();
     let head_start = head_start.unwrap_or_default().0.div_ceil(1_000_000);
 

@@ -44,7 +44,7 @@ pub(super) async fn await_replication(workload: &Workload<'_>, local_reads: &[(N
     };
 
     let replicated = while_nudging(workload, replicated);
-    if timeout(workload.cluster.timeouts().settle, replicated).await.is_err()
+    if timeout(workload.cluster.layout().timeouts.settle, replicated).await.is_err()
         && nodes_talk(&workload.target, &workload.cluster)
     {
         workload.events.emit(Event::Network(NetworkFinding::NoReplication));

@@ -1,4 +1,4 @@
-//! Node files on this machine, in the run directory.
+//! Reads and changes the nodes' files in the run directory.
 
 use std::fs;
 use std::io::Read as _;
@@ -7,7 +7,6 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use async_trait::async_trait;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::Diagnostic;
 use splitbrain_results::directory::RunDirectory;
@@ -18,19 +17,17 @@ use splitbrain_targets::description::FilePattern;
 use splitbrain_targets::disk;
 use tokio::task::spawn_blocking;
 
-use crate::host::files::{
-    DataChange, DataDir, FileName, Listing, LogPosition, NodeFile, NodeFiles,
-};
+use crate::host::files::{DataChange, DataDir, FileName, Listing, LogPosition, NodeFile};
 use crate::host::log_tail::LogTail;
 
 /// The node directories in a run directory. Slow work runs on blocking threads, so that it doesn't
 /// stall the proxies.
 #[derive(Clone, Debug)]
-pub struct LocalFiles(pub RunDirectory);
+pub struct NodeFiles(pub RunDirectory);
 
-#[async_trait]
-impl NodeFiles for LocalFiles {
-    async fn read(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<Option<Vec<u8>>> {
+impl NodeFiles {
+    /// Reads a whole file; `None` if it does not exist.
+    pub async fn read(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<Option<Vec<u8>>> {
         let path = self.path(node, file);
         let name = self.name(node, file)?;
         let run = self.0.clone();
@@ -43,7 +40,13 @@ impl NodeFiles for LocalFiles {
             .with_context(|| format!("cannot read {}", path.display()))
     }
 
-    async fn write(&self, node: NodeId, file: NodeFile<'_>, contents: &[u8]) -> anyhow::Result<()> {
+    /// Replaces a file atomically.
+    pub async fn write(
+        &self,
+        node: NodeId,
+        file: NodeFile<'_>,
+        contents: &[u8],
+    ) -> anyhow::Result<()> {
         let directory = self.0.node(node);
         let name = &self.name(node, file)?;
         let written = self.0.open_node(node).and_then(|dir| match file {
@@ -55,11 +58,14 @@ impl NodeFiles for LocalFiles {
         })
     }
 
-    async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail {
+    /// Returns a node's log tail.
+    pub(crate) async fn log_tail(&self, node: NodeId, since: [u64; 2]) -> LogTail {
         LogTail::read(&self.0.node(node), since)
     }
 
-    async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
+    /// Returns the complete lines that a node has printed since `position`, and advances
+    /// `position`. Secrets are masked. One call returns at most a few megabytes.
+    pub(crate) async fn new_log_lines(&self, node: NodeId, position: &mut LogPosition) -> String {
         let mut lines = Vec::new();
         for (log, offset) in [NodeFile::Stdout, NodeFile::Stderr].into_iter().zip(&mut position.0) {
             let added = logs::next_chunk(&self.path(node, log), *offset);
@@ -69,7 +75,8 @@ impl NodeFiles for LocalFiles {
         secret::masked(&String::from_utf8_lossy(&lines))
     }
 
-    async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
+    /// Lists a data directory; `None` if it does not exist.
+    pub async fn list_data(&self, node: NodeId, dir: DataDir) -> anyhow::Result<Option<Listing>> {
         let path = self.data(node, dir);
         spawn_blocking(move || {
             list(&path).with_context(|| format!("cannot list {}", path.display()))
@@ -77,15 +84,14 @@ impl NodeFiles for LocalFiles {
         .await?
     }
 
-    async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
+    /// Changes or copies a node's data. The caller checks [`DataChange::needs_node_down`].
+    pub async fn change_data(&self, node: NodeId, change: DataChange) -> anyhow::Result<()> {
         let files = self.clone();
         spawn_blocking(move || files.apply(node, change)).await?
     }
-}
 
-impl LocalFiles {
     /// Returns a file's path relative to its node's directory.
-    pub fn name(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<PathBuf> {
+    fn name(&self, node: NodeId, file: NodeFile<'_>) -> anyhow::Result<PathBuf> {
         Ok(self.path(node, file).strip_prefix(self.0.node(node))?.to_path_buf())
     }
 
@@ -254,7 +260,7 @@ mod tests {
     #[test]
     fn a_rollback_replaces_only_matching_files_and_can_be_undone() {
         let out = tempfile::tempdir().unwrap();
-        let files = LocalFiles(SuiteDirectory::at(out.path()).run("run"));
+        let files = NodeFiles(SuiteDirectory::at(out.path()).run("run"));
         let data = files.data(NODE, DataDir::Live);
         fs::create_dir_all(data.join("log")).unwrap();
         let write = |names: &[&str], text| {

@@ -20,11 +20,11 @@ mod sample;
 
 use std::sync::Arc;
 
-use crate::run::loads::generated::dispatch::Dispatcher;
-use crate::run::loads::generated::readers::Readers;
-use crate::run::loads::generated::retirement::adjust_load_to_faults;
-use crate::run::loads::generated::routing::Router;
-use crate::run::loads::generated::sample::sample_replicas;
+use crate::run::loads::operations::dispatch::Dispatcher;
+use crate::run::loads::operations::readers::Readers;
+use crate::run::loads::operations::retirement::adjust_load_to_faults;
+use crate::run::loads::operations::routing::Router;
+use crate::run::loads::operations::sample::sample_replicas;
 use crate::run::shared::load::Load;
 use crate::run::shared::workload::Workload;
 
@@ -32,7 +32,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-pub(super) struct GeneratedLoad<'a> {
+pub(super) struct OperationLoad<'a> {
     workload: Workload<'a>,
     /// Whether this load samples the replicas. One load per run is enough.
     takes_samples: bool,
@@ -40,14 +40,14 @@ pub(super) struct GeneratedLoad<'a> {
     dispatcher: Mutex<Option<Dispatcher>>,
 }
 
-impl<'a> GeneratedLoad<'a> {
+impl<'a> OperationLoad<'a> {
     pub(super) fn new(workload: Workload<'a>, takes_samples: bool) -> Self {
-        GeneratedLoad { workload, takes_samples, dispatcher: Mutex::default() }
+        OperationLoad { workload, takes_samples, dispatcher: Mutex::default() }
     }
 }
 
 #[async_trait]
-impl Load for GeneratedLoad<'_> {
+impl Load for OperationLoad<'_> {
     fn workload(&self) -> &Workload<'_> {
         &self.workload
     }

@@ -5,7 +5,7 @@
 //! `r0`, the final reads will never notice. So around each fault, the workload retires its current
 //! keys and moves on to new ones.
 
-use crate::run::loads::generated::routing::Router;
+use crate::run::loads::operations::routing::Router;
 use crate::run::shared::workload::Workload;
 
 use std::convert::Infallible;

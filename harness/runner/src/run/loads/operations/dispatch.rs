@@ -8,9 +8,9 @@
 //! Without a rate, we use a closed loop: each client sends its next operation as soon as it gets a
 //! response.
 
-use crate::run::loads::generated::readers::Readers;
-use crate::run::loads::generated::roaming::Roaming;
-use crate::run::loads::generated::routing::Router;
+use crate::run::loads::operations::readers::Readers;
+use crate::run::loads::operations::roaming::Roaming;
+use crate::run::loads::operations::routing::Router;
 use crate::run::shared::clients::Worker;
 use crate::run::shared::workload::SharedGenerator;
 
@@ -140,7 +140,7 @@ async fn work(
     let report = |state| drop(reports.send(state));
     let mut has_failed = false;
     let mut members = worker.pool.cluster.client_nodes();
-    let mut processes = worker.pool.cluster.process_list();
+    let mut processes = worker.pool.cluster.shared.process_list();
     let mut roaming = Roaming::new(slot, worker.other_nodes());
 
     loop {
