@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::broken_stores::{COMMAND, ENVIRONMENT, Toy};
+use crate::broken_stores::{COMMAND, ENVIRONMENT, Toy, UNDECIDED};
 use crate::program;
 
 const KILL: &str = "faults: [{ kill: { node: n1, at: 700ms, for: 100ms } }]";
@@ -69,10 +69,11 @@ fn a_run_goes_on_when_splitbrain_is_replaced() {
     let toy = store_after(&format!("rm -f {}", copy.display())).run(POWER_FAILURE);
 
     let script = r#"cp "$0" splitbrain && ./splitbrain run suite.yaml --verbose"#;
-    let output = run_in_shell(toy, &directory, script).output().unwrap();
+    let mut command = run_in_shell(toy, &directory, script);
 
-    let report = String::from_utf8_lossy(&output.stdout);
-    assert!(!copy.exists() && report.contains("no-crash held"), "{output:?}");
+    // The store keeps nothing in `{data}`, so the fault has no effect.
+    program::assert_ends(&mut command, UNDECIDED, &["no-crash held", "all data had been synced"]);
+    assert!(!copy.exists());
 }
 
 /// Returns a store whose program is a script in `directory`. Its first start runs `line`, in which

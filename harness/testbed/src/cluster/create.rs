@@ -32,7 +32,6 @@ use crate::host::external::ExternalHost;
 use crate::host::kubernetes::PodHost;
 use crate::host::local::{LocalHost, OnFork};
 use crate::host::{Host, Instrument};
-use crate::interface::Testbed as _;
 use crate::layout::Layout;
 use crate::linux::address::RunAddress;
 use crate::network::proxies::check_peer_identification;

@@ -7,7 +7,6 @@ use splitbrain_results::{logs, secret};
 use tokio::task::spawn_blocking;
 
 use super::Cluster;
-use crate::interface::Testbed as _;
 
 impl Cluster {
     /// Returns each node's first log line that contains one of the target's `crash` strings. Skips
