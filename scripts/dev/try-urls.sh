@@ -122,8 +122,8 @@ check() {
 
 try() {
   # The name for `splitbrain run`, the variable of the store's own client, the error for a wrong password,
-  # and the signal that stops a server with its children.
-  store=$name password_variable=SPLITBRAIN_PASSWORD refusal='' stop_signal=KILL
+  # the signal that stops a server with its children, and the workloads that pass at the server's defaults.
+  store=$name password_variable=SPLITBRAIN_PASSWORD refusal='' stop_signal=KILL workloads=(register)
   # shellcheck disable=SC2317 # It is called below, unless the store replaces it.
   more_checks() { :; }
   # shellcheck source=/dev/null
@@ -136,6 +136,9 @@ try() {
   [[ $before == *untouched* ]] || { echo "error: $name lacks the other data: $before" >&2; exit 1; }
 
   check 'a run with the password in the URL' 0 . --url "$(url "app:$password" "$port")"
+  for workload in "${workloads[@]}"; do
+    check "the workload $workload" 0 . --url "$(url "app:$password" "$port")" --workload "$workload"
+  done
   export "$password_variable=$password"
   trust ''
   SSL_CERT_FILE=ca.pem check "a run with $password_variable and SSL_CERT_FILE" 0 . --url "$(url app "$port")"

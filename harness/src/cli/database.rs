@@ -23,6 +23,7 @@ use splitbrain_runner::suite::database::{self, Failover, Test};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_search::suite::SuiteRun;
 use splitbrain_testbed::host::kubernetes;
+use splitbrain_workloads::WORKLOADS;
 
 use super::output::{Output, command_line};
 use super::{CommandResult, Failure, eprint, report, sources, with_pool};
@@ -37,6 +38,10 @@ pub(super) struct Args {
     #[arg(long = "url", value_name = "URL", help = url_help(),
           conflicts_with_all = ["only", "part", "repeat", "set", "stop_on_violation"])]
     pub(super) urls: Vec<String>,
+    /// Run this workload instead of list appends, and print the ordinary report
+    #[arg(long, value_name = "NAME", requires = "urls", hide_possible_values = true,
+          value_parser = WORKLOADS.map(|(name, _)| name))]
+    workload: Option<String>,
     /// Also run the commands in this directory, which get the URLs as SPLITBRAIN_URL_1 and so on
     #[arg(long, value_name = "DIR", requires = "urls")]
     commands: Option<String>,
@@ -90,7 +95,10 @@ pub(super) fn main(
         let progress = Connections(output.progress_without_results());
         let (mut summary, batch) =
             SuiteRun::complete(batch, std::slice::from_ref(&plan), Arc::new(progress))?;
-        summary.database = measure(&batch.directory, &summary, &args.urls);
+        // The operator's summary needs list appends, which show every lost write.
+        if test.workload.is_none() {
+            summary.database = measure(&batch.directory, &summary, &args.urls);
+        }
         batch.write(&summary)?;
         output.publish_suite(&batch.directory, &summary, verbose)?;
         Ok(ExitCode::from_result(summary.result))
@@ -184,6 +192,7 @@ fn define_test(args: &Args, stores: &[PathBuf]) -> Result<Test, Failure> {
         name: format!("splitbrain_{:08x}", sources::random_seed().0 as u32),
         urls: (1..).zip(&args.urls).map(define_url).collect(),
         failover,
+        workload: args.workload.clone(),
         commands: args.commands.clone(),
     })
 }

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by try-urls.sh, which shares its variables.
 password_variable=ETCDCTL_PASSWORD refusal='authentication failed'
+workloads=(register bank lock jobs)
 
 etcd_as_root() {
   env -u ETCDCTL_PASSWORD ETCDCTL_API=3 ETCDCTL_CACERT="$dir/ca.pem" etcdctl --endpoints "https://localhost:$port" \

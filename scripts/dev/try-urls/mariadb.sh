@@ -8,7 +8,9 @@ sql() {
 }
 
 serve() {
-  local options=(--no-defaults --datadir="$dir/data" --innodb-log-file-size=16M)
+  local base
+  base=$(dirname "$(command -v mariadb-install-db)")/..
+  local options=(--no-defaults --basedir="$base" --datadir="$dir/data" --innodb-log-file-size=16M)
   [ "$(id -u)" != 0 ] || options+=(--user=root)
   # A starting server deletes all temporary tables in TMPDIR, including those of other servers.
   TMPDIR=$dir mariadb-install-db "${options[@]}" --skip-test-db --auth-root-authentication-method=normal \

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by try-urls.sh, which shares its variables.
+workloads=(register set counter bank)
 refusal='authentication failed'
 
 # mongo CODE [USER]: runs Python code with the connection `client`. The server's package has no shell.

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by try-urls.sh, which shares its variables.
 store=mysql password_variable=MYSQL_PWD refusal='access denied'
+workloads=(register set counter)
 
 sql() {
   env -u MYSQL_PWD mysql --no-defaults -S "$dir/socket" -u root -N -B "$@"

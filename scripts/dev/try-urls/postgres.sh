@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by try-urls.sh, which shares its variables.
 password_variable=PGPASSWORD refusal='password authentication failed' stop_signal=QUIT
+workloads=(register set counter)
 # Debian does not put the server programs on PATH.
 PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
 

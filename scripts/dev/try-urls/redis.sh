@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # Sourced by try-urls.sh, which shares its variables.
 password_variable=REDISCLI_AUTH refusal='authentication failed|WRONGPASS'
+workloads=(register set counter bank log)
 
 redis() {
   redis-cli -s "$dir/socket" -e --no-auth-warning --user admin --pass "admin-$password" "$@"

@@ -257,7 +257,7 @@ pub fn usage(expected: &str) -> ! {
 
 /// Returns `{cluster.password}`, if the target uses it and it isn't empty.
 pub fn password() -> Option<String> {
-    std::env::var("SPLITBRAIN_PASSWORD").ok().filter(|password| !password.is_empty())
+    url::variable("SPLITBRAIN_PASSWORD")
 }
 
 /// Converts an operation's response, such as `{"value": 3}`, to a transaction step's bare result,
@@ -292,6 +292,9 @@ pub enum OpError {
     Malformed(String),
     /// The outcome is unknown. The connection will be closed.
     Unknown(String),
+    /// The operation did not take effect, because the server doesn't accept writes. For a status
+    /// request, this means the role `standby`.
+    Standby,
     /// A local read went to a node that doesn't replicate the key.
     NoReplica,
     /// The operation did not take effect, and must be sent to the node `to`: a name such as `n2`,
@@ -301,6 +304,11 @@ pub enum OpError {
 }
 
 impl OpError {
+    /// Returns the failure for an operation that the driver doesn't support.
+    pub fn unsupported(what: impl std::fmt::Debug) -> OpError {
+        OpError::Failed(format!("this driver does not support {what:?}"))
+    }
+
     /// Returns the error for a delete on a node that doesn't have the key. Another node may still
     /// have it, so if we acknowledged the delete, the value would later look resurrected.
     pub fn absent() -> OpError {
@@ -320,7 +328,13 @@ pub trait Store: Send + Sync + 'static {
     /// A connection to one node.
     type Connection: Send;
 
-    /// Connects to a node. An error counts as a definite failure, because nothing was sent.
+    /// Returns the connection string for a node that Splitbrain has started at `address`.
+    fn url(&self, address: &str) -> String {
+        address.to_string()
+    }
+
+    /// Connects to the user's connection string, or to the one from [`Store::url`]. Must not write
+    /// anything, so an error counts as a definite failure.
     fn connect(&self, node: &str)
     -> impl Future<Output = Result<Self::Connection, OpError>> + Send;
 
@@ -404,6 +418,7 @@ impl Route {
 
 /// Serves requests from standard input until it closes.
 pub async fn serve(store: impl Store) {
+    url::enter_working_directory();
     let store = Arc::new(store);
     let mut clients = HashMap::new();
     let mut lines = BufReader::new(input()).lines();
@@ -468,20 +483,24 @@ async fn serve_client<S: Store>(
     let mut connections = HashMap::new();
     while let Some((request, deadline)) = requests.recv().await {
         let OperationRequest { id, node, url, nodes, operation, .. } = request;
-        let address = url.unwrap_or(node);
+        let is_users_url = url.is_some();
+        let is_status = matches!(operation, Operation::Status {});
+        let url = url.unwrap_or_else(|| store.url(&node));
         // `nodes` are the nodes to which the operation may be redirected.
         let mut route = Route { nodes, last: None };
-        let outcome = execute_with_redirects(
-            &*store,
-            &mut connections,
-            address,
-            operation,
-            &mut route,
-            deadline,
-        )
-        .await;
+        let outcome =
+            execute_with_redirects(&*store, &mut connections, url, operation, &mut route, deadline)
+                .await;
 
-        let mut answer = outcome.unwrap_or_else(error_answer);
+        // Behind a load balancer or a DNS name, only a new connection reaches the new primary.
+        if is_users_url && matches!(outcome, Err(OpError::Standby)) {
+            connections.clear();
+        }
+
+        let mut answer = match outcome {
+            Err(OpError::Standby) if is_status => json!({ "ok": true, "role": "standby" }),
+            outcome => outcome.unwrap_or_else(error_answer),
+        };
         answer["id"] = id.into();
         // If the operation was sent on to other nodes, report the last one.
         if let Some(last) = route.last {
@@ -491,12 +510,12 @@ async fn serve_client<S: Store>(
     }
 }
 
-/// Executes an operation at `address`, following up to `REDIRECTS_MAX` redirects. A further
-/// redirect is returned as an error. `connections` holds the client's open connections, by address.
+/// Executes an operation at `url`, following up to `REDIRECTS_MAX` redirects. A further
+/// redirect is returned as an error. `connections` holds the client's open connections, by URL.
 async fn execute_with_redirects<S: Store>(
     store: &S,
     connections: &mut HashMap<String, Option<S::Connection>>,
-    mut address: String,
+    mut url: String,
     operation: Operation,
     route: &mut Route,
     deadline: Instant,
@@ -504,11 +523,11 @@ async fn execute_with_redirects<S: Store>(
     let mut redirects = 0;
     let mut redirect_reason: Option<String> = None;
     loop {
-        let connection = connections.entry(address.clone()).or_insert(None);
+        let connection = connections.entry(url.clone()).or_insert(None);
         let operation = operation.clone();
         let redirect = redirect_reason.as_deref();
         let outcome =
-            connect_and_execute(store, &address, connection, operation, route, redirect, deadline)
+            connect_and_execute(store, &url, connection, operation, route, redirect, deadline)
                 .await;
 
         match outcome {
@@ -516,7 +535,7 @@ async fn execute_with_redirects<S: Store>(
                 // The client reaches each node through a proxy, whose address `visit` returns. We
                 // can't follow a redirect to an unknown node, so that counts as a definite failure.
                 let Some(proxy) = route.visit(&to) else { return Err(OpError::Failed(reason)) };
-                address = proxy;
+                url = store.url(&proxy);
                 redirect_reason = Some(reason);
                 redirects += 1;
             }
@@ -535,6 +554,7 @@ async fn execute_with_redirects<S: Store>(
 fn error_answer(error: OpError) -> Json {
     match error {
         OpError::Failed(why) | OpError::Redirect { reason: why, .. } => json!({ "failed": why }),
+        OpError::Standby => json!({ "failed": "this server is a standby or read-only" }),
         OpError::Malformed(text) => json!({ "malformed": text }),
         OpError::NoReplica => json!({ "no_replica": true }),
         OpError::Unknown(why) => json!({ "unknown": why }),
@@ -588,7 +608,13 @@ fn connect_failure(error: OpError, operation: &Operation) -> OpError {
         | Operation::Identify {}
         | Operation::Prepare {}
         | Operation::Cleanup {}
-        | Operation::Initiate { .. } => format!("cannot connect: {why}"),
+        | Operation::Initiate { .. } => {
+            // rustls only says "UnknownIssuer" for the most common mistake, so spell it out.
+            format!(
+                "cannot connect: {}",
+                why.replace("UnknownIssuer", "no trusted CA has signed it")
+            )
+        }
         // Splitbrain's own clients use the same reason for this case.
         _ => "not-sent".to_string(),
     })

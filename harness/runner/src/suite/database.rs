@@ -9,9 +9,12 @@ use anyhow::anyhow;
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
 use splitbrain_history::InvalidValue;
+use splitbrain_history::operation::Capability;
+use splitbrain_record::Diagnostic;
 use splitbrain_targets::description::to_json;
 pub use splitbrain_targets::loading::by_url::description;
 use splitbrain_targets::{KnownTargets, embedded};
+use splitbrain_workloads::WorkloadSpec;
 
 use super::Suite;
 
@@ -28,6 +31,8 @@ pub struct Test {
     pub urls: Vec<String>,
     /// `None` for a test without a fault.
     pub failover: Option<Failover>,
+    /// The name of the workload to run instead of list appends.
+    pub workload: Option<String>,
     /// The directory with the user's own commands, which run alongside the built-in workload.
     pub commands: Option<String>,
 }
@@ -87,6 +92,12 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> anyhow::Result<Suite> {
         None => isolation_run(),
         Some(failover) => failover_run(failover),
     };
+    if let Some(name) = &test.workload {
+        check_workload(name, &test.store)?;
+        run["workload"] = json!(name);
+        // The workload's own level applies.
+        run.as_object_mut().expect("a run is a map").remove("consistency");
+    }
     if let Some(directory) = &test.commands {
         run["alongside"] = json!([run["workload"].take()]);
         run["workload"] = json!({ "commands": { "in": directory } });
@@ -95,6 +106,27 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> anyhow::Result<Suite> {
     let suite = json!({ "suite": test.store, "target": target(test)?, "tests": [run] });
 
     super::parse("--url", &super::write(&suite, &[]), kinds).map_err(anyhow::Error::from)
+}
+
+/// Explains why a workload cannot run by URL. Other mistakes are left to the suite's validation.
+fn check_workload(name: &str, store: &str) -> Result<(), Diagnostic> {
+    let spec = splitbrain_config::from_json::<WorkloadSpec>(&json!({ name: {} }));
+    let (Ok(spec), Some(target)) = (spec, description(store)) else { return Ok(()) };
+    let capabilities = target.capabilities();
+    let Some(lacking) = spec.needs().into_iter().find(|need| !capabilities.contains(need)) else {
+        return Ok(());
+    };
+
+    let why = match lacking {
+        Capability::LocalRead | Capability::SessionRead | Capability::BoundedRead => {
+            "it reads at chosen replicas, and a URL need not lead to one particular server".into()
+        }
+        other => format!("it needs {other}, which the driver for {store} does not offer"),
+    };
+    Err(Diagnostic::new(
+        format!("the workload `{name}` cannot run with --url: {why}"),
+        "docs/reference/database-urls.md lists each store's workloads",
+    ))
 }
 
 fn target(test: &Test) -> anyhow::Result<Json> {
@@ -155,6 +187,8 @@ fn failover_run(failover: &Failover) -> Json {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_workloads::WORKLOADS;
+
     use super::*;
 
     #[test]
@@ -173,10 +207,38 @@ mod tests {
                     name: "own".to_string(),
                     urls,
                     failover,
+                    workload: None,
                     commands: None,
                 };
                 suite(&test, &KnownTargets::default())
                     .unwrap_or_else(|why| panic!("{store}: {why}"));
+            }
+        }
+    }
+
+    #[test]
+    fn a_url_supports_the_workloads_of_the_local_driver_or_says_why_not() {
+        for store in stores() {
+            let (_, yaml) = embedded::descriptions().find(|(name, _)| *name == store).unwrap();
+            let local = yaml.lines().find_map(|line| line.strip_prefix("can: ")).unwrap_or("");
+
+            for (name, _) in WORKLOADS.into_iter().filter(|(name, _)| *name != "commands") {
+                let spec: WorkloadSpec =
+                    splitbrain_config::from_json(&json!({ name: {} })).unwrap();
+                let runs_locally = spec.needs().iter().all(|need| local.contains(need.name()));
+                let test = Test {
+                    store: store.to_string(),
+                    name: "own".to_string(),
+                    urls: vec!["{env.FIRST}".to_string()],
+                    failover: None,
+                    workload: Some(name.to_string()),
+                    commands: None,
+                };
+                if let Err(why) = suite(&test, &KnownTargets::default()) {
+                    let why = why.to_string();
+                    assert!(why.contains("cannot run with --url"), "{store}, {name}: {why}");
+                    assert!(!runs_locally || why.contains("replicas"), "{store}, {name}: {why}");
+                }
             }
         }
     }

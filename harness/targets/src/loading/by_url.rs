@@ -16,7 +16,6 @@ pub fn description(store: &str) -> Option<Description> {
 
     let mut target = to_json(&own);
     target["status"] = json!({ "driver": "status" });
-    target["can"] = json!(["compare-and-set", "delete", "list-append", "transaction"]);
     // We know nothing about how the store replicates, so we can't check any invariants.
     target["invariants"] = json!([]);
     Some(from_json(&target).expect("these keys are valid"))

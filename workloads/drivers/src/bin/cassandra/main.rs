@@ -106,7 +106,7 @@ impl Store for Cassandra {
                 Ok(json!({}))
             }
             Operation::Prepare {} => self.prepare(node).await,
-            other => Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+            other => Err(OpError::unsupported(other)),
         }
     }
 }

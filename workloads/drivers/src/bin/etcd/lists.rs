@@ -6,22 +6,12 @@
 //! done-8/once/10       exists if the append with idempotency key 10 took effect
 //! ```
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{Consistency, OpError, Operation};
 
-use super::{Member, created_at, encoded, number};
+use super::{Member, elements, text};
 
 impl Member {
-    pub async fn read_list(
-        &mut self,
-        key: &str,
-        consistency: Consistency,
-    ) -> Result<Json, OpError> {
-        let entry = self.get(key, consistency).await?;
-        Ok(json!({ "values": elements(&entry)? }))
-    }
-
     pub async fn once(&mut self, request: u64, operation: Operation) -> Result<Json, OpError> {
         let Operation::Append { key, value } = operation else {
             return Err(OpError::Failed("only an append can have an idempotency key".to_string()));
@@ -42,20 +32,19 @@ impl Member {
         // comparison has no effect, so this loop appends at most once.
         loop {
             let entry = self.get(key, Consistency::Linearizable).await?;
-            let revision = if entry.is_null() { 0 } else { number(&entry["mod_revision"])? };
-            let mut list = elements(&entry)?;
+            let mut list = elements(&text(&entry)?)?;
             list.push(value);
 
             // etcd runs `success` if everything in `compare` holds, and `failure` otherwise.
             // Revision 0 means that a key is absent.
-            let mut compare = vec![changed_at(key, revision)];
-            let mut success = vec![put(key, &json!(list).to_string())];
+            let mut compare = vec![self.unchanged(key, &entry)];
+            let mut success = vec![self.put(key, &json!(list).to_string())];
             let mut failure = Vec::new();
             if let Some(request) = request {
                 let marker = format!("{key}/once/{request}");
-                compare.push(created_at(&marker, 0));
-                success.push(put(&marker, ""));
-                failure.push(json!({ "request_range": { "key": encoded(&marker) } }));
+                compare.push(self.created_at(&marker, 0));
+                success.push(self.put(&marker, ""));
+                failure.push(self.range(&marker));
             }
 
             let body = json!({ "compare": compare, "success": success, "failure": failure });
@@ -68,23 +57,4 @@ impl Member {
             }
         }
     }
-}
-
-/// Returns the condition that a key was last changed at this revision. Revision 0 means absent.
-fn changed_at(key: &str, revision: u64) -> Json {
-    json!({ "key": encoded(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision })
-}
-
-fn put(key: &str, value: &str) -> Json {
-    json!({ "request_put": { "key": encoded(key), "value": encoded(value) } })
-}
-
-/// Parses the list in an entry. An absent key is an empty list.
-fn elements(entry: &Json) -> Result<Vec<i64>, OpError> {
-    if entry.is_null() {
-        return Ok(Vec::new());
-    }
-    let bytes = entry["value"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
-    let list = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    list.ok_or_else(|| OpError::Malformed(entry.to_string()))
 }

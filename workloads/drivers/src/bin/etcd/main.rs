@@ -1,5 +1,6 @@
-//! A driver for locks and lists on etcd, using the v3 API's JSON gateway. The etcd target runs the
-//! other workloads without a driver, but lock and list operations take several requests each.
+//! A driver for etcd, using the v3 API's JSON gateway. The etcd target runs most workloads without
+//! a driver, but lock and list operations take several requests each. With `--name NAME`, all keys
+//! are under `NAME/`.
 //!
 //! ```text
 //! l0 = 3                        held by client 3 under a lease; the revision that created the key
@@ -7,41 +8,40 @@
 //! g0 = 00000000000000000412/7   the value 7, written with token 412
 //! ```
 
-mod by_url;
+mod gateway;
 mod lists;
+mod transactions;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http_body_util::{BodyExt, Full};
-use hyper::Request;
-use hyper::body::Bytes;
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, usage};
-use tokio::net::TcpStream;
+use splitbrain_drivers::{Consistency, OpError, Operation, Store, integer, serve, url, usage};
 
-/// etcd returns these errors before it changes anything.
-const DEFINITE: [&str; 2] = ["too many requests", "requested lease not found"];
+use self::gateway::Member;
+
+/// The key that `prepare` writes.
+const MARKER: &str = "splitbrain-prepared";
 
 struct Etcd {
+    /// The value of `--name`.
+    name: Option<String>,
     /// Whether a resource rejects a write if it has already seen a newer fencing token.
     checks_tokens: bool,
-}
-
-struct Member {
-    sender: SendRequest<Full<Bytes>>,
-    address: String,
 }
 
 impl Store for Etcd {
     type Connection = Member;
 
-    async fn connect(&self, node: &str) -> Result<Member, OpError> {
-        let stream = TcpStream::connect(node).await?;
-        stream.set_nodelay(true)?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        Ok(Member { sender, address: node.to_string() })
+    fn url(&self, address: &str) -> String {
+        format!("http://{address}")
+    }
+
+    async fn connect(&self, url: &str) -> Result<Member, OpError> {
+        let prefix = self.name.as_ref().map_or(String::new(), |name| format!("{name}/"));
+        Member::connect(url, prefix).await
+    }
+
+    fn is_usable(&self, member: &Member) -> bool {
+        !member.is_closed()
     }
 
     async fn execute(&self, member: &mut Member, operation: Operation) -> Result<Json, OpError> {
@@ -55,31 +55,54 @@ impl Store for Etcd {
                 self.write_guarded(member, &resource, value, token).await?
             }
             Operation::Write { key, value } => {
-                let put = json!({ "key": encoded(&key), "value": encoded(&value.to_string()) });
-                member.post("kv/put", put).await?;
-                json!({})
+                member.write(member.put(&key, &value.to_string())).await?
+            }
+            Operation::Delete { key } => member.write(member.delete(&key)).await?,
+            Operation::CompareAndSet { key, expect, value } => {
+                member.compare_and_set(&key, expect, value).await?
             }
             Operation::Read { key, consistency, .. }
             | Operation::ReadGuarded { resource: key, consistency, .. } => {
-                let entry = member.get(&key, consistency).await?;
-                let found = if entry.is_null() { None } else { Some(value(&entry)?) };
-                json!({ "value": found })
+                json!({ "value": value(&text(&member.get(&key, consistency).await?)?)? })
+            }
+            Operation::ReadList { key, consistency, .. } => {
+                json!({ "values": elements(&text(&member.get(&key, consistency).await?)?)? })
             }
             // A plain append has no idempotency key. `Once` adds the key `request`, so that the
             // append takes effect at most once, no matter how often it's sent.
             Operation::Append { key, value } => member.append(&key, value, None).await?,
             Operation::Once { request, op } => member.once(request, *op).await?,
-            Operation::ReadList { key, consistency, .. } => {
-                member.read_list(&key, consistency).await?
-            }
-            other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
-            }
+            Operation::Transaction(request) => member.transact(request).await?,
+            other => self.administer(member, other).await?,
         })
     }
 }
 
 impl Etcd {
+    /// Executes a request for status, setup or cleanup.
+    async fn administer(&self, member: &mut Member, operation: Operation) -> Result<Json, OpError> {
+        match (operation, &self.name) {
+            // Every member accepts writes, so this only checks the login.
+            (Operation::Status {}, Some(_)) => {
+                member.get(MARKER, Consistency::Local).await?;
+                Ok(json!({ "role": "primary" }))
+            }
+            (Operation::Identify {}, _) => {
+                let body = json!({ "key": member.key(MARKER), "serializable": true });
+                let answer = member.post("kv/range", body).await?;
+                Ok(json!(member.identity(&answer["header"])))
+            }
+            (Operation::Prepare {}, Some(_)) => member.write(member.put(MARKER, "1")).await,
+            (Operation::Cleanup {}, Some(name)) => {
+                // `0` is the character after `/`.
+                let all =
+                    json!({ "key": member.key(""), "range_end": encoded(&format!("{name}0")) });
+                member.post("kv/deleterange", all).await.map(|_| json!({}))
+            }
+            (other, _) => Err(OpError::unsupported(other)),
+        }
+    }
+
     /// Stores `TOKEN/VALUE`, unless we check tokens and the resource already has a higher one.
     async fn write_guarded(
         &self,
@@ -88,10 +111,10 @@ impl Etcd {
         value: i64,
         token: u64,
     ) -> Result<Json, OpError> {
-        let key = encoded(resource);
-        let put = json!({ "key": key, "value": encoded(&format!("{token:020}/{value}")) });
+        let key = member.key(resource);
+        let put = member.put(resource, &format!("{token:020}/{value}"));
         if !self.checks_tokens {
-            member.post("kv/put", put).await?;
+            member.write(put).await?;
             return Ok(json!({ "done": true }));
         }
 
@@ -100,7 +123,7 @@ impl Etcd {
         let limit = encoded(&format!("{token:020}0"));
         let body = json!({
             "compare": [{ "key": key, "target": "VALUE", "result": "GREATER", "value": limit }],
-            "failure": [{ "request_put": put }],
+            "failure": [put],
         });
         let has_greater_token = member.post("kv/txn", body).await?["succeeded"] == true;
         Ok(json!({ "done": !has_greater_token }))
@@ -114,14 +137,13 @@ impl Member {
         // etcd's TTLs are whole seconds, so round up.
         let lease = self.post("lease/grant", json!({ "TTL": ttl_ms.div_ceil(1000) })).await?;
 
-        let key = encoded(lock);
-        let put =
-            json!({ "key": key, "value": encoded(&holder.to_string()), "lease": lease["ID"] });
+        let mut put = self.put(lock, &holder.to_string());
+        put["request_put"]["lease"] = lease["ID"].clone();
         let body = json!({
             // Revision 0 means that the key is absent.
-            "compare": [created_at(lock, 0)],
-            "success": [{ "request_put": put }],
-            "failure": [{ "request_range": { "key": key } }],
+            "compare": [self.created_at(lock, 0)],
+            "success": [put],
+            "failure": [self.range(lock)],
         });
         let answer = self.post("kv/txn", body).await?;
         if answer["succeeded"] == true {
@@ -131,9 +153,9 @@ impl Member {
         // The lock is taken, so we leave the new lease to expire. If the caller is the holder, we
         // renew its old lease instead; `keep_alive` fails if that lease has expired.
         let held = &answer["responses"][0]["response_range"]["kvs"][0];
-        let owner = value(held)?;
+        let owner = value(&text(held)?)?;
         let token = number(&held["create_revision"])?;
-        let is_own = owner == i64::from(holder);
+        let is_own = owner == Some(holder.into());
         if is_own {
             self.keep_alive(&held["lease"]).await?;
         }
@@ -150,8 +172,8 @@ impl Member {
     }
 
     async fn release(&mut self, lock: &str, token: u64) -> Result<Json, OpError> {
-        let delete = json!({ "request_delete_range": { "key": encoded(lock) } });
-        let body = json!({ "compare": [created_at(lock, token)], "success": [delete] });
+        let body =
+            json!({ "compare": [self.created_at(lock, token)], "success": [self.delete(lock)] });
         Ok(json!({ "done": self.post("kv/txn", body).await?["succeeded"] == true }))
     }
 
@@ -168,45 +190,101 @@ impl Member {
     /// Returns a key's entry, or null if the key is absent.
     async fn get(&mut self, key: &str, consistency: Consistency) -> Result<Json, OpError> {
         let is_local = consistency != Consistency::Linearizable;
-        let body = json!({ "key": encoded(key), "serializable": is_local });
+        let body = json!({ "key": self.key(key), "serializable": is_local });
         Ok(self.post("kv/range", body).await?["kvs"][0].clone())
     }
 
-    async fn post(&mut self, path: &str, body: Json) -> Result<Json, OpError> {
-        let request = Request::post(format!("/v3/{path}")).header("Host", &self.address);
-        let request = request.body(body.to_string().into())?;
+    /// Writes `value` if the key holds `expect`, where `None` means absent. Otherwise, the same
+    /// transaction reads the key's current value.
+    async fn compare_and_set(
+        &mut self,
+        key: &str,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let condition = match expect {
+            Some(old) => {
+                let old = encoded(&old.to_string());
+                json!({ "key": self.key(key), "target": "VALUE", "result": "EQUAL", "value": old })
+            }
+            // Revision 0 means that the key is absent.
+            None => self.created_at(key, 0),
+        };
+        let body = json!({
+            "compare": [condition],
+            "success": [self.put(key, &value.to_string())],
+            "failure": [self.range(key)],
+        });
 
-        self.sender.ready().await?;
-        let (head, body) = self.sender.send_request(request).await?.into_parts();
-        let answer: Json = serde_json::from_slice(&body.collect().await?.to_bytes())?;
-        if head.status.is_success() && answer["error"].is_null() {
-            return Ok(answer);
+        let answer = self.post("kv/txn", body).await?;
+        if answer["succeeded"] == true {
+            return Ok(json!({ "done": true }));
         }
-
-        let error = answer["message"].as_str().unwrap_or("error");
-        let error = error.trim_start_matches("etcdserver: ").to_string();
-        Err(if DEFINITE.contains(&&*error) {
-            OpError::Failed(error)
-        } else {
-            OpError::Unknown(error)
-        })
+        let held = text(&answer["responses"][0]["response_range"]["kvs"][0])?;
+        Ok(json!({ "done": false, "value": self::value(&held)? }))
     }
-}
 
-/// Returns the condition that a key was created at this revision. Revision 0 means absent.
-fn created_at(key: &str, revision: u64) -> Json {
-    json!({ "key": encoded(key), "target": "CREATE", "result": "EQUAL", "create_revision": revision })
+    /// Executes a request from [`Member::put`] or [`Member::delete`].
+    async fn write(&mut self, request: Json) -> Result<Json, OpError> {
+        self.post("kv/txn", json!({ "success": [request] })).await?;
+        Ok(json!({}))
+    }
+
+    /// Returns a key as the gateway takes it.
+    fn key(&self, key: &str) -> String {
+        encoded(&format!("{}{key}", self.prefix))
+    }
+
+    fn put(&self, key: &str, text: &str) -> Json {
+        json!({ "request_put": { "key": self.key(key), "value": encoded(text) } })
+    }
+
+    fn delete(&self, key: &str) -> Json {
+        json!({ "request_delete_range": { "key": self.key(key) } })
+    }
+
+    fn range(&self, key: &str) -> Json {
+        json!({ "request_range": { "key": self.key(key) } })
+    }
+
+    /// Returns the condition that a key was created at this revision. Revision 0 means absent.
+    fn created_at(&self, key: &str, revision: u64) -> Json {
+        let key = self.key(key);
+        json!({ "key": key, "target": "CREATE", "result": "EQUAL", "create_revision": revision })
+    }
+
+    /// Returns the condition that a key is unchanged since we read `entry`. A null `entry` means
+    /// that the key was absent.
+    fn unchanged(&self, key: &str, entry: &Json) -> Json {
+        let revision = entry["mod_revision"].as_str().unwrap_or("0");
+        json!({ "key": self.key(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision })
+    }
 }
 
 fn encoded(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-/// Parses an entry's value, skipping any token prefix.
-fn value(entry: &Json) -> Result<i64, OpError> {
+/// Returns an entry's value, or `None` if the key is absent.
+fn text(entry: &Json) -> Result<Option<String>, OpError> {
+    if entry.is_null() {
+        return Ok(None);
+    }
     let bytes = entry["value"].as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
     let bytes = bytes.ok_or_else(|| OpError::Malformed(entry.to_string()))?;
-    integer(bytes.rsplit(|byte| *byte == b'/').next().unwrap_or_default())
+    Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Parses a key's text as a number, skipping any token prefix.
+fn value(text: &Option<String>) -> Result<Option<i64>, OpError> {
+    let digits = text.as_ref().and_then(|text| text.rsplit('/').next());
+    digits.map(|digits| integer(digits.as_bytes())).transpose()
+}
+
+/// Parses a key's text as a list. An absent key is an empty list.
+fn elements(text: &Option<String>) -> Result<Vec<i64>, OpError> {
+    let Some(text) = text else { return Ok(Vec::new()) };
+    serde_json::from_str(text).map_err(|_| OpError::Malformed(text.clone()))
 }
 
 /// Parses a 64-bit number, which the gateway sends as a string.
@@ -217,16 +295,12 @@ fn number(field: &Json) -> Result<u64, OpError> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    if let Some(name) = splitbrain_drivers::url::name() {
-        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
-    }
-
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = url::arguments();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let checks_tokens = match args[..] {
         [] | ["--tokens", "checked"] => true,
         ["--tokens", "ignored"] => false,
         _ => usage("splitbrain-etcd [--tokens checked|ignored]"),
     };
-    serve(Etcd { checks_tokens }).await;
+    serve(Etcd { name: url::name(), checks_tokens }).await;
 }

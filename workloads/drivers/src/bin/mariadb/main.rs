@@ -1,67 +1,62 @@
-//! A driver for MariaDB and MySQL. The store's SQL files create the tables `pairs`, `lists` and
-//! `promotions`. Transactions use the server's isolation level.
+//! A driver for MariaDB and MySQL. It uses the tables `pairs`, `lists` and `promotions`, which the
+//! store's SQL files create. With `--name NAME`, it creates `NAME_pairs` and `NAME_lists` itself.
+//! Transactions use the server's isolation level.
 //!
 //! A replica may return stale data, so each read also selects `@@read_only`. For example, if a
 //! client sends a linearizable read to n2 while n1 is the primary, we see that n2 is read-only and
 //! fail the read, unless `--reads any` allows it.
 
-mod by_url;
+mod administration;
+mod connection;
 
 use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
-use mysql_async::prelude::{FromRow, Queryable, StatementLike};
-use mysql_async::{Conn, Error, OptsBuilder, Params, Row, TxOpts, params};
+use mysql_async::prelude::{FromRow, Queryable};
+use mysql_async::{Conn, Error, Params, TxOpts, params};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
-    Consistency, OpError, Operation, Step, Store, Transaction, integer, result, serve, usage,
+    Consistency, OpError, Operation, Step, Store, Transaction, integer, result, serve, url, usage,
 };
 
 const DUPLICATE_KEY: u16 = 1062;
+const NO_SUCH_TABLE: u16 = 1146;
 
 /// Errors that the server returns before any change, or after a rollback: too many connections,
-/// duplicate key, record changed, deadlock, read-only.
-const DEFINITE_ERRORS: [u16; 5] = [1040, DUPLICATE_KEY, 1020, 1213, 1290];
+/// record changed, deadlock, and database or table access denied.
+const DEFINITE_ERRORS: [u16; 7] = [1040, 1020, 1213, 1044, 1142, DUPLICATE_KEY, NO_SUCH_TABLE];
+
+/// The errors that a read-only server returns: statement prevented by a server option, read-only
+/// transaction, and read-only mode.
+const READ_ONLY_ERRORS: [u16; 3] = [1290, 1792, 1836];
+
+/// Detects a replica. In MariaDB 12, `read_only` is a word such as `OFF` rather than a number, and
+/// Aurora's replicas only set `innodb_read_only`.
+const IS_STANDBY: &str = "CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF') OR @@innodb_read_only";
 
 /// Reads all keys with a prefix, one row per key. If there are none, it returns a single row with a
 /// null value, so that we always get `@@read_only`.
-const LIST: &str = "SELECT @@read_only, value FROM (SELECT 1) AS one
-    LEFT JOIN pairs ON LEFT(name, CHAR_LENGTH(:name)) = :name ORDER BY name";
+const LIST: &str = "SELECT {is_standby}, value FROM (SELECT 1) AS one
+    LEFT JOIN {pairs} ON LEFT(name, CHAR_LENGTH(:name)) = :name ORDER BY name";
 
-const READ: &str = "SELECT @@read_only, (SELECT value FROM pairs WHERE name = :name)";
+const READ: &str = "SELECT {is_standby}, (SELECT value FROM {pairs} WHERE name = :name)";
 
-const READ_LIST: &str = "SELECT @@read_only, (SELECT items FROM lists WHERE name = :name)";
+const READ_LIST: &str = "SELECT {is_standby}, (SELECT items FROM {lists} WHERE name = :name)";
 
 const WRITE: &str =
-    "INSERT INTO pairs VALUES (:name, :value) ON DUPLICATE KEY UPDATE value = :value";
+    "INSERT INTO {pairs} VALUES (:name, :value) ON DUPLICATE KEY UPDATE value = :value";
 
-const CREATE: &str = "INSERT INTO pairs VALUES (:name, :value)";
+const CREATE: &str = "INSERT INTO {pairs} VALUES (:name, :value)";
 
-const APPEND: &str = "INSERT INTO lists VALUES (:name, :value)
+const APPEND: &str = "INSERT INTO {lists} VALUES (:name, :value)
     ON DUPLICATE KEY UPDATE items = CONCAT(items, ',', :value)";
 
-const INCREMENT: &str = "INSERT INTO pairs VALUES (:name, :value)
+const INCREMENT: &str = "INSERT INTO {pairs} VALUES (:name, :value)
     ON DUPLICATE KEY UPDATE value = value + :value";
 
-const DELETE: &str = "DELETE FROM pairs WHERE name = :name";
+const DELETE: &str = "DELETE FROM {pairs} WHERE name = :name";
 
-const READ_FOR_UPDATE: &str = "SELECT value FROM pairs WHERE name = :name FOR UPDATE";
-
-/// Every promotion adds a replicated row to `promotions`, and the highest row number serves as the
-/// epoch.
-const STATUS: &str = "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@gtid_current_pos";
-
-const MYSQL_STATUS: &str =
-    "SELECT @@read_only, (SELECT MAX(number) FROM promotions), @@global.gtid_executed";
-
-/// Each change in group membership starts a new view, with the ID `PREFIX:NUMBER`. The number
-/// serves as the epoch. This query must only use Performance Schema tables; otherwise, the group's
-/// consistency level makes it wait.
-const GROUP_STATUS: &str = "SELECT @@read_only, @@global.gtid_executed,
-    (SELECT member_state FROM performance_schema.replication_group_members
-        WHERE member_id = @@server_uuid),
-    (SELECT view_id FROM performance_schema.replication_group_member_stats
-        WHERE member_id = @@server_uuid)";
+const READ_FOR_UPDATE: &str = "SELECT value FROM {pairs} WHERE name = :name FOR UPDATE";
 
 const USAGE: &str = "splitbrain-mariadb [--server mariadb|mariadb-ring|mysql|mysql-group] \
     [--transaction-reads plain|for-update] [--reads primary|any] [--writes plain|now|sysdate]";
@@ -81,6 +76,8 @@ enum Server {
 
 #[derive(Default)]
 struct Driver {
+    /// The value of `--name`.
+    name: Option<String>,
     server: Server,
     /// What we append to reads in a transaction: either nothing or `FOR UPDATE`.
     lock_clause: &'static str,
@@ -94,16 +91,12 @@ struct Driver {
 impl Store for Driver {
     type Connection = Conn;
 
-    async fn connect(&self, node: &str) -> Result<Conn, OpError> {
-        let (host, port) = node.split_once(':').expect("an address has a port");
-        let options = OptsBuilder::default()
-            .ip_or_hostname(host)
-            .tcp_port(port.parse()?)
-            .prefer_socket(false)
-            .user(Some("splitbrain"))
-            .pass(splitbrain_drivers::password())
-            .db_name(Some("splitbrain"));
-        Ok(Conn::new(options).await?)
+    fn url(&self, address: &str) -> String {
+        format!("mysql://splitbrain@{address}/splitbrain?ssl-mode=DISABLED")
+    }
+
+    async fn connect(&self, url: &str) -> Result<Conn, OpError> {
+        connection::connect(url).await
     }
 
     async fn execute(&self, server: &mut Conn, operation: Operation) -> Result<Json, OpError> {
@@ -113,6 +106,12 @@ impl Store for Driver {
             server.query_drop("SET wsrep_sync_wait = 1").await.ok();
         }
 
+        // A read-only replica still accepts writes from an administrator, and they would break it.
+        // Our own nodes have an ordinary user.
+        if self.name.is_some() && is_single_write(&operation) {
+            require_primary(server).await?;
+        }
+
         let replica_may_answer = self.reads_at_replicas && !operation.is_final();
         let needs_primary = |level| level == Consistency::Linearizable && !replica_may_answer;
 
@@ -120,45 +119,46 @@ impl Store for Driver {
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
                 let rows: Vec<Option<i64>> =
-                    read(server, READ, key, needs_primary(consistency)).await?;
+                    self.read(server, READ, key, needs_primary(consistency)).await?;
                 json!({ "value": rows.into_iter().flatten().next() })
             }
             Operation::List { prefix, consistency, .. } => {
-                let rows = read(server, LIST, prefix, needs_primary(consistency)).await?;
+                let rows = self.read(server, LIST, prefix, needs_primary(consistency)).await?;
                 json!({ "values": rows.into_iter().flatten().collect::<Vec<i64>>() })
             }
             Operation::ReadList { key, consistency, .. } => {
                 let rows: Vec<Option<String>> =
-                    read(server, READ_LIST, key, needs_primary(consistency)).await?;
+                    self.read(server, READ_LIST, key, needs_primary(consistency)).await?;
                 list(rows.into_iter().flatten().next())?
             }
             // With `--writes now` or `sysdate`, the statement is conditional on that SQL clock.
             // Under statement-based replication, each replica evaluates the condition again.
             Operation::Write { key, value } => match self.deadline_clock {
-                Some(clock) => write_before_deadline(server, clock, key, value).await?,
+                Some(clock) => self.write_before_deadline(server, clock, key, value).await?,
                 None => self.step(server, Step::Write(key, value)).await?,
             },
             Operation::Append { key, value } => self.step(server, Step::Append(key, value)).await?,
             Operation::Delete { key } => self.delete(server, key).await?,
             Operation::Increment { key, by } => self.increment(server, key, by).await?,
             Operation::CompareAndSet { key, expect, value } => {
-                compare_and_set(server, key, expect, value).await?
+                self.compare_and_set(server, key, expect, value).await?
             }
             Operation::Transaction(transaction) => self.transact(server, transaction).await?,
-            Operation::Status {} => match self.server {
-                Server::MariaDb | Server::MariaDbRing => mariadb_status(server).await?,
-                Server::MySql => mysql_status(server).await?,
-                Server::MySqlGroup => group_status(server).await?,
-            },
-            Operation::Prepare {} => json!({}),
-            other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
-            }
+            other => self.administer(server, other).await?,
         })
     }
 }
 
 impl Driver {
+    /// Fills in a statement's placeholders.
+    fn sql(&self, statement: &str) -> String {
+        let prefix = self.name.as_ref().map_or(String::new(), |name| format!("{name}_"));
+        statement
+            .replace("{pairs}", &format!("{prefix}pairs"))
+            .replace("{lists}", &format!("{prefix}lists"))
+            .replace("{is_standby}", IS_STANDBY)
+    }
+
     async fn delete(&self, server: &mut Conn, key: String) -> Result<Json, OpError> {
         let answer = self.step(server, Step::Delete(key)).await?;
         // Another server in the ring may have the row. Whether the statement deletes it there
@@ -180,16 +180,29 @@ impl Driver {
     /// Runs a transaction: the `then` steps if all conditions hold, and `otherwise` if not.
     async fn transact(&self, server: &mut Conn, request: Transaction) -> Result<Json, OpError> {
         let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-        // A read-only node must refuse even a transaction that only reads: its values may be stale.
-        let read_only: Option<bool> = txn.query_first("SELECT @@read_only").await?;
-        if read_only == Some(true) {
-            return Err(OpError::Failed("this node is read-only".to_string()));
+        let outcome = self.run_steps(&mut txn, request).await;
+        match outcome {
+            Ok(_) => txn.commit().await.map_err(classify)?,
+            // An unknown outcome closes the connection, which also ends the transaction.
+            Err(OpError::Unknown(_)) => {}
+            // Most errors only undo the failing statement, and keep the locks.
+            Err(_) => txn.rollback().await?,
         }
+        outcome
+    }
+
+    async fn run_steps(
+        &self,
+        txn: &mut impl Queryable,
+        request: Transaction,
+    ) -> Result<Json, OpError> {
+        // A read-only node must refuse even a transaction that only reads: its values may be stale.
+        require_primary(txn).await?;
 
         let mut conditions_hold = true;
         let mut absent = HashSet::new();
         for (key, expected) in request.conditions {
-            let current = result(self.step(&mut txn, Step::Read(key.clone())).await?);
+            let current = result(self.step(txn, Step::Read(key.clone())).await?);
             conditions_hold &= current == json!(expected);
             if current.is_null() {
                 absent.insert(key);
@@ -207,18 +220,16 @@ impl Driver {
                 // Reading an absent row may not have locked it, so another client may have inserted it
                 // since. Unlike an ordinary write, `create` notices that.
                 Step::Write(key, value) if creates_row => {
-                    let is_created = create(&mut txn, key, value).await?;
+                    let is_created = self.create(txn, key, value).await?;
                     if !is_created {
-                        txn.rollback().await?;
                         return Err(OpError::Failed("created-meanwhile".to_string()));
                     }
                     results.push(Json::Null);
                 }
-                step => results.push(result(self.step(&mut txn, step).await?)),
+                step => results.push(result(self.step(txn, step).await?)),
             }
         }
 
-        txn.commit().await.map_err(classify)?;
         Ok(json!({ "done": conditions_hold, "results": results }))
     }
 
@@ -229,33 +240,141 @@ impl Driver {
         let lock_clause = self.lock_clause;
         match step {
             Step::Read(key) => {
-                let statement = format!("SELECT value FROM pairs WHERE name = :name {lock_clause}");
-                let value = server.exec_first(statement, params! { "name" => key }).await;
+                let statement =
+                    format!("SELECT value FROM {{pairs}} WHERE name = :name {lock_clause}");
+                let value =
+                    server.exec_first(self.sql(&statement), params! { "name" => key }).await;
                 let value: Option<i64> = value.map_err(classify)?;
                 Ok(json!({ "value": value }))
             }
             Step::ReadList(key) => {
-                let statement = format!("SELECT items FROM lists WHERE name = :name {lock_clause}");
-                let items = server.exec_first(statement, params! { "name" => key }).await;
+                let statement =
+                    format!("SELECT items FROM {{lists}} WHERE name = :name {lock_clause}");
+                let items =
+                    server.exec_first(self.sql(&statement), params! { "name" => key }).await;
                 list(items.map_err(classify)?)
             }
             Step::Write(key, value) => {
-                change(server, WRITE, params! { "name" => key, "value" => value }).await
+                self.change(server, WRITE, params! { "name" => key, "value" => value }).await
             }
             Step::Append(key, value) => {
-                change(server, APPEND, params! { "name" => key, "value" => value }).await
+                self.change(server, APPEND, params! { "name" => key, "value" => value }).await
             }
-            Step::Delete(key) => change(server, DELETE, params! { "name" => key }).await,
+            Step::Delete(key) => self.change(server, DELETE, params! { "name" => key }).await,
             Step::Increment(key, by) => {
                 // MySQL has no `RETURNING`, so a second statement reads the sum. No other client can change
                 // it in between: the row stays locked until the transaction ends.
-                change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
-                let sum = server.exec_first(READ_FOR_UPDATE, params! { "name" => key });
+                self.change(server, INCREMENT, params! { "name" => &key, "value" => by }).await?;
+                let sum = server.exec_first(self.sql(READ_FOR_UPDATE), params! { "name" => key });
                 let sum: Option<i64> = sum.await.map_err(classify)?;
                 Ok(json!({ "value": sum }))
             }
         }
     }
+
+    async fn compare_and_set(
+        &self,
+        server: &mut Conn,
+        name: String,
+        expect: Option<i64>,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
+        let current = txn.exec_first(self.sql(READ_FOR_UPDATE), params! { "name" => &name }).await;
+        let current: Option<i64> = current.map_err(classify)?;
+
+        let answer = if current != expect {
+            json!({ "done": false, "value": current })
+        } else if current.is_none() {
+            json!({ "done": self.create(&mut txn, name, value).await? })
+        } else {
+            self.change(&mut txn, WRITE, params! { name, value }).await?;
+            json!({ "done": true })
+        };
+
+        txn.commit().await.map_err(classify)?;
+        Ok(answer)
+    }
+
+    /// Inserts a row that we read as absent, and returns `false` if someone else created it meanwhile.
+    /// Below `REPEATABLE-READ`, `FOR UPDATE` doesn't lock an absent row, so we rely on the primary key
+    /// to detect this.
+    async fn create(
+        &self,
+        server: &mut impl Queryable,
+        name: String,
+        value: i64,
+    ) -> Result<bool, OpError> {
+        match server.exec_drop(self.sql(CREATE), params! { name, value }).await {
+            Ok(()) => Ok(true),
+            Err(Error::Server(refusal)) if refusal.code == DUPLICATE_KEY => Ok(false),
+            Err(error) => Err(classify(error)),
+        }
+    }
+
+    async fn change(
+        &self,
+        server: &mut impl Queryable,
+        statement: &str,
+        parameters: Params,
+    ) -> Result<Json, OpError> {
+        server.exec_drop(self.sql(statement), parameters).await.map_err(classify)?;
+        Ok(json!({}))
+    }
+
+    /// Writes with a statement that does nothing once the SQL function `clock` has passed a deadline. With
+    /// `binlog_format=STATEMENT`, every replica evaluates that condition again.
+    async fn write_before_deadline(
+        &self,
+        server: &mut Conn,
+        clock: &str,
+        name: String,
+        value: i64,
+    ) -> Result<Json, OpError> {
+        let deadline = (SystemTime::UNIX_EPOCH.elapsed()? + WRITE_DEADLINE).as_secs_f64();
+        let statement = format!(
+        "INSERT INTO {{pairs}} SELECT :name, :value FROM DUAL WHERE UNIX_TIMESTAMP({clock}) < :deadline
+        ON DUPLICATE KEY UPDATE value = :value"
+    );
+        self.change(server, &statement, params! { name, value, deadline }).await?;
+        match server.affected_rows() {
+            // Either the deadline passed, or the row already had this value.
+            0 => Err(OpError::Unknown("no row was changed".to_string())),
+            _ => Ok(json!({})),
+        }
+    }
+
+    /// Returns each row's second column. With `needs_primary`, this fails on a read-only server.
+    async fn read<T>(
+        &self,
+        server: &mut Conn,
+        statement: &str,
+        name: String,
+        needs_primary: bool,
+    ) -> Result<Vec<Option<T>>, OpError>
+    where
+        (bool, Option<T>): FromRow + Send + 'static,
+    {
+        let rows: Vec<(bool, Option<T>)> =
+            server.exec(self.sql(statement), params! { "name" => name }).await.map_err(classify)?;
+        if needs_primary && rows.iter().any(|(read_only, _)| *read_only) {
+            return Err(OpError::Standby);
+        }
+        Ok(rows.into_iter().map(|(_, value)| value).collect())
+    }
+}
+
+fn is_single_write(operation: &Operation) -> bool {
+    use Operation::{Append, CompareAndSet, Delete, Increment, Write};
+    matches!(
+        operation,
+        Write { .. } | Append { .. } | Delete { .. } | Increment { .. } | CompareAndSet { .. }
+    )
+}
+
+async fn require_primary(server: &mut impl Queryable) -> Result<(), OpError> {
+    let is_standby = server.query_first(format!("SELECT {IS_STANDBY}")).await;
+    if is_standby.map_err(classify)? == Some(false) { Ok(()) } else { Err(OpError::Standby) }
 }
 
 /// Parses a list, which is stored as comma-separated numbers.
@@ -265,167 +384,9 @@ fn list(items: Option<String>) -> Result<Json, OpError> {
     Ok(json!({ "values": values? }))
 }
 
-async fn compare_and_set(
-    server: &mut Conn,
-    name: String,
-    expect: Option<i64>,
-    value: i64,
-) -> Result<Json, OpError> {
-    let mut txn = server.start_transaction(TxOpts::default()).await.map_err(classify)?;
-    let current = txn.exec_first(READ_FOR_UPDATE, params! { "name" => &name }).await;
-    let current: Option<i64> = current.map_err(classify)?;
-
-    let answer = if current != expect {
-        json!({ "done": false, "value": current })
-    } else if current.is_none() {
-        json!({ "done": create(&mut txn, name, value).await? })
-    } else {
-        change(&mut txn, WRITE, params! { name, value }).await?;
-        json!({ "done": true })
-    };
-
-    txn.commit().await.map_err(classify)?;
-    Ok(answer)
-}
-
-/// Inserts a row that we read as absent, and returns `false` if someone else created it meanwhile.
-/// Below `REPEATABLE-READ`, `FOR UPDATE` doesn't lock an absent row, so we rely on the primary key
-/// to detect this.
-async fn create(server: &mut impl Queryable, name: String, value: i64) -> Result<bool, OpError> {
-    match server.exec_drop(CREATE, params! { name, value }).await {
-        Ok(()) => Ok(true),
-        Err(Error::Server(refusal)) if refusal.code == DUPLICATE_KEY => Ok(false),
-        Err(error) => Err(classify(error)),
-    }
-}
-
-async fn change(
-    server: &mut impl Queryable,
-    statement: impl StatementLike + '_,
-    parameters: Params,
-) -> Result<Json, OpError> {
-    server.exec_drop(statement, parameters).await.map_err(classify)?;
-    Ok(json!({}))
-}
-
-/// Writes with a statement that does nothing once the SQL function `clock` has passed a deadline. With
-/// `binlog_format=STATEMENT`, every replica evaluates that condition again.
-async fn write_before_deadline(
-    server: &mut Conn,
-    clock: &str,
-    name: String,
-    value: i64,
-) -> Result<Json, OpError> {
-    let deadline = (SystemTime::UNIX_EPOCH.elapsed()? + WRITE_DEADLINE).as_secs_f64();
-    let statement = format!(
-        "INSERT INTO pairs SELECT :name, :value FROM DUAL WHERE UNIX_TIMESTAMP({clock}) < :deadline
-        ON DUPLICATE KEY UPDATE value = :value"
-    );
-    change(server, statement, params! { name, value, deadline }).await?;
-    match server.affected_rows() {
-        // Either the deadline passed, or the row already had this value.
-        0 => Err(OpError::Unknown("no row was changed".to_string())),
-        _ => Ok(json!({})),
-    }
-}
-
-/// Returns each row's second column. With `needs_primary`, this fails on a read-only server.
-async fn read<T>(
-    server: &mut Conn,
-    statement: &str,
-    name: String,
-    needs_primary: bool,
-) -> Result<Vec<Option<T>>, OpError>
-where
-    (bool, Option<T>): FromRow + Send + 'static,
-{
-    let rows: Vec<(bool, Option<T>)> =
-        server.exec(statement, params! { "name" => name }).await.map_err(classify)?;
-    if needs_primary && rows.iter().any(|(read_only, _)| *read_only) {
-        return Err(OpError::Failed("this node is read-only".to_string()));
-    }
-    Ok(rows.into_iter().map(|(_, value)| value).collect())
-}
-
-async fn mariadb_status(server: &mut Conn) -> Result<Json, OpError> {
-    let row: Option<(bool, Option<u64>, String)> = server.query_first(STATUS).await?;
-    let (read_only, promotions, position) = row.expect("there is always one row");
-    let replica: Option<Row> = server.query_first("SHOW SLAVE STATUS").await?;
-    let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
-
-    let applied = sequence_number(&position);
-    let received = column("Gtid_IO_Pos").and_then(|position| sequence_number(&position));
-    let role = role(read_only, column("Slave_IO_Running").as_deref() == Some("Yes"));
-    Ok(json!({
-        "role": role,
-        "promotions": unless_alone(role, promotions),
-        "applied": applied,
-        "received": received.max(applied),
-        "behind": column("Seconds_Behind_Master"),
-    }))
-}
-
-async fn mysql_status(server: &mut Conn) -> Result<Json, OpError> {
-    let row: Option<(bool, Option<u64>, String)> = server.query_first(MYSQL_STATUS).await?;
-    let (read_only, promotions, executed) = row.expect("there is always one row");
-    let replica: Option<Row> = server.query_first("SHOW REPLICA STATUS").await?;
-    let column = |name: &str| replica.as_ref()?.get::<Option<String>, _>(name)?;
-
-    let role = role(read_only, column("Replica_IO_Running").as_deref() == Some("Yes"));
-    Ok(json!({
-        "role": role,
-        "promotions": unless_alone(role, promotions),
-        "applied": count_gtids(&executed)?,
-        "behind": column("Seconds_Behind_Source"),
-    }))
-}
-
-async fn group_status(server: &mut Conn) -> Result<Json, OpError> {
-    let row: Option<(bool, String, Option<String>, Option<String>)> =
-        server.query_first(GROUP_STATUS).await?;
-    let (read_only, executed, state, view) = row.expect("there is always one row");
-
-    let role = role(read_only, state.as_deref() == Some("ONLINE"));
-    let view = view.and_then(|id| id.rsplit(':').next()?.parse::<u64>().ok());
-    Ok(json!({
-        "role": role,
-        "view": unless_alone(role, view),
-        "applied": count_gtids(&executed)?,
-    }))
-}
-
-fn role(read_only: bool, replicates: bool) -> &'static str {
-    match (read_only, replicates) {
-        (false, _) => "primary",
-        (true, true) => "replica",
-        (true, false) => "alone",
-    }
-}
-
-/// Returns the epoch, except for a read-only server that does not replicate.
-fn unless_alone(role: &str, epoch: Option<u64>) -> Option<u64> {
-    if role == "alone" { None } else { epoch }
-}
-
-/// Returns the sequence number from a MariaDB GTID, which has the form `domain-server-number`.
-fn sequence_number(position: &str) -> Option<u64> {
-    position.rsplit('-').next()?.parse().ok()
-}
-
-/// Counts the transactions in a MySQL GTID set, such as `UUID:1-30:32,UUID:1-5`. We can't use the
-/// last number as the position, because each source has its own numbering, and Group Replication
-/// leaves gaps.
-fn count_gtids(set: &str) -> Result<u64, OpError> {
-    let mut count = 0;
-    for interval in set.split(',').flat_map(|source| source.split(':').skip(1)) {
-        let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
-        count += last.parse::<u64>()? - first.parse::<u64>()? + 1;
-    }
-    Ok(count)
-}
-
 fn classify(error: Error) -> OpError {
     match &error {
+        Error::Server(refusal) if READ_ONLY_ERRORS.contains(&refusal.code) => OpError::Standby,
         Error::Server(refusal) if DEFINITE_ERRORS.contains(&refusal.code) => {
             OpError::Failed(refusal.message.clone())
         }
@@ -435,14 +396,9 @@ fn classify(error: Error) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    // With `--name NAME`, the driver tests a database that the user runs, and has no other options.
-    if let Some(name) = splitbrain_drivers::url::name() {
-        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
-    }
-
-    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args = url::arguments();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    let mut driver = Driver::default();
+    let mut driver = Driver { name: url::name(), ..Driver::default() };
     for option in args.chunks(2) {
         match option {
             ["--server", "mariadb"] => driver.server = Server::MariaDb,

@@ -4,9 +4,9 @@
 //!
 //! We speak OP_MSG ourselves (see "MongoDB Wire Protocol" in the manual). A client library would
 //! retry reads and writes, and would bypass our proxies by connecting to the addresses that the
-//! members announce.
+//! members announce. For a deployment that the user runs, see `library.rs`.
 
-mod by_url;
+mod library;
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use bson::spec::BinarySubtype;
 use bson::{Binary, Bson, Document, Timestamp, Uuid, doc};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{
-    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, usage,
+    Consistency, OpError, Operation, Step, Store, Transaction, result, serve, url, usage,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -539,7 +539,7 @@ impl MongoDb {
                 node.compare_and_set(key, expect, value, write).await
             }
             other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+                return Err(OpError::unsupported(other));
             }
         };
 
@@ -714,8 +714,8 @@ fn apply_option(store: &mut MongoDb, option: &str, value: &str) {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    if let Some(name) = splitbrain_drivers::url::name() {
-        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
+    if let Some(name) = url::name() {
+        return serve(library::Deployment { name }).await;
     }
 
     let args: Vec<String> = std::env::args().skip(1).collect();

@@ -91,7 +91,7 @@ async fn execute_in_bucket(
         Operation::CompareAndSet { key, expect, value } => {
             compare_and_set(bucket, key, expect, padded(value, value_size)).await?
         }
-        other => return Err(OpError::Failed(format!("this driver does not support {other:?}"))),
+        other => return Err(OpError::unsupported(other)),
     })
 }
 

@@ -74,7 +74,7 @@ impl Store for OpenLdap {
                 json!(entry.map(|entry| entry.attrs).unwrap_or_default())
             }
             other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+                return Err(OpError::unsupported(other));
             }
         })
     }

@@ -75,7 +75,7 @@ impl Store for RabbitMq {
                 json!({})
             }
             other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+                return Err(OpError::unsupported(other));
             }
         })
     }

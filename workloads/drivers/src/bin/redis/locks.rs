@@ -10,8 +10,8 @@
 //! WAIT only covers writes from its own connection. A script that returns a holder or a value must
 //! therefore also write something, or it could report state that a failover later undoes.
 
+use redis::Cmd;
 use redis::aio::MultiplexedConnection;
-use redis::{Cmd, cmd};
 use serde_json::{Value as Json, json};
 use splitbrain_drivers::{Consistency, OpError};
 
@@ -55,8 +55,8 @@ impl Redis {
         ttl_ms: u64,
     ) -> Result<Json, OpError> {
         let counter = format!("{lock}:tokens");
-        let acquire = script(ACQUIRE, &[lock, &counter]).arg(holder).arg(ttl_ms).take();
-        let (owner, token): (u32, u64) = self.write(redis, acquire).await?;
+        let (owner, token): (u32, u64) =
+            self.run_script(redis, ACQUIRE, &[lock, &counter], (holder, ttl_ms)).await?;
         Ok(json!({ "done": owner == holder, "holder": owner, "token": token }))
     }
 
@@ -67,8 +67,8 @@ impl Redis {
         holder: u32,
         token: u64,
     ) -> Result<Json, OpError> {
-        let renew = script(RENEW, &[lock]).arg(format!("{holder}/{token}")).take();
-        let done: bool = self.write(redis, renew).await?;
+        let done: bool =
+            self.run_script(redis, RENEW, &[lock], format!("{holder}/{token}")).await?;
         Ok(json!({ "done": done }))
     }
 
@@ -79,8 +79,8 @@ impl Redis {
         holder: u32,
         token: u64,
     ) -> Result<Json, OpError> {
-        let release = script(RELEASE, &[lock]).arg(format!("{holder}/{token}")).take();
-        let done: bool = self.write(redis, release).await?;
+        let done: bool =
+            self.run_script(redis, RELEASE, &[lock], format!("{holder}/{token}")).await?;
         Ok(json!({ "done": done }))
     }
 
@@ -91,8 +91,7 @@ impl Redis {
         value: i64,
         token: u64,
     ) -> Result<Json, OpError> {
-        let write = script(WRITE_GUARDED, &[resource]).arg(token).arg(value).take();
-        let done: bool = self.write(redis, write).await?;
+        let done: bool = self.run_script(redis, WRITE_GUARDED, &[resource], (token, value)).await?;
         Ok(json!({ "done": done }))
     }
 
@@ -103,14 +102,10 @@ impl Redis {
         consistency: Consistency,
     ) -> Result<Json, OpError> {
         let value: Option<i64> = if consistency == Consistency::Linearizable {
-            self.write(redis, script(READ_GUARDED, &[resource])).await?
+            self.run_script(redis, READ_GUARDED, &[resource], None::<i64>).await?
         } else {
-            self.read(redis, consistency, Cmd::hget(resource, "value")).await?
+            self.read(redis, consistency, Cmd::hget(self.key(resource), "value")).await?
         };
         Ok(json!({ "value": value }))
     }
-}
-
-fn script(source: &str, keys: &[&str]) -> Cmd {
-    cmd("EVAL").arg(source).arg(keys.len()).arg(keys).take()
 }

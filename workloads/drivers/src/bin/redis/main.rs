@@ -4,31 +4,29 @@
 //! nodes form a Redis Cluster. We keep no slot map: we ask the client's own node first, and follow
 //! MOVED and ASK redirects. For example, if n1 responds to a write with MOVED and n3's address, we
 //! send the write to n3.
+//!
+//! With `--name NAME`, all keys start with `NAME:`. The set `NAME:splitbrain-keys` then lists those
+//! that we have written, so that the cleanup never scans the user's keys.
 
-mod by_url;
+mod administration;
 mod cluster;
+mod connection;
 mod locks;
+mod transactions;
 
 use redis::aio::MultiplexedConnection;
-use redis::{
-    AsyncConnectionConfig, Client, Cmd, FromRedisValue, RedisError, Value, cmd,
-    from_redis_value_ref, pipe,
-};
+use redis::{Cmd, FromRedisValue, RedisError, ToRedisArgs, Value, cmd, from_redis_value_ref};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::{Consistency, OpError, Operation, Store, serve, usage};
+use splitbrain_drivers::{
+    Consistency, OpError, Operation, Step, Store, Transaction, serve, url, usage,
+};
+
+use self::connection::Connection;
+use self::transactions::parse;
 
 /// Errors that Redis returns before any change.
-const DEFINITE_ERRORS: [&str; 9] = [
-    "READONLY",
-    "NOREPLICAS",
-    "LOADING",
-    "MASTERDOWN",
-    "MISCONF",
-    "OOM",
-    "BUSY",
-    "CLUSTERDOWN",
-    "TRYAGAIN",
-];
+const DEFINITE_ERRORS: [&str; 8] =
+    ["NOREPLICAS", "LOADING", "MASTERDOWN", "MISCONF", "OOM", "BUSY", "CLUSTERDOWN", "TRYAGAIN"];
 
 /// The compare-and-set script. An empty expected value means that the key must be absent. The
 /// shebang makes replicas reject the script even if it would write nothing.
@@ -46,6 +44,8 @@ const LIST: &str = "
     return keys";
 
 struct Redis {
+    /// The value of `--name`.
+    name: Option<String>,
     /// How many replicas must acknowledge each write.
     wait: u32,
     /// `None` without `--cluster`.
@@ -53,51 +53,57 @@ struct Redis {
 }
 
 impl Store for Redis {
-    type Connection = MultiplexedConnection;
+    type Connection = Connection;
 
-    async fn connect(&self, node: &str) -> Result<MultiplexedConnection, OpError> {
-        let config = AsyncConnectionConfig::new().set_response_timeout(None);
-        let login = splitbrain_drivers::password().map(|password| format!("default:{password}@"));
-        let client = Client::open(format!("redis://{}{node}", login.unwrap_or_default()))?;
-        Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
+    fn url(&self, address: &str) -> String {
+        format!("redis://{address}")
+    }
+
+    async fn connect(&self, url: &str) -> Result<Connection, OpError> {
+        connection::connect(url).await
     }
 
     async fn execute(
         &self,
-        redis: &mut MultiplexedConnection,
+        connection: &mut Connection,
         operation: Operation,
     ) -> Result<Json, OpError> {
+        let redis = &mut connection.redis;
         Ok(match operation {
             Operation::Read { key, consistency, .. } => {
-                let value: Option<i64> = self.read(redis, consistency, Cmd::get(key)).await?;
+                let value: Option<i64> =
+                    self.read(redis, consistency, Cmd::get(self.key(&key))).await?;
                 json!({ "value": value })
             }
             Operation::ReadList { key, consistency, .. } => {
                 let values: Vec<i64> =
-                    self.read(redis, consistency, Cmd::lrange(key, 0, -1)).await?;
+                    self.read(redis, consistency, Cmd::lrange(self.key(&key), 0, -1)).await?;
                 json!({ "values": values })
             }
             Operation::List { prefix, consistency, .. } => {
                 // `LIST` is a Lua script, and the 0 means that none of its arguments is a key.
-                let list = cmd("EVAL").arg(LIST).arg(0).arg(prefix).take();
+                let list = cmd("EVAL").arg(LIST).arg(0).arg(self.key(&prefix)).take();
                 let values: Vec<i64> = self.read(redis, consistency, list).await?;
                 json!({ "values": values })
             }
             Operation::Write { key, value } => {
-                let () = self.write(redis, Cmd::set(key, value)).await?;
+                let () = self.change(redis, "SET", &key, value).await?;
                 json!({})
             }
             Operation::Delete { key } => {
-                let () = self.write(redis, Cmd::del(key)).await?;
+                let () = self.change(redis, "DEL", &key, None::<i64>).await?;
                 json!({})
             }
             Operation::Append { key, value } => {
-                let () = self.write(redis, Cmd::rpush(key, value)).await?;
+                let () = self.change(redis, "RPUSH", &key, value).await?;
                 json!({})
             }
             Operation::Increment { key, by } => {
-                let sum: i64 = self.write(redis, Cmd::incr(key, by)).await?;
+                let sum: i64 = self.change(redis, "INCRBY", &key, by).await?;
                 json!({ "value": sum })
+            }
+            Operation::Transaction(request) if self.shards.is_none() => {
+                self.transact(redis, request).await?
             }
             Operation::CompareAndSet { key, expect, value } => {
                 self.compare_and_set(redis, key, expect, value).await?
@@ -121,23 +127,21 @@ impl Store for Redis {
             Operation::ReadGuarded { resource, consistency, .. } => {
                 self.read_guarded(redis, &resource, consistency).await?
             }
-            // Administrative operations, such as status requests. `administer` rejects unsupported
-            // ones.
-            other => self.administer(redis, other).await?,
+            other => self.administer(connection, other).await?,
         })
     }
 
     async fn execute_redirected(
         &self,
-        redis: &mut MultiplexedConnection,
+        connection: &mut Connection,
         operation: Operation,
         reason: &str,
     ) -> Result<Json, OpError> {
         // While a master imports a slot, it only serves commands for that slot right after ASKING.
         if reason == "ASK" {
-            let () = cmd("ASKING").query_async(redis).await?;
+            let () = cmd("ASKING").query_async(&mut connection.redis).await?;
         }
-        self.execute(redis, operation).await
+        self.execute(connection, operation).await
     }
 }
 
@@ -149,9 +153,23 @@ impl Redis {
         expect: Option<i64>,
         value: i64,
     ) -> Result<Json, OpError> {
+        if self.name.is_some() {
+            // The user may not be allowed to run scripts.
+            let request = Transaction {
+                conditions: vec![(key.clone(), expect)],
+                then: vec![Step::Write(key.clone(), value)],
+                otherwise: vec![Step::Read(key)],
+            };
+            let answer = self.transact(redis, request).await?;
+            if answer["done"] == true {
+                return Ok(json!({ "done": true }));
+            }
+            return Ok(json!({ "done": false, "value": answer["results"][0] }));
+        }
+
         let expect = expect.map(|value| value.to_string()).unwrap_or_default();
-        let swap = cmd("EVAL").arg(COMPARE_AND_SET).arg(1).arg(key).arg(expect).arg(value).take();
-        let (done, held): (bool, Option<i64>) = self.write(redis, swap).await?;
+        let (done, held): (bool, Option<i64>) =
+            self.run_script(redis, COMPARE_AND_SET, &[&key], (expect, value)).await?;
         Ok(json!({ "done": done, "value": held }))
     }
 
@@ -163,8 +181,7 @@ impl Redis {
     ) -> Result<Json, OpError> {
         // With the ID `0-*`, Redis numbers a stream's entries consecutively, so we can use the IDs
         // as offsets.
-        let add = cmd("XADD").arg(log).arg("0-*").arg("value").arg(value).take();
-        let id: String = self.write(redis, add).await?;
+        let id: String = self.change(redis, "XADD", &log, ("0-*", "value", value)).await?;
         Ok(json!({ "offset": id.strip_prefix("0-") }))
     }
 
@@ -178,7 +195,7 @@ impl Redis {
         // In a cluster, the client's node may not hold the log at all.
         let is_local = !is_final && self.shards.is_none();
         let consistency = if is_local { Consistency::Local } else { Consistency::Linearizable };
-        let range = cmd("XRANGE").arg(log).arg(format!("0-{from}")).arg("+").take();
+        let range = cmd("XRANGE").arg(self.key(&log)).arg(format!("0-{from}")).arg("+").take();
         let entries: Vec<Value> = self.read(redis, consistency, range).await?;
 
         let mut messages = Vec::new();
@@ -189,38 +206,62 @@ impl Redis {
         Ok(json!({ "messages": messages }))
     }
 
-    /// Executes an administrative operation. Without `--cluster`, only status requests are
-    /// supported.
-    async fn administer(
-        &self,
-        redis: &mut MultiplexedConnection,
-        operation: Operation,
-    ) -> Result<Json, OpError> {
-        match (operation, &self.shards) {
-            (Operation::Status {}, None) => status(redis).await,
-            (Operation::Status {}, Some(shards)) => {
-                let status = status(redis).await?;
-                shards.add_to_status(redis, status).await
-            }
-            (Operation::Prepare {}, Some(shards)) => shards.assign_names(redis).await,
-            (Operation::Owner { key }, Some(shards)) => shards.owner(redis, &key).await,
-            (other, _) => Err(OpError::Failed(format!("this driver does not support {other:?}"))),
-        }
+    fn key(&self, key: &str) -> String {
+        self.name.as_ref().map_or(key.to_string(), |name| format!("{name}:{key}"))
     }
 
-    /// Executes a write, and waits for the replicas.
+    fn index_key(&self) -> String {
+        self.key("splitbrain-keys")
+    }
+
+    /// Executes the write `COMMAND KEY ARGUMENTS`.
+    async fn change<T: FromRedisValue>(
+        &self,
+        redis: &mut MultiplexedConnection,
+        command: &str,
+        key: &str,
+        arguments: impl ToRedisArgs,
+    ) -> Result<T, OpError> {
+        let key = self.key(key);
+        self.write(redis, cmd(command).arg(&key).arg(arguments).take(), &[key]).await
+    }
+
+    /// Executes a script that can write to `keys`.
+    async fn run_script<T: FromRedisValue>(
+        &self,
+        redis: &mut MultiplexedConnection,
+        script: &str,
+        keys: &[&str],
+        arguments: impl ToRedisArgs,
+    ) -> Result<T, OpError> {
+        let keys: Vec<String> = keys.iter().map(|key| self.key(key)).collect();
+        let command = cmd("EVAL").arg(script).arg(keys.len()).arg(&keys).arg(arguments).take();
+        self.write(redis, command, &keys).await
+    }
+
+    /// Executes a write to `keys`, and waits for the replicas.
     async fn write<T: FromRedisValue>(
         &self,
         redis: &mut MultiplexedConnection,
         command: Cmd,
+        keys: &[String],
     ) -> Result<T, OpError> {
-        let answer = command.query_async(redis).await.map_err(classify)?;
+        let reply = match self.name {
+            None => command.query_async(redis).await.map_err(classify)?,
+            // The index must get the keys in the same transaction.
+            Some(_) => self.atomically(redis, vec![command], keys).await?.remove(0),
+        };
+        self.await_replicas(redis).await?;
+        parse(&reply)
+    }
+
+    async fn await_replicas(&self, redis: &mut MultiplexedConnection) -> Result<(), OpError> {
         if self.wait > 0 {
             // WAIT blocks until the operation times out. Any error is an unknown outcome, because
             // the master already has the write.
             let () = cmd("WAIT").arg(self.wait).arg(0).query_async(redis).await?;
         }
-        Ok(answer)
+        Ok(())
     }
 
     /// Executes a read. A replica refuses or redirects a linearizable read.
@@ -237,37 +278,19 @@ impl Redis {
             return command.query_async(redis).await.map_err(classify);
         }
 
-        // Ask for the role in the same transaction, so that it can't change between the check and
-        // the read.
-        let reply = pipe().atomic().cmd("ROLE").add_command(command).query_async(redis).await;
-        let (role, answer): (Vec<Value>, T) = reply.map_err(classify)?;
-        match role.first() {
-            Some(Value::BulkString(role)) if role == b"master" => Ok(answer),
-            _ => Err(OpError::Failed("this node is a replica".to_string())),
-        }
+        // This asks for the role in the same transaction, so that it can't change between the check
+        // and the read.
+        parse(&self.atomically(redis, vec![command], &[]).await?[0])
     }
 }
 
-/// Returns the node's role, its master if connected, and its replication offset.
-async fn status(redis: &mut MultiplexedConnection) -> Result<Json, OpError> {
-    // The reply is `master OFFSET ...`, or `slave HOST PORT STATE OFFSET`.
-    let role: Vec<Value> = cmd("ROLE").query_async(redis).await?;
-    let field = |at: usize| from_redis_value_ref::<String>(&role[at]);
-    Ok(match field(0)?.as_str() {
-        "master" => json!({ "role": "master", "position": field(1)? }),
-        _ if field(3)? != "connected" => json!({ "role": "joining" }),
-        _ => {
-            let master = format!("{}:{}", field(1)?, field(2)?);
-            json!({ "role": "replica", "master": master, "position": field(4)? })
-        }
-    })
-}
-
+/// Classifies an error from a single command.
 fn classify(error: RedisError) -> OpError {
     if let (Some((to, _slot)), Some(code)) = (error.redirect_node(), error.code()) {
         return OpError::Redirect { to: to.to_string(), reason: code.to_string() };
     }
     match error.code() {
+        Some("READONLY") => OpError::Standby,
         Some(code) if DEFINITE_ERRORS.contains(&code) => OpError::Failed(code.to_string()),
         // The client library couldn't convert the reply, e.g. because a value isn't an integer.
         _ if error.kind() == redis::ErrorKind::Parse => OpError::Malformed(error.to_string()),
@@ -277,16 +300,12 @@ fn classify(error: RedisError) -> OpError {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
-    if let Some(name) = splitbrain_drivers::url::name() {
-        return splitbrain_drivers::url::serve::<by_url::Session>(name).await;
-    }
-
-    let mut args: Vec<String> = std::env::args().skip(1).collect();
+    let mut args = url::arguments();
     let shards = args.pop_if(|last| last == "--cluster").map(|_| cluster::Shards::default());
     let wait = match &args[..] {
         [] => 0,
         [option, count] if option == "--wait" => count.parse().expect("--wait needs a number"),
         _ => usage("splitbrain-redis [--wait REPLICAS] [--cluster]"),
     };
-    serve(Redis { wait, shards }).await;
+    serve(Redis { name: url::name(), wait, shards }).await;
 }

@@ -95,7 +95,7 @@ impl Store for ZooKeeper {
             }
             Operation::Status {} => status(&connection.node).await?,
             other => {
-                return Err(OpError::Failed(format!("this driver does not support {other:?}")));
+                return Err(OpError::unsupported(other));
             }
         })
     }

@@ -14,12 +14,13 @@ use mongodb::error::{Error, ErrorKind, WriteFailure};
 use mongodb::event::EventHandler;
 use mongodb::event::sdam::SdamEvent;
 use mongodb::options::{
-    ClientOptions, FindOneOptions, ReadConcern, ReadPreference, SelectionCriteria, Tls,
+    ClientOptions, FindOneOptions, ReadConcern, ReadPreference, ReturnDocument, SelectionCriteria,
+    Tls,
 };
 use mongodb::{Client, ClientSession, Collection};
 use serde_json::{Value as Json, json};
-use splitbrain_drivers::url::{Database, Identity, invalid, standby, steps, unsupported, variable};
-use splitbrain_drivers::{Consistency, OpError, Operation, Step, result};
+use splitbrain_drivers::url::{Identity, invalid, variable};
+use splitbrain_drivers::{Consistency, OpError, Operation, Step, Store, Transaction, result};
 
 use super::{CommandError, to_json};
 
@@ -34,6 +35,12 @@ const UNAUTHORIZED: i32 = 13;
 
 const PRIMARY: SelectionCriteria = SelectionCriteria::ReadPreference(ReadPreference::Primary);
 
+/// The deployment at the URLs that the requests carry.
+pub struct Deployment {
+    /// The value of `--name`.
+    pub name: String,
+}
+
 pub struct Session {
     client: Client,
     pairs: Collection<Document>,
@@ -45,8 +52,11 @@ pub struct Session {
     outage: Arc<Mutex<Option<String>>>,
 }
 
-impl Database for Session {
-    async fn connect(url: &str, name: &str) -> Result<Session, OpError> {
+impl Store for Deployment {
+    type Connection = Session;
+
+    async fn connect(&self, url: &str) -> Result<Session, OpError> {
+        let name = &self.name;
         let mut options = options(url).await?;
         let is_direct = options.direct_connection == Some(true);
         let encrypted = matches!(options.tls, Some(Tls::Enabled(_)));
@@ -71,6 +81,31 @@ impl Database for Session {
         }
     }
 
+    async fn execute(&self, session: &mut Session, operation: Operation) -> Result<Json, OpError> {
+        match operation {
+            Operation::Status {} => {
+                session.require_primary().await?;
+                return Ok(json!({ "role": "primary" }));
+            }
+            Operation::Identify {} => return Ok(json!(session.identify().await?)),
+            Operation::Prepare {} => match session.require_primary().await {
+                Ok(()) => session.create().await?,
+                Err(OpError::Standby)
+                    if session.find_marker().await.map_err(classify)?.is_some() => {}
+                Err(error) => return Err(error),
+            },
+            Operation::Cleanup {} => {
+                session.require_primary().await?;
+                session.pairs.drop().await.map_err(classify)?;
+                session.lists.drop().await.map_err(classify)?;
+            }
+            other => return session.read_or_write(other).await,
+        }
+        Ok(json!({}))
+    }
+}
+
+impl Session {
     async fn identify(&mut self) -> Result<Identity, OpError> {
         let admin = self.client.database("admin");
         let any_server =
@@ -94,8 +129,8 @@ impl Database for Session {
         let admin = self.client.database("admin");
         match admin.run_command(doc! { "isMaster": 1 }).await {
             Ok(answer) if answer.get_bool("ismaster")? => Ok(()),
-            Ok(_) => Err(standby()),
-            Err(error) if is_unsent(&error) => self.require_server().and(Err(standby())),
+            Ok(_) => Err(OpError::Standby),
+            Err(error) if is_unsent(&error) => self.require_server().and(Err(OpError::Standby)),
             Err(error) => Err(classify(error)),
         }
     }
@@ -109,30 +144,23 @@ impl Database for Session {
         Ok(())
     }
 
-    async fn has_arrived(&mut self) -> Result<bool, OpError> {
-        Ok(self.find_marker().await.map_err(classify)?.is_some())
-    }
-
-    async fn remove(&mut self) -> Result<(), OpError> {
-        self.pairs.drop().await.map_err(classify)?;
-        self.lists.drop().await.map_err(classify)
-    }
-
-    async fn execute(&mut self, operation: Operation) -> Result<Json, OpError> {
+    async fn read_or_write(&mut self, operation: Operation) -> Result<Json, OpError> {
         let is_final = operation.is_final();
         let (step, consistency) = match operation {
             Operation::Read { key, consistency, .. } => (Step::Read(key), Some(consistency)),
             Operation::ReadList { key, consistency, .. } => {
                 (Step::ReadList(key), Some(consistency))
             }
+            Operation::List { prefix, .. } => return self.list(&prefix, is_final).await,
             Operation::Write { key, value } => (Step::Write(key, value), None),
             Operation::Append { key, value } => (Step::Append(key, value), None),
             Operation::Delete { key } => (Step::Delete(key), None),
+            Operation::Increment { key, by } => (Step::Increment(key, by), None),
             Operation::CompareAndSet { key, expect, value } => {
                 return self.compare_and_set(key, expect, value).await.map_err(classify);
             }
-            Operation::Transaction(request) => return self.transact(steps(request)?).await,
-            other => return Err(unsupported(other)),
+            Operation::Transaction(request) => return self.transact(request).await,
+            other => return Err(OpError::unsupported(other)),
         };
         let is_linearizable_read = consistency == Some(Consistency::Linearizable);
 
@@ -151,10 +179,28 @@ impl Database for Session {
         let session = self.client.start_session().causal_consistency(false).await;
         self.step(&mut session.map_err(classify)?, step, read_options, classify).await
     }
-}
 
-impl Session {
-    async fn transact(&mut self, steps: Vec<Step>) -> Result<Json, OpError> {
+    /// Reads all keys with a prefix from the primary, in one batch.
+    async fn list(&mut self, prefix: &str, is_final: bool) -> Result<Json, OpError> {
+        if self.is_direct {
+            self.require_primary().await?;
+        }
+
+        let range = doc! { "_id": { "$gte": prefix, "$lt": format!("{prefix}{}", char::MAX) } };
+        let mut find = self.pairs.find(range).sort(doc! { "_id": 1 }).batch_size(i32::MAX as u32);
+        if is_final {
+            find = find.read_concern(ReadConcern::local());
+        }
+
+        let mut cursor = find.selection_criteria(PRIMARY).await.map_err(classify)?;
+        let mut values = Vec::new();
+        while cursor.advance().await.map_err(classify)? {
+            values.push(to_json(cursor.deserialize_current()?.get("v")));
+        }
+        Ok(json!({ "values": values }))
+    }
+
+    async fn transact(&mut self, request: Transaction) -> Result<Json, OpError> {
         if self.is_direct {
             self.require_primary().await?;
         }
@@ -168,8 +214,14 @@ impl Session {
         }
         start.await.map_err(aborted)?;
 
+        let mut done = true;
+        for (key, expected) in request.conditions {
+            let found = self.step(&mut session, Step::Read(key), None, aborted).await?;
+            done &= found == json!({ "value": expected });
+        }
+
         let mut results = Vec::new();
-        for step in steps {
+        for step in if done { request.then } else { request.otherwise } {
             results.push(result(self.step(&mut session, step, None, aborted).await?));
         }
 
@@ -177,7 +229,7 @@ impl Session {
         // attempt.
         let commit = session.commit_transaction().await;
         commit.map_err(|error| OpError::Unknown(error.kind.to_string()))?;
-        Ok(json!({ "done": true, "results": results }))
+        Ok(json!({ "done": done, "results": results }))
     }
 
     /// Executes a step. `read_options` replaces the URL's options for reads. `classify` decides whether an
@@ -213,7 +265,13 @@ impl Session {
             Step::Delete(key) => {
                 self.pairs.delete_one(doc! { "_id": key }).session(session).await.map(|_| json!({}))
             }
-            other => return Err(unsupported(other)),
+            Step::Increment(key, by) => {
+                let add = self
+                    .pairs
+                    .find_one_and_update(doc! { "_id": key }, doc! { "$inc": { "v": by } });
+                let add = add.upsert(true).return_document(ReturnDocument::After);
+                add.session(session).await.map(|found| json!({ "value": value(found) }))
+            }
         };
         answer.map_err(classify)
     }
@@ -350,7 +408,7 @@ fn classify(error: Error) -> OpError {
 /// committed.
 fn aborted(error: Error) -> OpError {
     match &*error.kind {
-        _ if is_not_primary(&error) => standby(),
+        _ if is_not_primary(&error) => OpError::Standby,
         ErrorKind::ServerSelection { .. } => OpError::Failed("no suitable server".to_string()),
         ErrorKind::Command(refusal) if refusal.code != UNAUTHORIZED => {
             OpError::Failed(refusal.code_name.clone())
