@@ -98,9 +98,15 @@ pub trait Fault: HasSelector {
     /// Returns what the fault needs from the target and the testbed.
     fn needs(&self) -> Needs;
 
-    /// Describes the parameters for reports, such as "leader, clients too".
+    /// Returns a phrase for each parameter apart from the selector, such as "clients too".
+    fn describe_parameters(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Describes the selector and the parameters, such as "leader, clients too".
     fn describe(&self) -> String {
-        self.selector().map_or_else(String::new, |node| node.to_string())
+        let selector = self.selector().map(|node| node.to_string());
+        selector.into_iter().chain(self.describe_parameters()).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns the variant's name, if this kind of fault has several forms. Reports name the

@@ -254,6 +254,21 @@ fn a_delay_a_bandwidth_and_a_reset_reach_the_links_of_their_nodes() {
 }
 
 #[test]
+fn the_parameters_have_everything_but_the_selector() {
+    let delay = json!({ "node": "leader", "by": "200ms", "direction": "outbound" });
+    assert_eq!(fault_of("delay", delay).describe_parameters(), ["outbound", "200ms"]);
+
+    let slow =
+        json!({ "node": "leader", "processes": "20%", "stopped": "40ms", "running": "20ms" });
+    assert_eq!(fault_of("slow", slow).describe_parameters()[0], "20% of the processes");
+
+    let stall =
+        fault_of("stall", json!({ "node": "leader", "function": "raft.commit", "late": "10ms" }));
+    assert_eq!(stall.describe_parameters()[0], "at raft.commit");
+    assert!(stall.describe().starts_with("leader, at raft.commit, "), "{}", stall.describe());
+}
+
+#[test]
 fn a_minority_leaves_a_majority_and_a_majority_leaves_none() {
     for nodes in 3..=9_u16 {
         for seed in 0..20 {

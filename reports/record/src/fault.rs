@@ -30,8 +30,14 @@ pub struct FaultRecord {
     pub id: FaultId,
     /// The fault's kind, such as `kill`.
     pub kind: FaultKind,
-    /// The fault's parameters in words, such as "leader, for 1s".
+    /// The fault as planned, such as "leader, outbound, 200ms, for 1s".
     pub description: String,
+    /// The parameters apart from the selector and the schedule, such as "outbound" and "200ms".
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parameters: Vec<String>,
+    /// The name of the target's task that the fault runs, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<String>,
     /// The fault's form, such as `isolate` for a partition. Empty if the kind has only one form.
     #[serde(default)]
     pub form: String,
@@ -147,6 +153,8 @@ impl FaultRecord {
             id,
             kind,
             description: String::new(),
+            parameters: Vec::new(),
+            task: None,
             form: String::new(),
             classes: BTreeSet::new(),
             victims: Vec::new(),

@@ -116,3 +116,14 @@ fn the_operations_on_a_key() {
     golden("key.txt", &report(run.judgements[0].anomalies[0].key.as_str()).unwrap());
     assert_eq!(report("absent"), None);
 }
+
+#[test]
+fn the_story_has_all_parameters_of_a_fault() {
+    let (mut suite, details) = suites::lost_write_on_raft();
+    let fault = &mut suite.runs[0].faults[0];
+    fault.kind = splitbrain_record::FaultKind::Delay;
+    fault.parameters = vec!["outbound".into(), "200ms".into()];
+
+    let screen = on_screen(&(suite, details), 120, &Style::default());
+    assert!(screen.contains("on the leader n1 (outbound, 200ms)"), "{screen}");
+}

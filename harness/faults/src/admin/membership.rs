@@ -110,6 +110,10 @@ impl Fault for Membership {
         }
     }
 
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![self.describe()]
+    }
+
     fn form(&self) -> Option<&'static str> {
         Some(match self.change {
             ChangeKind::Add => "add",

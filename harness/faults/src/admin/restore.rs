@@ -46,6 +46,10 @@ impl Fault for Restore {
         format!("backup of {}", self.node)
     }
 
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![self.describe()]
+    }
+
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         if !self.node.is_many() {
             return Vec::new();

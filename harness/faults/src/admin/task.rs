@@ -68,6 +68,10 @@ impl Fault for RunTask {
         format!("{} at {}", self.name, self.node)
     }
 
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![self.name.to_string()]
+    }
+
     fn validate(&self, _nodes: u16) -> Vec<Problem> {
         let mut problems = Vec::new();
         if self.node.is_many() {

@@ -97,10 +97,10 @@ impl Fault for ClockDrift {
         action::needs(self.skew())
     }
 
-    fn describe(&self) -> String {
+    fn describe_parameters(&self) -> Vec<String> {
         match self.clock {
-            DriftingClocks::Both => format!("{} at {}", self.node, self.rate),
-            DriftingClocks::Wall => format!("{}, wall clock at {}", self.node, self.rate),
+            DriftingClocks::Both => vec![format!("at {}", self.rate)],
+            DriftingClocks::Wall => vec![format!("wall clock at {}", self.rate)],
         }
     }
 

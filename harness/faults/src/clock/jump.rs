@@ -62,14 +62,14 @@ impl Fault for ClockJump {
         action::needs(self.skew())
     }
 
-    fn describe(&self) -> String {
+    fn describe_parameters(&self) -> Vec<String> {
         let way = match self.to {
             JumpDirection::Ahead => "ahead",
             JumpDirection::Back => "back",
         };
         match self.clock {
-            ClockKind::Wall => format!("{}, {} {way}", self.node, self.by),
-            ClockKind::Steady => format!("{}, steady clock {} {way}", self.node, self.by),
+            ClockKind::Wall => vec![format!("{} {way}", self.by)],
+            ClockKind::Steady => vec![format!("steady clock {} {way}", self.by)],
         }
     }
 

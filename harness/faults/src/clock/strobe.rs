@@ -38,8 +38,8 @@ impl Fault for ClockStrobe {
         action::needs(self.skew())
     }
 
-    fn describe(&self) -> String {
-        format!("{}, by {} every {}", self.node, self.by, self.period)
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![format!("by {} every {}", self.by, self.period)]
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {

@@ -41,8 +41,8 @@ impl Fault for DiskError {
         }
     }
 
-    fn describe(&self) -> String {
-        format!("{}, {}s fail", self.node, call_name(self.on))
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![format!("{}s fail", call_name(self.on))]
     }
 
     fn form(&self) -> Option<&'static str> {

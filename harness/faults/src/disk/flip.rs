@@ -43,12 +43,12 @@ impl Fault for DiskFlip {
         }
     }
 
-    fn describe(&self) -> String {
-        let of = match self.of {
-            ByteKind::Any => "",
-            ByteKind::Digits => ", a digit",
+    fn describe_parameters(&self) -> Vec<String> {
+        let digit = match self.of {
+            ByteKind::Any => None,
+            ByteKind::Digits => Some("a digit".to_string()),
         };
-        format!("{}{of}{}", self.node, damage::in_files(self.files.as_ref()))
+        digit.into_iter().chain(self.files.iter().map(damage::in_files)).collect()
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

@@ -52,10 +52,10 @@ impl Fault for DiskFull {
         }
     }
 
-    fn describe(&self) -> String {
+    fn describe_parameters(&self) -> Vec<String> {
         match self.refuses {
-            FullDiskMode::Growth => self.node.to_string(),
-            FullDiskMode::Writes => format!("{}, every write refused", self.node),
+            FullDiskMode::Growth => Vec::new(),
+            FullDiskMode::Writes => vec!["every write refused".to_string()],
         }
     }
 

@@ -41,8 +41,10 @@ impl Fault for DiskRollback {
         }
     }
 
-    fn describe(&self) -> String {
-        format!("{}, {} old{}", self.node, self.age, damage::in_files(self.files.as_ref()))
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = vec![format!("{} old", self.age)];
+        parameters.extend(self.files.iter().map(damage::in_files));
+        parameters
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

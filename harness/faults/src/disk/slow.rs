@@ -40,8 +40,8 @@ impl Fault for DiskSlow {
         }
     }
 
-    fn describe(&self) -> String {
-        format!("{}, syncs {} slower", self.node, self.by)
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![format!("syncs {} slower", self.by)]
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

@@ -74,6 +74,10 @@ impl Fault for Syscall {
         self.errno().map_or("delayed".to_string(), |error| format!("failing with {error:?}"))
     }
 
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![self.describe()]
+    }
+
     fn form(&self) -> Option<&'static str> {
         self.error.map(|error| match error {
             CallError::Eio => "EIO",

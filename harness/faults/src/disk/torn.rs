@@ -46,8 +46,8 @@ impl Fault for DiskTorn {
         }
     }
 
-    fn describe(&self) -> String {
-        power_failure::describe(&self.node, self.down)
+    fn describe_parameters(&self) -> Vec<String> {
+        power_failure::describe_parameters(self.down)
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

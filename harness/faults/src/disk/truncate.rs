@@ -36,8 +36,8 @@ impl Fault for DiskTruncate {
         }
     }
 
-    fn describe(&self) -> String {
-        format!("{}{}", self.node, damage::in_files(self.files.as_ref()))
+    fn describe_parameters(&self) -> Vec<String> {
+        self.files.iter().map(damage::in_files).collect()
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

@@ -350,6 +350,8 @@ impl FaultTask {
 
         FaultRecord {
             description: self.fault.describe(),
+            parameters: fault.describe_parameters(),
+            task: fault.needs().task,
             form: fault.form().unwrap_or_default().to_string(),
             classes: fault.needs().classes().iter().copied().collect(),
             on_links: fault.needs().links.unwrap_or_default(),

@@ -102,8 +102,8 @@ impl Fault for Bandwidth {
         self.links().needs(OnLinks::Slowed)
     }
 
-    fn describe(&self) -> String {
-        format!("{}, {}/s", self.links().describe(), self.limit)
+    fn describe_parameters(&self) -> Vec<String> {
+        [self.links().describe_parameters(), vec![format!("{}/s", self.limit)]].concat()
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

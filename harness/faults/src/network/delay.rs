@@ -67,16 +67,15 @@ impl Fault for Delay {
         self.links().needs(OnLinks::Slowed)
     }
 
-    fn describe(&self) -> String {
-        let links = self.links().describe();
-        let by = self.by;
-        let jitter =
-            if self.spread.is_zero() { String::new() } else { format!(" +-{}", self.spread) };
-        if self.ramp.is_zero() {
-            format!("{links}, {by}{jitter}")
-        } else {
-            format!("{links}, growing to {by}{jitter} in {}", self.ramp)
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut delay = self.by.to_string();
+        if !self.spread.is_zero() {
+            delay = format!("{delay} +-{}", self.spread);
         }
+        if !self.ramp.is_zero() {
+            delay = format!("growing to {delay} in {}", self.ramp);
+        }
+        [self.links().describe_parameters(), vec![delay]].concat()
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {

@@ -55,8 +55,8 @@ impl Fault for HalfOpen {
         self.links().needs(OnLinks::Reset)
     }
 
-    fn describe(&self) -> String {
-        self.links().describe()
+    fn describe_parameters(&self) -> Vec<String> {
+        self.links().describe_parameters()
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

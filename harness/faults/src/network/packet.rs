@@ -70,15 +70,13 @@ impl Fault for Packet {
         Needs { features: &[Feature::Packets], ..self.links().needs(OnLinks::Packets) }
     }
 
-    fn describe(&self) -> String {
-        let mut text = self.links().describe();
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = self.links().describe_parameters();
         for (key, share) in self.shares() {
-            text.push_str(&format!(", {key} {share}"));
+            parameters.push(format!("{key} {share}"));
         }
-        if let Some(hold) = self.hold {
-            text.push_str(&format!(" by {hold}"));
-        }
-        text
+        parameters.extend(self.hold.map(|hold| format!("held for {hold}")));
+        parameters
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

@@ -59,9 +59,10 @@ impl Fault for Reset {
         self.links().needs(OnLinks::Reset)
     }
 
-    fn describe(&self) -> String {
-        let again = self.again.map(|again| format!(", every {again}"));
-        format!("{}{}", self.links().describe(), again.unwrap_or_default())
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = self.links().describe_parameters();
+        parameters.extend(self.again.map(|again| format!("every {again}")));
+        parameters
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

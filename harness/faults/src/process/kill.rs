@@ -61,13 +61,12 @@ impl Fault for Kill {
         }
     }
 
-    fn describe(&self) -> String {
-        let order = restart_order::describe(&self.order);
-        if self.apart.is_zero() {
-            format!("{}{order}", self.node)
-        } else {
-            format!("{}{order}, {} apart", self.node, self.apart)
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = restart_order::describe_parameters(&self.order);
+        if !self.apart.is_zero() {
+            parameters.push(format!("{} apart", self.apart));
         }
+        parameters
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {

@@ -65,16 +65,16 @@ impl Fault for Restart {
         }
     }
 
-    fn describe(&self) -> String {
-        let mut text = self.node.to_string();
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = Vec::new();
         for (name, value) in &self.set {
-            text += &if value.is_empty() {
-                format!(", default {name}")
+            parameters.push(if value.is_empty() {
+                format!("default {name}")
             } else {
-                format!(", {name}={value}")
-            };
+                format!("{name}={value}")
+            });
         }
-        text + &restart_order::describe(&self.order)
+        [parameters, restart_order::describe_parameters(&self.order)].concat()
     }
 
     fn validate(&self, nodes: u16) -> Vec<Problem> {

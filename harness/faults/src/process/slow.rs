@@ -64,15 +64,13 @@ impl Fault for Slow {
         }
     }
 
-    fn describe(&self) -> String {
-        let which = self.processes.map(|share| format!("{share} of the processes of "));
+    fn describe_parameters(&self) -> Vec<String> {
+        let share = self.processes.map(|share| format!("{share} of the processes"));
         let cycle = self.stopped.plus(self.running);
-        format!(
-            "{}{}, stopped for {} of every {cycle}",
-            which.unwrap_or_default(),
-            self.node,
-            self.stopped
-        )
+        share
+            .into_iter()
+            .chain([format!("stopped for {} of every {cycle}", self.stopped)])
+            .collect()
     }
 
     fn min_duration(&self, _nodes: u16) -> Time {

@@ -69,8 +69,8 @@ impl Fault for Stall {
         }
     }
 
-    fn describe(&self) -> String {
-        format!("{} at {}, {} late", self.node, self.function, self.late)
+    fn describe_parameters(&self) -> Vec<String> {
+        vec![format!("at {}", self.function), format!("{} late", self.late)]
     }
 
     fn validate(&self, _nodes: u16) -> Vec<Problem> {

@@ -61,12 +61,11 @@ pub(crate) fn problems(node: &Selector) -> Vec<Problem> {
     problems
 }
 
-/// Describes the selected files, as a suffix such as " in *.wal".
-pub(crate) fn in_files(files: Option<&Files>) -> String {
+/// Describes the selected files: "in *.wal".
+pub(crate) fn in_files(files: &Files) -> String {
     match files {
-        None => String::new(),
-        Some(Files::Role(role)) => format!(" in the files for {}", role.name()),
-        Some(Files::Pattern(pattern)) => format!(" in {}", String::from(pattern.clone())),
+        Files::Role(role) => format!("in the files for {}", role.name()),
+        Files::Pattern(pattern) => format!("in {}", String::from(pattern.clone())),
     }
 }
 

@@ -67,14 +67,15 @@ impl Scope {
         [&view.nodes, services, neighbors].concat()
     }
 
-    /// Returns the suffix that this scope adds to a fault's description.
-    pub(crate) fn suffix(self) -> &'static str {
-        match self {
-            Scope::Peers => "",
-            Scope::PeersAndClients => ", clients too",
-            Scope::PeersAndServices => ", also from shared services",
-            Scope::Clients => ", clients only",
-        }
+    /// Describes the scope, unless it is the default.
+    pub(crate) fn parameter(self) -> Option<String> {
+        let phrase = match self {
+            Scope::Peers => return None,
+            Scope::PeersAndClients => "clients too",
+            Scope::PeersAndServices => "also from shared services",
+            Scope::Clients => "clients only",
+        };
+        Some(phrase.to_string())
     }
 }
 
@@ -107,13 +108,14 @@ impl<'a> LinkSelection<'a> {
         Needs { victims, only_peers, ..Needs::for_links(effect, has_peers) }
     }
 
-    pub(crate) fn describe(&self) -> String {
-        let Some(node) = self.node else {
+    /// Describes the listed links, or which of the node's links the fault affects.
+    pub(crate) fn describe_parameters(&self) -> Vec<String> {
+        if self.node.is_none() {
             let links: Vec<String> = self.links.iter().map(Link::to_string).collect();
-            return format!("links {}", links.join(" "));
-        };
-        let direction = self.direction.map(|direction| format!(" {direction}"));
-        format!("{node}{}{}", direction.unwrap_or_default(), self.scope.suffix())
+            return vec![format!("links {}", links.join(" "))];
+        }
+        let direction = self.direction.map(|direction| direction.to_string());
+        direction.into_iter().chain(self.scope.parameter()).collect()
     }
 
     /// Validates a fault's link keys for a cluster with `nodes` nodes. The fault must have either

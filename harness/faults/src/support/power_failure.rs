@@ -26,7 +26,7 @@ use splitbrain_testbed::{HeldCall, LinkChange, NodeChange};
 
 use super::disk_counters::{DiskCounters, order_disks};
 use super::process_snapshot::ProcessSnapshot;
-use crate::{Action, ActivePeriod, Evidence, FaultContext, NoEffect, Problem, Selector};
+use crate::{Action, ActivePeriod, Evidence, FaultContext, NoEffect, Problem};
 
 /// The default for `down`: long enough for the other nodes to notice.
 const DOWN: Time = Time::from_millis(200);
@@ -42,8 +42,8 @@ pub(crate) fn default_down() -> Time {
 }
 
 /// Describes the parameters that both faults share.
-pub(crate) fn describe(node: &Selector, down: Time) -> String {
-    if down == DOWN { node.to_string() } else { format!("{node}, down {down}") }
+pub(crate) fn describe_parameters(down: Time) -> Vec<String> {
+    if down == DOWN { Vec::new() } else { vec![format!("down {down}")] }
 }
 
 /// Validates the parameters that both faults share.

@@ -11,10 +11,10 @@ pub(crate) fn needs_leader(order: &[Selector]) -> bool {
     order.iter().any(Selector::is_role)
 }
 
-/// Returns the suffix that `order` adds to a fault's description.
-pub(crate) fn describe(order: &[Selector]) -> String {
+/// Describes `order`, unless it is empty.
+pub(crate) fn describe_parameters(order: &[Selector]) -> Vec<String> {
     let names: Vec<String> = order.iter().map(Selector::to_string).collect();
-    if names.is_empty() { String::new() } else { format!(", first {}", names.join(" ")) }
+    if names.is_empty() { Vec::new() } else { vec![format!("first {}", names.join(" "))] }
 }
 
 /// Validates an `order` such as `[follower, follower, leader]`, for a cluster with `nodes` nodes.

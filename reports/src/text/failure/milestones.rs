@@ -124,33 +124,19 @@ pub(crate) fn action(fault: &FaultRecord) -> String {
     }
 }
 
-/// Returns what a fault's description adds to its [`action`]. A description has the selector, the parameters
-/// and the schedule, separated by commas.
-pub(crate) fn parameters(fault: &FaultRecord) -> Option<String> {
-    let has_plain_selector = match fault.kind {
-        FaultKind::Promote | FaultKind::Command | FaultKind::PowerFailure | FaultKind::DiskTorn => {
-            return None;
-        }
-        FaultKind::Task | FaultKind::Restore | FaultKind::Membership | FaultKind::ClockDrift => {
-            false
-        }
-        FaultKind::Partition => fault.form == "isolate",
-        _ => true,
-    };
-
-    let is_schedule =
-        |part: &&str| ["for ", "until ", "when ", "on "].iter().any(|word| part.starts_with(word));
-    let parts = fault.description.split(", ").skip(usize::from(has_plain_selector));
-    let text = parts.take_while(|part| !is_schedule(part)).collect::<Vec<_>>().join(", ");
-    (!text.is_empty()).then_some(text)
+/// Returns what follows a fault's [`action`]: ` (outbound, 200ms)`. Empty without parameters.
+pub(crate) fn parameters(fault: &FaultRecord) -> String {
+    if fault.parameters.is_empty() {
+        return String::new();
+    }
+    format!(" ({})", fault.parameters.join(", "))
 }
 
 fn fault_milestones(fault: &FaultRecord, detail: &RunDetail) -> Vec<Milestone> {
     let Some(began) = fault.began() else { return Vec::new() };
     let subject = Subject::Fault(fault.id);
 
-    let mut text = action(fault);
-    text.extend(parameters(fault).map(|parameters| format!(" ({parameters})")));
+    let mut text = action(fault) + &parameters(fault);
     if let Some(request) = fault.trigger.as_ref().and_then(|trigger| trigger.request.as_ref()) {
         text = match fault.kind {
             FaultKind::Reset => format!("lost the reply to {request}: {}", action(fault)),

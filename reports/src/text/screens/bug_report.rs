@@ -210,7 +210,7 @@ fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
             "read all data from each node"
         };
         steps.push(format!(
-            "At {}, stop the clients. Let the cluster recover, and {audit}.",
+            "At {}, stop the clients and heal all faults. Let the cluster recover, and {audit}.",
             words::seconds(run.load_began + run.load)
         ));
     }
@@ -280,8 +280,7 @@ fn fault_step(fault: &FaultRecord, setup: &StoreSetup) -> String {
 /// Says how to cause a fault by hand.
 fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
     let victims = wording::victims(fault);
-    let parameters =
-        milestones::parameters(fault).map(|text| format!(" ({text})")).unwrap_or_default();
+    let parameters = milestones::parameters(fault);
     match fault.kind {
         FaultKind::Kill => format!("kill {victims} with SIGKILL"),
         FaultKind::Stop => format!("shut down {victims} gracefully"),
@@ -306,7 +305,7 @@ fn instruction(fault: &FaultRecord, setup: &StoreSetup) -> String {
         FaultKind::Restart => format!("restart {victims} gracefully, one at a time{parameters}"),
         FaultKind::Restore => format!("rebuild the cluster from a new backup{parameters}"),
         FaultKind::Task => {
-            let name = fault.description.split(' ').next().unwrap_or_default();
+            let name = fault.task.as_deref().unwrap_or_default();
             let requests = setup
                 .tasks
                 .get(name)
@@ -322,10 +321,7 @@ fn expected(finding: &Finding, run: &RunRecord) -> String {
         return format!("After these steps, {command} succeeds.");
     }
     if let Some(gate) = run.gates().find(|gate| Symptom::Check(gate.name.clone()) == finding.kind) {
-        return format!(
-            "After these steps, {}.",
-            gate.rule.replace("the heal", "the last fault ends")
-        );
+        return format!("After these steps, {}.", gate.rule);
     }
 
     match finding.kind.anomaly() {

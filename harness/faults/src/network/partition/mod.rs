@@ -180,21 +180,31 @@ impl Fault for Partition {
         }
     }
 
-    fn describe(&self) -> String {
-        let mut text = self.form.describe();
-        if let Some(direction) = self.direction {
-            text.push_str(&format!(", {direction}"));
+    fn describe_parameters(&self) -> Vec<String> {
+        let mut parameters = Vec::new();
+        // An isolated node is the fault's victim, so its name says it all.
+        if !matches!(self.form, PartitionForm::Isolate(_)) {
+            parameters.push(self.form.describe());
         }
-        text.push_str(self.scope.suffix());
-        text.push_str(match self.action {
-            CutAction::Drop => "",
-            CutAction::Reject => ", rejecting",
-            CutAction::Stall => ", stalling",
-        });
+        parameters.extend(self.direction.map(|direction| direction.to_string()));
+        parameters.extend(self.scope.parameter());
+        match self.action {
+            CutAction::Drop => {}
+            CutAction::Reject => parameters.push("rejecting".to_string()),
+            CutAction::Stall => parameters.push("stalling".to_string()),
+        }
         if let Some(Flap { cut, healed }) = self.flap {
-            text.push_str(&format!(", cut {cut} of {}", cut.plus(healed)));
+            parameters.push(format!("cut {cut} of {}", cut.plus(healed)));
         }
-        text
+        parameters
+    }
+
+    fn describe(&self) -> String {
+        let mut phrases = self.describe_parameters();
+        if matches!(self.form, PartitionForm::Isolate(_)) {
+            phrases.insert(0, self.form.describe());
+        }
+        phrases.join(", ")
     }
 
     fn form(&self) -> Option<&'static str> {
