@@ -10,5 +10,5 @@
 
 pub mod export;
 #[cfg(test)]
-mod samples;
+mod tests;
 pub mod text;

@@ -39,7 +39,7 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     #[test]
     fn a_line_feed_in_a_name_does_not_split_the_annotation() {

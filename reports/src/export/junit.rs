@@ -114,7 +114,7 @@ fn details(suite: &SuiteRecord, run: &RunRecord) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     fn xml(suite: &SuiteRecord) -> String {
         let mut bytes = Vec::new();

@@ -173,7 +173,7 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     fn markdown(suite: &SuiteRecord) -> String {
         let mut bytes = Vec::new();

@@ -348,7 +348,7 @@ mod tests {
     use splitbrain_history::OperationId;
 
     use super::Edge;
-    use crate::samples;
+    use crate::tests::samples;
 
     #[test]
     fn a_dependency_cycle_is_drawn_below_the_plots() {

@@ -193,7 +193,7 @@ fn how_often(runs: &[&RunRecord]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     #[test]
     fn a_broken_gate_is_a_finding() {

@@ -164,7 +164,7 @@ mod tests {
     use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     const SYMPTOM: Symptom = Symptom::Anomaly(AnomalyKind::LostWrite);
 

@@ -91,7 +91,7 @@ fn styled(line: String, style: &Style) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     #[test]
     fn each_event_is_one_short_line() {

@@ -168,7 +168,7 @@ fn fault(fault: &ReplayedFault) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     fn fault_timings(requested: u64, victim: u16) -> FaultTiming {
         FaultTiming {

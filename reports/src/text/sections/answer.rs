@@ -433,7 +433,7 @@ mod tests {
     use splitbrain_record::{Scenario, Weakness};
 
     use super::*;
-    use crate::samples::release_gate;
+    use crate::tests::samples::release_gate;
 
     /// Returns a suite like `--set` produces: a run that lost writes, and its passing alternative.
     fn failed() -> SuiteRecord {

@@ -568,7 +568,7 @@ mod tests {
     use splitbrain_record::Role;
 
     use super::*;
-    use crate::samples::{Events, HistoryBuilder, fault, lost_write};
+    use crate::tests::samples::{Events, HistoryBuilder, fault, lost_write};
     use crate::text::WIDTH;
 
     fn drawn(

@@ -216,11 +216,11 @@ fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultReco
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::fault;
+    use crate::tests::samples::fault;
 
     #[test]
     fn faults_are_sorted_by_start_and_an_unobserved_outage_is_unknown() {
-        let mut run = crate::samples::release_gate().0.runs.remove(0);
+        let mut run = crate::tests::samples::release_gate().0.runs.remove(0);
         run.faults = vec![
             fault(1, "kill", &[1], 3_500_000, 4_000_000),
             fault(2, "pause", &[2], 2_000_000, 3_000_000),

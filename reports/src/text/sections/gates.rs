@@ -130,7 +130,7 @@ mod tests {
     use splitbrain_history::verdict::Verdict;
 
     use super::*;
-    use crate::samples::{judgement, lost_write};
+    use crate::tests::samples::{judgement, lost_write};
 
     #[test]
     fn two_checkers_that_count_lost_writes_differently_are_told_apart() {

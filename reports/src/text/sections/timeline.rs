@@ -391,7 +391,7 @@ mod tests {
     use splitbrain_history::verdict::Judgement;
 
     use super::*;
-    use crate::samples::{self, HistoryBuilder};
+    use crate::tests::samples::{self, HistoryBuilder};
 
     #[test]
     fn anomalies_beyond_the_listed_ones_are_marked_too() {

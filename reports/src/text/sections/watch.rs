@@ -75,7 +75,7 @@ mod tests {
     use splitbrain_record::{Effect, LiveCheckRecord};
 
     use super::*;
-    use crate::samples;
+    use crate::tests::samples;
 
     fn run(watch: LiveCheckRecord) -> RunRecord {
         let (mut suite, _) = samples::lost_write_on_raft();

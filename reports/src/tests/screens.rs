@@ -7,7 +7,7 @@ use splitbrain_judge::measure::database;
 use splitbrain_record::{Check, CheckEnd, CheckName, Event, EventRecord, Outcome, UserCheckRecord};
 
 use super::golden::{golden, on_screen, without_color};
-use super::suites;
+use super::samples;
 use crate::text::{self, ExploreReport, Style};
 
 fn snapshot(name: &str, verdict: &str, render: impl Fn(&Style) -> String) {
@@ -24,16 +24,16 @@ fn snapshot(name: &str, verdict: &str, render: impl Fn(&Style) -> String) {
 
 #[test]
 fn a_pass_a_failure_and_an_undecided_run() {
-    snapshot("pass", "PASS", |style| on_screen(&suites::release_gate(), 80, style));
-    snapshot("fail", "FAIL", |style| on_screen(&suites::lost_write_on_raft(), 80, style));
+    snapshot("pass", "PASS", |style| on_screen(&samples::release_gate(), 80, style));
+    snapshot("fail", "FAIL", |style| on_screen(&samples::lost_write_on_raft(), 80, style));
     snapshot("undecided", "UNDECIDED", |style| {
-        on_screen(&suites::partition_without_effect(), 80, style)
+        on_screen(&samples::partition_without_effect(), 80, style)
     });
 }
 
 #[test]
 fn a_database_summary() {
-    let (mut suite, details) = suites::lost_write_on_raft();
+    let (mut suite, details) = samples::lost_write_on_raft();
     suite.runs.truncate(1);
     suite.plan.goals.truncate(1);
     let detail = &details[&suite.runs[0].name];
@@ -85,7 +85,7 @@ fn a_search() {
 
 #[test]
 fn the_users_check_leads_and_a_crash_follows_with_its_error() {
-    let (mut suite, mut details) = suites::lost_write_on_raft();
+    let (mut suite, mut details) = samples::lost_write_on_raft();
     let run = &mut suite.runs[0];
     for name in [CheckName::NoCrash, CheckName::User("tickets".into())] {
         run.checks.push(Check::new(name, "", Outcome::broken("exit code 1")));
@@ -109,7 +109,7 @@ fn the_users_check_leads_and_a_crash_follows_with_its_error() {
 
 #[test]
 fn the_operations_on_a_key() {
-    let (suite, details) = suites::lost_write_on_raft();
+    let (suite, details) = samples::lost_write_on_raft();
     let run = &suite.runs[0];
     let report = |key| text::key_report(run, &details[&run.name].history, key, &Style::default());
 
@@ -119,7 +119,7 @@ fn the_operations_on_a_key() {
 
 #[test]
 fn the_story_has_all_parameters_of_a_fault() {
-    let (mut suite, details) = suites::lost_write_on_raft();
+    let (mut suite, details) = samples::lost_write_on_raft();
     let fault = &mut suite.runs[0].faults[0];
     fault.kind = splitbrain_record::FaultKind::Delay;
     fault.parameters = vec!["outbound".into(), "200ms".into()];

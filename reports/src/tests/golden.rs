@@ -8,7 +8,7 @@ use splitbrain_history::verdict::Verdict;
 use splitbrain_history::{Micros, OperationId, Operations};
 use splitbrain_record::{Effect, FaultId, FaultRecord, Purpose, RunRecord};
 
-use super::suites::{self, Sample};
+use super::samples::{self, Sample};
 use crate::text::{self, Charset, Style, UnfinishedSuite};
 
 const PLAIN: Style = Style { charset: Charset::Unicode, color: false };
@@ -34,9 +34,10 @@ pub(super) fn golden(name: &str, text: &str) {
 /// The judge's tests read these two summaries.
 #[test]
 fn summaries() {
-    for (name, suite) in
-        [("release-gate", super::release_gate().0), ("lost-write", super::lost_write_on_raft().0)]
-    {
+    for (name, suite) in [
+        ("release-gate", samples::release_gate().0),
+        ("lost-write", samples::lost_write_on_raft().0),
+    ] {
         let mut text = Vec::new();
         splitbrain_record::json::write_suite(&suite, &mut text).unwrap();
         compare(&format!("summary-{name}.json"), &String::from_utf8(text).unwrap());
@@ -78,7 +79,7 @@ pub(super) fn without_color(text: &str) -> String {
 
 #[test]
 fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
-    let (green, red) = (suites::release_gate(), suites::lost_write_on_raft());
+    let (green, red) = (samples::release_gate(), samples::lost_write_on_raft());
     let short = |name: &str, text: &str, columns: usize| {
         golden(name, text);
         for line in text.lines() {
@@ -97,7 +98,7 @@ fn the_screens_of_a_pass_and_a_failure_match_their_samples() {
 
 #[test]
 fn the_short_report_starts_with_the_story_and_the_proof() {
-    let (mut suite, details) = suites::lost_write_on_raft();
+    let (mut suite, details) = samples::lost_write_on_raft();
     suite.runs.retain(|run| run.result == splitbrain_record::RunResult::Fail);
     suite.plan.goals.truncate(1);
 
@@ -111,16 +112,19 @@ fn the_short_report_starts_with_the_story_and_the_proof() {
 #[test]
 fn the_reports_of_a_multi_leader_store_match_their_samples() {
     let converged =
-        suites::recorded("converged", 0, "every run ended as expected and every gate held");
+        samples::recorded("converged", 0, "every run ended as expected and every gate held");
     golden("multi-leader-pass.txt", &render(&converged, &PLAIN));
-    let diverged = suites::recorded("diverged", 1, "a violation was proven");
+    let diverged = samples::recorded("diverged", 1, "a violation was proven");
     golden("screen-diverged-80.txt", &on_screen(&diverged, 80, &PLAIN));
 }
 
 #[test]
 fn every_line_of_a_full_report_fits_the_screen() {
-    let samples =
-        [suites::release_gate(), suites::lost_write_on_raft(), suites::partition_without_effect()];
+    let samples = [
+        samples::release_gate(),
+        samples::lost_write_on_raft(),
+        samples::partition_without_effect(),
+    ];
     for mut sample in samples {
         sample.0.directory = format!("{}/runs", "My Projects/store".repeat(6));
         sample.0.version = "0.1.0 (dev build, x86_64)".to_string();
@@ -134,7 +138,7 @@ fn every_line_of_a_full_report_fits_the_screen() {
 
 #[test]
 fn a_suite_of_canaries_shows_what_the_store_lost() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     suite.runs.retain(|run| run.purpose != Purpose::Test);
     let screen = on_screen(&(suite, details), 80, &PLAIN);
     assert!(screen.contains("\nFINDINGS"), "{screen}");
@@ -143,7 +147,7 @@ fn a_suite_of_canaries_shows_what_the_store_lost() {
 
 #[test]
 fn a_loss_with_default_settings_is_shown_beside_the_tests_that_passed() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     let canary = suite.runs.iter_mut().find(|run| run.purpose == Purpose::Canary).unwrap();
     canary.target.defaults.insert("profile".to_string());
     let screen = on_screen(&(suite, details), 80, &PLAIN);
@@ -152,7 +156,7 @@ fn a_loss_with_default_settings_is_shown_beside_the_tests_that_passed() {
 
 #[test]
 fn a_pass_with_a_known_bug_does_not_claim_that_every_guarantee_was_kept() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     let canary = suite.runs.iter().find(|run| run.purpose == Purpose::Canary).unwrap();
     suite.runs[0].judgements = canary.judgements.clone();
     suite.runs[0].verdict = Verdict::Fail;
@@ -163,7 +167,7 @@ fn a_pass_with_a_known_bug_does_not_claim_that_every_guarantee_was_kept() {
 
 #[test]
 fn the_headline_counts_only_successful_operations() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     suite.runs.truncate(1);
     suite.runs[0].operations.truncate(1);
     let counted = &mut suite.runs[0].operations[0];
@@ -174,7 +178,7 @@ fn the_headline_counts_only_successful_operations() {
 
 #[test]
 fn a_suite_that_was_interrupted_says_how_far_it_came() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     suite.runs.truncate(3);
     (suite.exit_code, suite.exit_reason) = (130, "interrupted; no violation was found".into());
     let screen = on_screen(&(suite, details), 80, &PLAIN);
@@ -184,40 +188,40 @@ fn a_suite_that_was_interrupted_says_how_far_it_came() {
 
 #[test]
 fn the_report_of_a_passing_gate_matches_its_sample() {
-    golden("pass.txt", &render(&suites::release_gate(), &PLAIN));
+    golden("pass.txt", &render(&samples::release_gate(), &PLAIN));
 }
 
 #[test]
 fn the_report_of_a_lost_write_matches_its_sample() {
-    golden("fail.txt", &render(&suites::lost_write_on_raft(), &PLAIN));
+    golden("fail.txt", &render(&samples::lost_write_on_raft(), &PLAIN));
 }
 
 #[test]
 fn a_fault_without_effect_is_undecided_and_says_why() {
-    golden("undecided.txt", &render(&suites::partition_without_effect(), &PLAIN));
+    golden("undecided.txt", &render(&samples::partition_without_effect(), &PLAIN));
 }
 
 #[test]
 fn the_ascii_report_matches_its_sample() {
     let ascii = Style { charset: Charset::Ascii, color: false };
-    let text = render(&suites::lost_write_on_raft(), &ascii);
+    let text = render(&samples::lost_write_on_raft(), &ascii);
     assert!(text.is_ascii());
     golden("fail-ascii.txt", &text);
 }
 
 #[test]
 fn a_checked_history_names_the_stale_read() {
-    golden("check.txt", &suites::stale_read_checked(&PLAIN));
+    golden("check.txt", &samples::stale_read_checked(&PLAIN));
 }
 
 #[test]
 fn the_report_of_a_transaction_cycle_matches_its_sample() {
-    golden("transactions.txt", &suites::read_skew_checked(&PLAIN));
+    golden("transactions.txt", &samples::read_skew_checked(&PLAIN));
 }
 
 #[test]
 fn an_interrupted_suite_is_not_a_pass() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     (suite.exit_code, suite.exit_reason) = (130, "interrupted".into());
     let text = render(&(suite, details), &PLAIN);
     assert!(text.contains("\nSTOPPED  interrupted\n"), "{text}");
@@ -226,7 +230,7 @@ fn an_interrupted_suite_is_not_a_pass() {
 
 #[test]
 fn inconsistent_records_do_not_cause_a_panic() {
-    let (mut suite, mut details) = suites::lost_write_on_raft();
+    let (mut suite, mut details) = samples::lost_write_on_raft();
     let run = &mut suite.runs[0];
     for anomaly in run.judgements.iter_mut().flat_map(|judgement| &mut judgement.anomalies) {
         anomaly.culprit = OperationId(u32::MAX);
@@ -281,7 +285,7 @@ fn the_guide_quotes_only_lines_of_the_sample_reports() {
 
 #[test]
 fn a_control_with_a_skipped_fault_says_so() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     let control = suite.runs.iter_mut().find(|run| matches!(run.purpose, Purpose::Control { .. }));
     let of = FaultRecord::pending(FaultId(4), splitbrain_record::FaultKind::Partition);
     let skipped =
@@ -299,7 +303,7 @@ fn a_control_with_a_skipped_fault_says_so() {
 
 #[test]
 fn an_unfinished_suite_shows_its_progress() {
-    let (mut suite, details) = suites::lost_write_on_raft();
+    let (mut suite, details) = samples::lost_write_on_raft();
     for number in suite.runs.len()..59 {
         suite.plan.add_goal(splitbrain_record::Goal::test(&format!("test-{number}")));
     }
@@ -324,7 +328,7 @@ fn an_unfinished_suite_shows_its_progress() {
 
 #[test]
 fn a_canary_that_was_repeated_is_one_entry() {
-    let (mut suite, details) = suites::release_gate();
+    let (mut suite, details) = samples::release_gate();
     let canaries: Vec<RunRecord> = suite.runs.drain(2..).collect();
     for number in 1..=3 {
         let mut canary = canaries[0].clone();
@@ -351,7 +355,7 @@ CANARIES  each must fail in the predicted way
 
 #[test]
 fn color_changes_no_column() {
-    let sample = suites::lost_write_on_raft();
+    let sample = samples::lost_write_on_raft();
     let painted = render(&sample, &Style { charset: Charset::Unicode, color: true });
     assert!(painted.contains("\x1b[31mFAIL\x1b[0m"));
     let mut bare = painted;
@@ -363,7 +367,7 @@ fn color_changes_no_column() {
 
 #[test]
 fn a_run_without_its_files_is_still_reported() {
-    let (suite, _) = suites::lost_write_on_raft();
+    let (suite, _) = samples::lost_write_on_raft();
     let text = text::suite(&suite, &|_| None, &PLAIN);
     assert!(text.contains("TIMELINE  not drawn"));
     assert!(text.contains("COUNTEREXAMPLE"));

@@ -1,6 +1,6 @@
 //! Writes the samples as `summary.json` and `events.jsonl`, and reads them back.
 
-use crate::samples;
+use crate::tests::samples;
 use splitbrain_history::Micros;
 
 use splitbrain_record::json::*;

@@ -22,7 +22,8 @@ use splitbrain_record::{
     RunRecord, RunResult, SCHEMA_VERSION, SuiteRecord, Symptom, TargetRecord,
 };
 
-use super::{Events, HistoryBuilder, fault};
+pub(crate) use splitbrain_record::testing::*;
+
 use crate::text::{self, HistoryReport, RunDetail, Style};
 
 /// A suite, and each run's history and events by run name.
