@@ -34,15 +34,10 @@ pub fn moment(at: Micros) -> String {
 /// The wall-clock time at `at`, such as `20:03:28.512`, for comparison with the nodes' logs.
 /// Returns `None` unless `began` has the form `2026-12-23T20:03:26.512+00:00`.
 pub fn time_of_day(began: &str, at: Micros) -> Option<String> {
-    let number = |from: usize, to: usize| began.get(from..to)?.parse::<u64>().ok();
-    let began_seconds = (number(11, 13)? * 60 + number(14, 16)?) * 60 + number(17, 19)?;
-    let began_ms = began_seconds * 1000 + number(20, 23)?;
-
-    let ms = (began_ms + at.0 / 1000) % (24 * 60 * 60 * 1000);
-    let hours = ms / 3_600_000;
-    let minutes = ms / 60_000 % 60;
-    let seconds = ms / 1000 % 60;
-    Some(format!("{hours:02}:{minutes:02}:{seconds:02}.{:03}", ms % 1000))
+    let began = chrono::DateTime::parse_from_rfc3339(began).ok()?;
+    let (time, _days) =
+        began.time().overflowing_add_signed(chrono::TimeDelta::microseconds(at.0.try_into().ok()?));
+    Some(time.format("%H:%M:%S%.3f").to_string())
 }
 
 /// A time interval: `2.104 – 5.201 s`.
