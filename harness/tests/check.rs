@@ -66,11 +66,10 @@ fn a_register_history_with_repeated_values_gets_a_confirmed_counterexample() {
     COUNTEREXAMPLE  stale read on "register": a read missed a write that had taken effect before the
                     read began
       proven by 3 of 4 operations
-              seconds           0.003 0.005 0.007
-                                |--|--|--|--|--|
-      c1      write register=2  [==]              ok
-      c0      write register=1        [==]        ok
-    > c2      read register                 [==]  2  <- stale read
+      sent     returned  client  node  request           response
+      0.003 s  0.004 s   c1      -     write register=2  ok
+      0.005 s  0.006 s   c0      -     write register=1  ok
+      0.007 s  0.008 s   c2      -     read register     2 <- stale read
 
       c0 wrote register=1, acknowledged at 0.006 s; c2 read register=2 from 0.007 s to 0.008 s, although
       2 was there before 1 was sent, so 1 overwrote it.
@@ -146,9 +145,8 @@ fn the_report_mentions_an_index_that_does_not_order_the_events() {
 
     COUNTEREXAMPLE  future read on "k": a read returned a value before its write began
       proven by 1 of 2 operations
-              seconds                0.003
-                                     |--|
-    > c5      read k, append 9 to k  [==]  [7 9]  <- future read
+      sent     returned  client  node  request                response
+      0.003 s  0.004 s   c5      -     read k, append 9 to k  [7 9] <- future read
 
       c5 read k=[7 9], appended 9 to k, acknowledged at 0.004 s: it saw 9 in k before its own step had
       appended 9.

@@ -409,7 +409,7 @@ fn the_first_example_of_a_history_is_judged_as_its_page_says() {
 /// Returns the vocabulary in a report: headings, column names, row labels, and the reasons why
 /// operations failed.
 fn printed(report: &str) -> BTreeSet<String> {
-    const TABLES: [&str; 6] = ["RUNS", "GATES", "EVIDENCE", "OPERATIONS", "FAULTS", "LAG"];
+    const TABLES: [&str; 6] = ["FINDINGS", "GATES", "EVIDENCE", "OPERATIONS", "FAULTS", "LAG"];
     const LINES: [&str; 4] = ["CHECKERS", "GATES", "EVIDENCE", "TIMELINE"];
     let (mut words, mut section, mut row) = (BTreeSet::new(), "", 0);
     for line in report.lines() {

@@ -57,7 +57,7 @@ fn order(faults: &BTreeMap<FaultId, FaultTiming>) -> Vec<FaultId> {
 fn row(text: &str, word: &str) -> String {
     let mut lines = text.lines().skip_while(|line| !line.trim_start().starts_with(word));
     let first = lines.next().unwrap_or_else(|| panic!("no line begins with {word}:\n{text}"));
-    let rest = lines.take_while(|line| line.starts_with("            "));
+    let rest = lines.take_while(|line| line.starts_with("           "));
     rest.fold(first.to_string(), |row, line| format!("{row} {}", line.trim()))
 }
 

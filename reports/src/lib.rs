@@ -6,7 +6,7 @@
 //! the full report it gets a timeline and a counterexample, and in JUnit it is a failed test case.
 //!
 //! This crate makes no decisions, opens no files and never reads the clock. Start with
-//! `text/run.rs`, which reports on one run. `reports/samples/` has each report's expected output.
+//! `text/screens/result.rs`. `reports/samples/` has each report's expected output.
 
 pub mod export;
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn look_up(name: &str, topics: &[Topic]) -> Vec<String> {
     topics.iter().filter(|topic| topic.is_called(name)).map(|topic| (topic.text)()).collect()
 }
 
-/// Returns the singular form for a report heading such as `CANARIES`.
+/// Returns the singular form for a plural such as `canaries`.
 fn singular(name: &str) -> String {
     match name.strip_suffix("ies") {
         Some(stem) => format!("{stem}y"),

@@ -43,7 +43,7 @@ enum Format {
     Json,
     /// JUnit XML for CI systems
     Junit,
-    /// A Markdown table with each run's expected and actual result
+    /// The report as Markdown
     Markdown,
     /// Plots of one run's latency, throughput and roles
     Svg,
@@ -63,7 +63,10 @@ pub(super) fn main(args: &Args, verbose: bool) -> CommandResult {
     let written = match args.format {
         Format::Json => json::write_suite(&summary, &mut bytes),
         Format::Junit => junit::write_suite(&summary, &mut bytes),
-        Format::Markdown => markdown::write_suite(&summary, &mut bytes),
+        Format::Markdown => {
+            print(&markdown::suite(&summary, &|run| detail(&directory, run)));
+            return Ok(ExitCode::Pass);
+        }
         Format::Github => github::write_suite(&summary, &mut bytes),
         Format::Svg => {
             let run = one_run(&summary)?;

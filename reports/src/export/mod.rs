@@ -1,5 +1,5 @@
 //! Exports results in formats that other programs read. For example, a CI job can list each run as
-//! a test case (`junit`), annotate the failures (`github`), and put a table on its summary page
+//! a test case (`junit`), annotate the failures (`github`), and put the report on its summary page
 //! (`markdown`).
 
 mod cycle;

@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_history::verdict::{AnomalyKind, Verdict};
-use splitbrain_record::{Expect, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
+use splitbrain_history::verdict::Verdict;
+use splitbrain_record::{Expect, FaultRecord, Outcome, Purpose, RunRecord, RunResult, SuiteRecord};
 
-use crate::export::markdown::{code, faults};
-use crate::text::layout::words::{self, CountRange};
+use crate::text::layout::words;
 
 /// The built-in store's name.
 const BUILT_IN: &str = "store";
@@ -131,7 +130,7 @@ fn number(version: &str) -> &str {
 fn settings(suite: &SuiteRecord, run: &RunRecord) -> String {
     let twin = match &run.purpose {
         Purpose::Control { of } => suite.runs.iter().find(|canary| canary.name == *of),
-        _ => words::control(suite, run),
+        _ => words::controls(suite, run).pop(),
     };
     let is_changed_in =
         |run: &RunRecord, name: &str| run.target.changed().any(|(changed, _)| changed == name);
@@ -162,17 +161,12 @@ fn guaranteed(run: &RunRecord) -> String {
 
 /// Formats the count range for each anomaly kind across the runs, and the broken gates.
 fn found(runs: &[&RunRecord]) -> String {
-    let mut ranges: BTreeMap<AnomalyKind, CountRange> = BTreeMap::new();
-    for (kind, number) in runs.iter().flat_map(|run| words::found(&run.judgements)) {
-        if number > 0 {
-            let range = ranges.entry(kind).or_insert(CountRange::new(number));
-            *range = range.union(CountRange::new(number));
-        }
-    }
+    let kinds: BTreeSet<_> =
+        runs.iter().flat_map(|run| words::found(&run.judgements).into_keys()).collect();
     let gates: BTreeSet<String> = runs.iter().flat_map(|run| broken_gates(run)).collect();
 
     let mut parts: Vec<String> =
-        ranges.into_iter().map(|(kind, range)| range.describe(kind)).collect();
+        kinds.into_iter().map(|kind| words::count_range(runs, kind)).collect();
     parts.extend(gates.into_iter().map(|gate| format!("gate {} failed", code(&gate))));
     if parts.is_empty() { "nothing".to_string() } else { parts.join(", ") }
 }
@@ -188,6 +182,33 @@ fn how_often(runs: &[&RunRecord]) -> String {
         |run: &RunRecord| run.verdict == Verdict::Fail || !broken_gates(run).is_empty();
     let failed = runs.iter().filter(|run| has_failed(run)).count();
     format!("{} of {}", if failed == 0 { runs.len() } else { failed }, runs.len())
+}
+
+/// Formats a run's faults by kind and form, with how many took effect.
+fn faults(run: &RunRecord) -> String {
+    let name = |fault: &FaultRecord| match fault.form.as_str() {
+        "" => code(fault.kind.name()),
+        form => code(&format!("{}: {form}", fault.kind)),
+    };
+    let mut seen = BTreeSet::new();
+    let names = run.faults.iter().map(name).filter(|name| seen.insert(name.clone()));
+
+    let mut counts = Vec::new();
+    for own in names {
+        let alike: Vec<_> = run.faults.iter().filter(|fault| name(fault) == own).collect();
+        counts.push(
+            match (alike.iter().filter(|fault| fault.took_effect()).count(), alike.len()) {
+                (1, 1) => own,
+                (effective, planned) => format!("{own} ({effective} of {planned} took effect)"),
+            },
+        );
+    }
+    counts.join(", ")
+}
+
+/// Formats a code span for a table cell, which a `|` or a newline would end.
+fn code(text: &str) -> String {
+    format!("`{}`", text.replace('|', "\\|").replace(['\n', '\r'], " "))
 }
 
 #[cfg(test)]

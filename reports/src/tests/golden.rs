@@ -225,7 +225,7 @@ fn an_interrupted_suite_is_not_a_pass() {
     (suite.exit_code, suite.exit_reason) = (130, "interrupted".into());
     let text = render(&(suite, details), &PLAIN);
     assert!(text.contains("\nSTOPPED  interrupted\n"), "{text}");
-    assert!(!text.contains("\nPASS"));
+    assert!(!text.contains("tests passed") && !text.contains("Results for"), "{text}");
 }
 
 #[test]
@@ -293,12 +293,9 @@ fn a_control_with_a_skipped_fault_says_so() {
     let skipped = FaultRecord { description: "n3 alone".into(), effect: skipped, ..of };
     control.unwrap().faults.push(skipped);
     let text = render(&(suite, details), &PLAIN);
-    let told = "\
-    control, built-in raft store under the same plan: passed, although not all faults took effect: fault 4
-    (partition: n3 alone) skipped: the condition \"n3 leads\" did not become true within 2s
-";
-    assert!(unwrapped(&text).contains(&unwrapped(told)), "{text}");
-    assert!(text.contains("1 of 2 faults took effect; fault 4 (partition: n3 alone)"), "{text}");
+    let told = "4 planned: n3 alone skipped: the condition \"n3 leads\" did not become true";
+    assert!(unwrapped(&text).contains(told), "{text}");
+    assert!(text.contains("FAULTS  1 of 2 faults took effect"), "{text}");
 }
 
 #[test]
@@ -316,12 +313,11 @@ fn an_unfinished_suite_shows_its_progress() {
     let running = told(true);
     let line = "\nSTILL RUNNING  process 4711: 2 of 59 runs done, 1 failed so far\n";
     assert_eq!(running.matches(line).count(), 1, "{running}");
-    assert!(!running.contains("\nFAIL") && !running.contains("\nexit "), "{running}");
+    assert!(!running.contains(" tests failed") && !running.contains("\nexit "), "{running}");
     let killed = told(false);
     let line = "\nENDED EARLY  process 4711 has ended: 2 of 59 runs done, 1 failed so far\n";
     assert!(killed.contains(line), "{killed}");
-    let line =
-        "\n               splitbrain check runs/20261121-095148-leader-failover/leader-paused\n";
+    let line = "\n    splitbrain check runs/20261121-095148-leader-failover/leader-paused\n";
     assert!(killed.contains(line), "{killed}");
     assert!(running.contains(" leader-paused has begun\n"), "{running}");
 }
@@ -336,21 +332,23 @@ fn a_canary_that_was_repeated_is_one_entry() {
         let mut control = canaries[1].clone();
         control.purpose = Purpose::Control { of: canary.name.clone() };
         control.name = format!("{}-control", canary.name);
-        if number == 2 {
-            let of = FaultRecord::pending(FaultId(2), splitbrain_record::FaultKind::Partition);
-            control.faults.push(FaultRecord { description: "n3 alone".into(), ..of });
+        for found in canary.judgements.iter_mut().flat_map(|judgement| judgement.found.values_mut())
+        {
+            *found += number;
         }
         suite.runs.extend([canary, control]);
     }
     let text = render(&(suite, details), &PLAIN);
-    let told = "\
-CANARIES  each must fail in the predicted way
-  canary-two-leaders-1 to -3: 3 of 3 on built-in async store, as predicted (lost-write): 31 lost writes in
-                              each; each confirmed by brute force
-    control, built-in raft store under the same plan: 3 of 3 passed; in 1 of them, not all faults took
-    effect: fault 2 (partition: n3 alone) skipped: the run ended first
-";
-    assert!(unwrapped(&text).contains(&unwrapped(told)), "{text}");
+    let row =
+        "prevented by profile=async partition of leader 32 to 34 lost writes profile=raft to see";
+    assert!(unwrapped(&text).contains(row), "{text}");
+}
+
+#[test]
+fn the_markdown_report_matches_its_sample() {
+    let (suite, details) = samples::lost_write_on_raft();
+    let text = crate::export::markdown::suite(&suite, &|run| details.get(&run.name).cloned());
+    compare("fail.md", &text);
 }
 
 #[test]

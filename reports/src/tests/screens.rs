@@ -41,9 +41,7 @@ fn a_database_summary() {
     suite.database =
         Some(database::summarize(&suite.runs[0], &detail.history, &detail.events, hosts));
 
-    let mut markdown = Vec::new();
-    crate::export::markdown::write_suite(&suite, &mut markdown).unwrap();
-    golden("database.md", &String::from_utf8(markdown).unwrap());
+    golden("database.md", &crate::export::markdown::suite(&suite, &|_| None));
 
     let sample = (suite, details);
     snapshot("database", "FAIL", |style| on_screen(&sample, 80, style));

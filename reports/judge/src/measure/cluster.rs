@@ -186,32 +186,6 @@ impl ClusterHistory {
         terms
     }
 
-    /// Returns the last leader before `at` and its interval. Returns `None` if there is a leader at
-    /// `at`, or there was none before.
-    pub fn last_leader(&self, at: Micros) -> Option<(NodeId, Window)> {
-        if !self.leaders(at).is_empty() {
-            return None;
-        }
-        let before = self.terms().into_iter().filter(|(_, led)| led.to <= at);
-        before.max_by_key(|(_, led)| led.to)
-    }
-
-    /// Returns the first node that became a leader after `at`, and when.
-    pub fn next_leader(&self, at: Micros) -> Option<(NodeId, Micros)> {
-        let next = self.nodes().filter(|node| !self.at(*node, at).leads()).filter_map(|node| {
-            let mut changes = self.changes[&node].iter();
-            let leads = changes.find(|(moment, state)| *moment > at && state.leads());
-            leads.map(|(moment, _)| (node, *moment))
-        });
-        next.min_by_key(|(_, moment)| *moment)
-    }
-
-    /// Whether a node was a leader at any time up to `at`.
-    pub fn led_before(&self, node: NodeId, at: Micros) -> bool {
-        let changes = self.changes_of(node);
-        changes.iter().take_while(|(moment, _)| *moment <= at).any(|(_, state)| state.leads())
-    }
-
     /// Returns the intervals within `window` in which `node` was a leader.
     pub fn led_in(&self, node: NodeId, window: Window) -> Vec<(Window, NodeState)> {
         let changes = self.changes_of(node);
@@ -226,13 +200,6 @@ impl ClusterHistory {
             }
         }
         intervals
-    }
-
-    /// Returns the first time after `at` at which `node` was not a leader.
-    pub fn stopped_leading(&self, node: NodeId, at: Micros) -> Option<Micros> {
-        let mut changes = self.changes.get(&node)?.iter();
-        let stopped = changes.find(|(moment, state)| *moment > at && !state.leads());
-        stopped.map(|(moment, _)| *moment)
     }
 
     /// Returns the state in which `node` spent most of `window`. The last state wins a tie.
@@ -406,10 +373,6 @@ mod tests {
         assert_eq!(cluster.leaders(Micros(2_000)), [NodeId(1), NodeId(3)]);
         assert_eq!(cluster.at(NodeId(1), Micros(3_200)), NodeState::Leader);
         assert_eq!(cluster.leaders(Micros(4_000)), [NodeId(3)]);
-        assert_eq!(cluster.next_leader(Micros(500)), Some((NodeId(3), Micros(1_800))));
-        assert_eq!(cluster.next_leader(Micros(2_000)), None);
-        assert_eq!(cluster.stopped_leading(NodeId(1), Micros(500)), Some(Micros(3_500)));
-        assert_eq!(cluster.stopped_leading(NodeId(3), Micros(2_000)), None);
         let led = |from, to| Window { from: Micros(from), to: Micros(to) };
         assert_eq!(cluster.split_brains(), [led(1_800, 3_500)]);
         let terms = [(NodeId(1), led(0, 3_500)), (NodeId(3), led(1_800, u64::MAX))];

@@ -15,41 +15,10 @@ use splitbrain_record::{Event, EventRecord, FaultId, FaultRecord, FaultStep, Pha
 /// any store's election.
 pub const ON_TIME: Micros = Micros(50_000);
 
-/// The schedule accuracy of one run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ScheduleAccuracy {
-    /// The number of faults that had a planned time and were started.
-    pub timed: u64,
-    /// The number of timed faults that missed their planned time by at most [`ON_TIME`].
-    pub on_time: u64,
-    /// The upper median miss.
-    pub median: Micros,
-    /// The largest miss.
-    pub most: Micros,
-    /// The first fault with the largest miss.
-    pub worst: FaultId,
-}
-
 /// Returns a fault's miss, or `None` if it had no planned time or never started.
 pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
     let planned = load_began.0.saturating_add(fault.planned?.0);
     Some(Micros(fault.requested?.0.abs_diff(planned)))
-}
-
-/// Returns the schedule accuracy, or `None` if no fault has a miss.
-pub fn accuracy(load_began: Micros, faults: &[FaultRecord]) -> Option<ScheduleAccuracy> {
-    let missed = |fault: &FaultRecord| Some((miss(load_began, fault)?, fault.id));
-    let mut misses: Vec<(Micros, FaultId)> = faults.iter().filter_map(missed).collect();
-    misses.sort();
-
-    let (most, _) = *misses.last()?;
-    Some(ScheduleAccuracy {
-        timed: misses.len() as u64,
-        on_time: misses.iter().filter(|(miss, _)| *miss <= ON_TIME).count() as u64,
-        median: misses[misses.len() / 2].0,
-        most,
-        worst: misses.iter().find(|(miss, _)| *miss == most).map(|(_, id)| *id)?,
-    })
 }
 
 /// A fault's times and victims, taken from its events. Times are relative to the load's start.
@@ -114,10 +83,8 @@ mod tests {
             planned(2, 2_000_000, 2_498_000),
             planned(3, 3_000_000, 3_560_000),
         ];
-        let accuracy = accuracy(Micros(500_000), &faults).unwrap();
-        assert_eq!((accuracy.timed, accuracy.on_time), (3, 2));
-        assert_eq!((accuracy.median, accuracy.most), (Micros(2_000), Micros(60_000)));
-        assert_eq!(accuracy.worst, FaultId(3));
+        let misses = faults.map(|fault| miss(Micros(500_000), &fault).unwrap().0);
+        assert_eq!(misses, [900, 2_000, 60_000]);
     }
 
     #[test]
@@ -126,8 +93,8 @@ mod tests {
         on_condition.planned = None;
         let mut skipped = planned(2, 1_000_000, 0);
         skipped.requested = None;
-        assert_eq!(accuracy(Micros(0), &[on_condition, skipped]), None);
-        assert_eq!(accuracy(Micros(0), &[]), None);
+        assert_eq!(miss(Micros(0), &on_condition), None);
+        assert_eq!(miss(Micros(0), &skipped), None);
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! Tells the story of a run that did not pass: the events in time order, the symptoms, and what to
-//! do next.
+//! Tells the story of a run that did not pass: the events in time order, and the symptoms.
 //!
 //! The story must fit on one screen, so we only keep the events that matter most. For example, if a
 //! run with 20 faults loses a write, we keep the lost write, the fault nearest to it, and the few
@@ -11,14 +10,15 @@ use splitbrain_history::Micros;
 use splitbrain_judge::measure::END;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation;
-use splitbrain_record::{Check, CheckName, RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{Check, CheckName, RunRecord, RunResult, SuiteRecord, units};
 
 use super::milestones::{Milestone, Subject, milestones};
 use super::symptoms;
 use super::symptoms::Medium;
 use crate::text::RunDetail;
-use crate::text::layout::{table, words};
-use crate::text::sections::{answer, assertions, gates, operations};
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
+use crate::text::sections::{assertions, findings, operations};
 
 /// The maximum number of events in a story. This keeps a failure on one screen.
 const EVENTS_MAX: usize = 9;
@@ -26,66 +26,58 @@ const EVENTS_MAX: usize = 9;
 /// How many faults take priority over leader changes and restarts.
 const FAULTS_KEPT: usize = 5;
 
-/// Renders the story for the `run` screen, starting with an empty line.
-pub(crate) fn lines(
-    suite: &SuiteRecord,
-    run: &RunRecord,
-    detail: Option<&RunDetail>,
-) -> Vec<String> {
-    [told(suite, run, detail, Medium::Screen), next_steps(suite, run)].concat()
-}
-
-/// Renders the title, the events and the symptoms, starting with an empty line.
+/// Adds the title, the events and the symptoms.
 pub(crate) fn told(
+    doc: &mut Document,
     suite: &SuiteRecord,
     run: &RunRecord,
     detail: Option<&RunDetail>,
     medium: Medium,
-) -> Vec<String> {
-    // Name any setting that the user gave, even if it is the default.
-    let mut target = run.target.clone();
-    target.defaults.retain(|name| !suite.given_settings.contains(name));
-    let title = format!("{}: {}", run.name, words::target_in_full(&target));
-    let title = table::paragraph(&format!("{}  ", words::result(run.result)), &title);
+) {
+    let target = words::target_in_full(&words::target_as_given(suite, run));
+    doc.paragraph(&format!("{}  ", words::result(run.result)), &format!("{}: {target}", run.name));
     if run.result != RunResult::Fail {
-        return [title, obstacle(run)].concat();
+        return obstacle(doc, run);
     }
 
-    [title, failure(run, detail, medium), answer::remedies(suite, run)].concat()
+    failure(doc, run, detail, medium);
+    doc.items("  ", findings::remedy(suite, run));
 }
 
-/// Renders a failed run's events and symptoms.
-pub(crate) fn failure(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
-    let events = detail.map(|detail| events(run, detail)).unwrap_or_default();
-    [events, symptoms::lines(run, detail, medium)].concat()
+/// Adds a failed run's events and symptoms.
+pub(crate) fn failure(
+    doc: &mut Document,
+    run: &RunRecord,
+    detail: Option<&RunDetail>,
+    medium: Medium,
+) {
+    if let Some(detail) = detail {
+        events(doc, run, detail);
+    }
+    symptoms::section(doc, run, detail, medium);
 }
 
-/// Renders the events that led to the failure, followed by an empty line.
-fn events(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+/// Adds the events that led to the failure.
+fn events(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
     let mut events = milestones(run, detail);
     let end = end_of_story(run, detail, &events);
     events.retain(|event| event.at <= end);
     if events.is_empty() {
-        return Vec::new();
+        return;
     }
 
     sort_by_importance(&mut events, run, detail, end);
     let omitted = events.split_off(events.len().min(EVENTS_MAX)).len();
     events.sort_by_key(|event| event.at);
 
-    let mut lines = Vec::new();
     for event in &events {
-        lines.extend(table::wrapped(&format!("  {:>7}  ", words::seconds(event.at)), &event.text));
+        doc.item(&format!("  {:>7}  ", words::seconds(event.at)), &event.text);
     }
     if omitted > 0 {
-        lines.push(format!(
-            "{:11}({} in the logs)",
-            "",
-            units::counted(omitted as u64, "more event")
-        ));
+        let more = units::counted(omitted as u64, "more event");
+        doc.item(&" ".repeat(11), &format!("({more} in the logs)"));
     }
-    lines.push(String::new());
-    lines
+    doc.gap();
 }
 
 /// Sorts the events by importance, so that we can truncate a long story. The first symptoms and
@@ -136,42 +128,17 @@ fn end_of_story(run: &RunRecord, detail: &RunDetail, events: &[Milestone]) -> Mi
 }
 
 /// Says why a run is undecided or could not start.
-pub(crate) fn obstacle(run: &RunRecord) -> Vec<String> {
-    let mut lines: Vec<_> = run.why.lines().flat_map(|line| table::wrapped("  ", line)).collect();
-    lines.extend(run.workloads().flat_map(assertions::incidents));
-    lines.extend(gates::output_of_checks(run));
+fn obstacle(doc: &mut Document, run: &RunRecord) {
+    doc.items("  ", run.why.lines());
+    for workload in run.workloads() {
+        assertions::section(doc, workload);
+    }
 
     // The errors show why too few operations succeeded.
     if run.lacks(&CheckName::Operations)
         && run.result == RunResult::Undecided
         && !run.operations.is_empty()
     {
-        lines.extend(operations::section(run));
+        operations::section(doc, run);
     }
-    lines
-}
-
-fn next_steps(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
-    let directory = words::directory(suite, run);
-    let mut lines = vec![String::new()];
-    let mut add = |label: &str, command: String| {
-        lines.extend(page::command(&format!("  {label:9}"), &command))
-    };
-
-    let cause = run.checks.iter().filter_map(|check| check.outcome.cause()).min();
-    if run.result == RunResult::Undecided
-        && let Some(cause) = cause
-    {
-        add("Advice:", format!("splitbrain explain {cause}"));
-    }
-    add("Details:", format!("splitbrain report {directory}"));
-    // We only have the nodes' logs if we started them, which is also when their traffic goes
-    // through the harness.
-    if run.target.network.is_some() {
-        add("Logs:", format!("splitbrain logs {directory}"));
-    }
-    if run.result == RunResult::Fail {
-        add("Repeat:", format!("splitbrain replay {directory}"));
-    }
-    lines
 }

@@ -15,6 +15,7 @@ use splitbrain_record::{
 
 use super::example;
 use crate::text::RunDetail;
+use crate::text::layout::document::Document;
 use crate::text::layout::{table, words};
 
 /// The maximum number of symptoms to show. The rest are usually consequences, and the report lists
@@ -42,11 +43,16 @@ pub(crate) enum Medium {
     Page,
 }
 
-/// One symptom's lines, starting with its headline.
-type Symptom = Vec<String>;
+/// One symptom, starting with its headline.
+type Symptom = Document;
 
-/// Renders each symptom, marked with a `✗`.
-pub(crate) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium) -> Vec<String> {
+/// Adds each symptom, marked with a `✗`.
+pub(crate) fn section(
+    doc: &mut Document,
+    run: &RunRecord,
+    detail: Option<&RunDetail>,
+    medium: Medium,
+) {
     let mut symptoms: Vec<_> = run.workloads().flat_map(|own| user_failures(own, medium)).collect();
     let crash = detail.and_then(|detail| crash_symptom(run, detail));
     let has_crashed = crash.is_some();
@@ -68,27 +74,25 @@ pub(crate) fn lines(run: &RunRecord, detail: Option<&RunDetail>, medium: Medium)
         symptoms = vec![symptom(&sentences)];
     }
 
-    symptoms.truncate(SHOWN_MAX);
-    let mut lines = symptoms.concat();
+    for symptom in symptoms.into_iter().take(SHOWN_MAX) {
+        doc.append(symptom);
+    }
     for gate in run.gates().filter(|gate| gate.outcome.is_unknown() && gate.measurement.is_some()) {
         let Check { name, rule, outcome, .. } = gate;
         let text = format!("gate {name} ({rule}) is undecided: {}.", outcome.text());
-        lines.extend(table::wrapped("  Note: ", &text));
+        doc.item("  Note: ", &text);
     }
-    for remark in &run.remarks {
-        lines.extend(table::wrapped("  Note: ", &format!("{remark}.")));
-    }
-    lines
+    doc.items("  Note: ", run.remarks.iter().map(|remark| format!("{remark}.")));
 }
 
 /// Lays out a headline and the sentences that support it.
 fn symptom(sentences: &[String]) -> Symptom {
-    let mut lines = Vec::new();
+    let mut doc = Document::default();
     for (index, sentence) in sentences.iter().enumerate() {
         let margin = if index == 0 { "  ✗ " } else { "    " };
-        lines.extend(table::wrapped(margin, &table::shortened(sentence, SENTENCE_MAX)));
+        doc.item(margin, &table::shortened(sentence, SENTENCE_MAX));
     }
-    lines
+    doc
 }
 
 fn unexpected(run: &RunRecord) -> impl Iterator<Item = &Check> {
@@ -177,14 +181,14 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
     }
 
     let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
-    let mut lines = symptom(&[vec![summary], notes].concat());
+    let mut doc = symptom(&[vec![summary], notes].concat());
     if medium != Medium::Report {
-        lines.extend(example::lines(main.anomaly, &detail.history));
+        example::section(&mut doc, main.anomaly, &detail.history);
     }
     if main.anomaly.kind != AnomalyKind::TwoHolders {
-        lines.extend(two_holders(run));
+        two_holders(&mut doc, run);
     }
-    Some(lines)
+    Some(doc)
 }
 
 /// Counts the anomalies in the other workloads that failed, since the run's own counts leave them out.
@@ -201,15 +205,12 @@ fn other_workloads(run: &RunRecord) -> Option<Symptom> {
 }
 
 /// Shows two clients that held the same lock at once, if the checker found any.
-fn two_holders(run: &RunRecord) -> Vec<String> {
+fn two_holders(doc: &mut Document, run: &RunRecord) {
     let mut anomalies = run.judgements.iter().flat_map(|judgement| &judgement.anomalies);
-    let Some(anomaly) = anomalies.find(|anomaly| anomaly.kind == AnomalyKind::TwoHolders) else {
-        return Vec::new();
-    };
-
-    let mut lines = table::wrapped("    ", &format!("Two clients held the lock {}:", anomaly.key));
-    lines.extend(anomaly.explanation.iter().flat_map(|step| table::wrapped("    - ", step)));
-    lines
+    if let Some(anomaly) = anomalies.find(|anomaly| anomaly.kind == AnomalyKind::TwoHolders) {
+        doc.item("    ", &format!("Two clients held the lock {}:", anomaly.key));
+        doc.items("    - ", &anomaly.explanation);
+    }
 }
 
 fn gate_failures(run: &RunRecord) -> Vec<Symptom> {

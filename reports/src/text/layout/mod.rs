@@ -1,6 +1,8 @@
-//! The building blocks of all text: tables, axes, colors, and the phrases for records.
+//! The building blocks of all reports: the document, its two renderers, and the phrases for records.
 
-pub(crate) mod axis;
+pub(crate) mod document;
+mod markdown;
 pub(crate) mod table;
+mod terminal;
 pub(crate) mod theme;
 pub(crate) mod words;

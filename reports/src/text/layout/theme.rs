@@ -1,6 +1,6 @@
 //! Glyphs, character sets and colors.
 //!
-//! Sections produce plain Unicode. [`finish`] can convert it to ASCII, and colors the verdict
+//! A document has plain Unicode. [`finish`] can convert it to ASCII, and colors the verdict
 //! words. Each character maps to exactly one ASCII character, so that columns stay aligned. For
 //! example, the bars `▁▄█` become `.=@`. Color never carries any information by itself.
 
@@ -69,12 +69,6 @@ pub(crate) fn group(state: GroupState) -> (char, &'static str) {
 /// Returns a fault's glyph: its number in base 36, so that it fits in one column.
 pub(crate) fn fault(id: FaultId) -> char {
     char::from_digit(id.0 % 36, 36).unwrap_or('*')
-}
-
-/// Renders a horizontal rule with an optional heading.
-pub(crate) fn rule(head: &str) -> String {
-    let head = if head.is_empty() { String::new() } else { format!("==== {head} ") };
-    format!("{head}{}", "=".repeat(page::width().saturating_sub(head.chars().count())))
 }
 
 /// Joins lines into the final text, wrapped to the screen and in the given style. The result ends

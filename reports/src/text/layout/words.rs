@@ -7,11 +7,11 @@ use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::{AnomalyKind, Verdict};
 
-pub(crate) use splitbrain_judge::wording::{anomalies, distinct, fault, found, row, still_held};
+pub(crate) use splitbrain_judge::wording::{anomalies, distinct, found, row};
 pub(crate) use splitbrain_record::page::quoted;
 use splitbrain_record::{
-    CheckName, Effect, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult,
-    SuiteRecord, Symptom, TargetRecord, process_name, units,
+    CheckName, Expect, FaultRecord, Interval, Outcome, Purpose, RunRecord, RunResult, SuiteRecord,
+    Symptom, TargetRecord, process_name, units,
 };
 
 /// Formats a run's result.
@@ -30,8 +30,6 @@ pub(crate) fn verdict_of_suite(suite: &SuiteRecord) -> &'static str {
     match suite.result {
         _ if was_stopped(suite) => "STOPPED",
         _ if suite.is_empty_part() => "DONE",
-        RunResult::Pass => "PASS",
-        RunResult::Fail => "FAIL",
         other => result(other),
     }
 }
@@ -72,18 +70,11 @@ pub(crate) fn target(target: &TargetRecord) -> String {
     }
 }
 
-/// Like [`target`], but also names the changed settings that differ among `runs`, for example
-/// `built-in raft store, bug`.
-pub(crate) fn target_and_settings(of: &TargetRecord, runs: &[RunRecord]) -> String {
-    let mut text = target(of);
-    for (name, value) in of.changed() {
-        let is_shared =
-            runs.len() > 1 && runs.iter().all(|run| run.target.settings.get(name) == Some(value));
-        if name != "profile" && !is_shared {
-            text.push_str(&format!(", {name}"));
-        }
-    }
-    super::table::shortened(&text, TARGET_MAX)
+/// Returns a run's target, on which any setting that the user gave counts as changed.
+pub(crate) fn target_as_given(suite: &SuiteRecord, run: &RunRecord) -> TargetRecord {
+    let mut target = run.target.clone();
+    target.defaults.retain(|name| !suite.given_settings.contains(name));
+    target
 }
 
 /// Formats the runs' distinct targets, with all changed settings.
@@ -114,24 +105,11 @@ pub(crate) fn target_in_full(of: &TargetRecord) -> String {
     }
 }
 
-/// Returns `first` with only the settings that all `runs` share. If their node counts differ, we
-/// use the usual count, which reports don't mention.
-pub(crate) fn common_target(first: &TargetRecord, runs: &[&RunRecord]) -> TargetRecord {
-    let mut common = first.clone();
-    for RunRecord { target, .. } in runs {
-        common.settings.retain(|name, value| target.settings.get(name) == Some(value));
-        if target.nodes != common.nodes {
-            common.nodes = TargetRecord::USUAL_NODES;
-        }
-    }
-    common
-}
-
-/// Returns a canary's control.
-pub(crate) fn control<'s>(suite: &'s SuiteRecord, canary: &RunRecord) -> Option<&'s RunRecord> {
-    let is_its =
-        |run: &&RunRecord| matches!(&run.purpose, Purpose::Control { of } if *of == canary.name);
-    suite.runs.iter().find(is_its)
+/// Returns the runs that repeated `run` with other settings: a canary's control or, with `--set`,
+/// the alternatives to the user's settings.
+pub(crate) fn controls<'s>(suite: &'s SuiteRecord, run: &RunRecord) -> Vec<&'s RunRecord> {
+    let purpose = Purpose::Control { of: run.name.clone() };
+    suite.runs.iter().filter(|other| other.purpose == purpose).collect()
 }
 
 /// Formats what distinguishes `shown` from `other`, such as a canary from its control: `wait=0`.
@@ -164,42 +142,20 @@ pub(crate) fn differing<'t>(
     set.chain(not_set.map(|name| (name.as_str(), None))).collect()
 }
 
-/// The maximum width for a target in the table of runs.
-const TARGET_MAX: usize = 26;
-
 /// Names a single anomaly of this kind: `lost write`.
 pub(crate) fn anomaly(kind: AnomalyKind) -> String {
     anomalies(1, kind).replacen("1 ", "", 1)
 }
 
-/// An anomaly's smallest and largest count across a run's repetitions.
-#[derive(Clone, Copy)]
-pub(crate) struct CountRange {
-    least: u64,
-    most: u64,
-}
+/// Counts an anomaly in those repetitions of a run that showed it: `3 lost writes`, or `3 to 57 lost
+/// writes`.
+pub(crate) fn count_range(runs: &[&RunRecord], kind: AnomalyKind) -> String {
+    let counts = || runs.iter().filter_map(|run| found(&run.judgements).remove(&kind));
+    let least = counts().min().unwrap_or(0);
+    let most = counts().max().unwrap_or(0);
 
-impl CountRange {
-    /// Returns the range for a single run.
-    pub(crate) fn new(count: u64) -> CountRange {
-        CountRange { least: count, most: count }
-    }
-
-    /// Returns the smallest range that contains both.
-    pub(crate) fn union(self, other: CountRange) -> CountRange {
-        CountRange { least: self.least.min(other.least), most: self.most.max(other.most) }
-    }
-
-    /// Whether all repetitions had the same count.
-    pub(crate) fn is_constant(self) -> bool {
-        self.least == self.most
-    }
-
-    /// Formats the range: `3 lost writes`, or `3 to 57 lost writes`.
-    pub(crate) fn describe(self, kind: AnomalyKind) -> String {
-        let most = anomalies(self.most, kind);
-        if self.is_constant() { most } else { format!("{} to {most}", units::count(self.least)) }
-    }
+    let found = anomalies(most, kind);
+    if least == most { found } else { format!("{} to {found}", units::count(least)) }
 }
 
 /// Lists anomalies by kind, most frequent first: `57 lost writes and 3 stale reads`.
@@ -300,46 +256,6 @@ pub(crate) fn faults_seen(run: &RunRecord) -> (u64, u64) {
     let seen = run.faults.iter().filter(|fault| fault.took_effect()).count();
     (seen as u64, run.faults.len() as u64)
 }
-
-/// Formats [`faults_seen`] for a table: `2 of 3`, or `none`.
-pub(crate) fn faults_cell(run: &RunRecord) -> String {
-    let (seen, planned) = faults_seen(run);
-    if planned == 0 { "none".to_string() } else { format!("{seen} of {planned}") }
-}
-
-/// Counts a run's skipped faults.
-pub(crate) fn faults_skipped(run: &RunRecord) -> usize {
-    run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Skipped(_))).count()
-}
-
-/// Describes the faults that did not take effect, including the reasons if there are only a few.
-pub(crate) fn missed(run: &RunRecord) -> Option<String> {
-    let missed: Vec<String> = run.faults.iter().filter_map(why_missed).collect();
-    match missed.len() {
-        0 => None,
-        1..=MISSED_MAX => Some(missed.join(", ")),
-        _ => {
-            let skipped = faults_skipped(run);
-            Some(format!("{skipped} skipped, {} without effect", missed.len() - skipped))
-        }
-    }
-}
-
-/// Names a fault with the reason why it did not take effect; `None` if it did.
-fn why_missed(record: &FaultRecord) -> Option<String> {
-    let FaultRecord { id, kind, description, .. } = record;
-    match &record.effect {
-        Effect::Seen(_) => None,
-        // A skipped fault has no victims, so name it by its parameters.
-        Effect::Skipped(why) => {
-            Some(format!("fault {} ({kind}: {description}) skipped: {why}", id.0))
-        }
-        Effect::None(why) => Some(format!("{} without effect: {why}", fault(record))),
-    }
-}
-
-/// The maximum number of ineffective faults to list with their reasons.
-const MISSED_MAX: usize = 3;
 
 /// Formats a fault's victims: `n1 (leader), n3`.
 pub(crate) fn victims(fault: &FaultRecord) -> String {

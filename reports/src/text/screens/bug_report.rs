@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_judge::wording;
 use splitbrain_record::{
-    CheckName, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, page, units,
+    CheckName, FaultEnding, FaultKind, FaultRecord, Restart, RunRecord, Symptom, units,
 };
 
 use crate::text::failure::symptoms::Medium;
 use crate::text::failure::{milestones, story};
+use crate::text::layout::document::Document;
 use crate::text::layout::words;
 use crate::text::{Finding, FoundImage, RunDetail};
 
@@ -47,83 +48,77 @@ pub struct StoreSetup {
 /// history and events.
 pub fn finding_page(finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> String {
     let target = &run.target;
-    let version = if target.version.is_empty() {
-        String::new()
-    } else {
-        format!("- Version: {}\n", target.version)
-    };
+    let mut doc = Document::default();
+    doc.title(&format!("{}: {}", target.name, finding.title()));
+    if !target.version.is_empty() {
+        doc.item("- ", &format!("Version: {}", target.version));
+    }
+    doc.item("- ", &format!("Reproduced: {}", rate(finding)));
 
-    let mut sections = vec![
-        format!("# {}: {}", target.name, finding.title()),
-        format!("{version}- Reproduced: {}", rate(finding)),
-    ];
-    match &finding.image {
-        Some(found) => sections.extend(crash_image(found, finding)),
-        None => {
-            sections.extend(setup(&finding.setup));
-            sections.push(format!("## Steps\n\n{}", steps(finding, run).join("\n")));
+    if let Some(found) = &finding.image {
+        crash(&mut doc, found);
+        steps_on_image(&mut doc, found, &finding.setup);
+    } else {
+        setup(&mut doc, &finding.setup);
+        doc.heading("Steps", "");
+        for (number, step) in (1..).zip(steps(finding, run)) {
+            doc.item(&format!("{number}. "), &step);
         }
     }
-    sections.push(format!("## Expected\n\n{}", expected(finding, run)));
-    sections.push(format!("## Observed\n\n{}", observed(finding, run, detail).join("\n\n")));
-    sections.push(reproduction(finding));
-    page::without_controls(&(sections.join("\n\n") + "\n"))
+
+    doc.heading("Expected", &expected(finding, run));
+    observed(&mut doc, finding, run, detail);
+    reproduction(&mut doc, finding);
+    doc.markdown()
 }
 
-/// Returns the sections that describe a crash image, and how to start the store on it.
-fn crash_image(found: &FoundImage, finding: &Finding) -> Vec<String> {
+/// Describes the crash that left an image.
+fn crash(doc: &mut Document, found: &FoundImage) {
     let image = &found.image;
-    let node = image.node;
-    let mut blocks = vec![
-        "## The crash".to_string(),
-        format!("This is the state after a {image}. {}", found.needs()),
-    ];
+    doc.heading("The crash", &format!("This is the state after a {image}. {}", found.needs()));
+    doc.items("- ", &image.damage);
 
-    if !image.damage.is_empty() {
-        blocks.push(format!("- {}", image.damage.join("\n- ")));
-    }
-    if !image.preceding.is_empty() {
-        let whose = if image.is_embedded { "The".to_string() } else { format!("{node}'s") };
-        blocks.push(block(
-            &format!("{whose} last file operations before that"),
-            "text",
-            &image.preceding,
-        ));
-    }
+    let whose = if image.is_embedded { "The".to_string() } else { format!("{}'s", image.node) };
+    quote(doc, &format!("{whose} last file operations before that"), "text", &image.preceding);
     if let Some(earlier) = &image.earlier
         && let Some(assumption) = &earlier.assumption
     {
-        blocks.push(format!("The earlier crash lost data too. {assumption}"));
-        blocks.extend(earlier.damage.iter().map(|damage| format!("- {damage}")));
+        doc.item("", &format!("The earlier crash lost data too. {assumption}"));
+        doc.items("- ", &earlier.damage);
     }
 
     if found.is_after_new_writes() {
-        blocks
-            .push("We then ran the writer again, so the damage may be its own doing.".to_string());
+        doc.item("", "We then ran the writer again, so the damage may be its own doing.");
     }
+}
 
-    blocks.push("## Steps".to_string());
+/// Says how to start the store on a crash image.
+fn steps_on_image(doc: &mut Document, found: &FoundImage, setup: &StoreSetup) {
+    let image = &found.image;
+    let node = image.node;
+    let script = ["sh image/start.sh".to_string()];
+    doc.heading("Steps", "");
     if image.is_embedded {
         let introduction = format!(
             "`image/nodes/{node}/data` is the data directory after the crash. This repeats our steps on a copy, without Splitbrain"
         );
-        blocks.push(block(&introduction, "sh", &["sh image/start.sh".to_string()]));
-        return blocks;
+        return quote(doc, &introduction, "sh", &script);
     }
 
     let introduction = "The directory `image` beside this page has each node's data after the crash, and \
                         `image/history.jsonl` lists the requests until then. This starts the store on a copy, without \
                         Splitbrain";
-    blocks.push(block(introduction, "sh", &["sh image/start.sh".to_string()]));
+    quote(doc, introduction, "sh", &script);
     if let Some((late, _)) = image.late {
-        blocks.push(format!("In our run, {late} started once the others had a leader."));
+        doc.item("", &format!("In our run, {late} started once the others had a leader."));
     }
     if image.is_in_task {
-        let tasks: Vec<_> = finding.setup.tasks.keys().cloned().collect();
-        blocks
-            .push(format!("We then deleted some keys, and ran {} on {node}.", words::row(&tasks)));
+        let tasks: Vec<_> = setup.tasks.keys().cloned().collect();
+        doc.item(
+            "",
+            &format!("We then deleted some keys, and ran {} on {node}.", words::row(&tasks)),
+        );
     }
-    blocks
 }
 
 fn rate(finding: &Finding) -> String {
@@ -142,17 +137,10 @@ fn rate(finding: &Finding) -> String {
     }
 }
 
-fn setup(setup: &StoreSetup) -> Vec<String> {
-    let mut blocks = Vec::new();
-    for (introduction, commands) in [
-        ("For each node, before its first start", &setup.before),
-        ("The nodes' command lines, starting with n1", &setup.commands),
-        ("Once the nodes have started", &setup.after),
-    ] {
-        if !commands.is_empty() {
-            blocks.push(block(introduction, "sh", commands));
-        }
-    }
+fn setup(doc: &mut Document, setup: &StoreSetup) {
+    quote(doc, "For each node, before its first start", "sh", &setup.before);
+    quote(doc, "The nodes' command lines, starting with n1", "sh", &setup.commands);
+    quote(doc, "Once the nodes have started", "sh", &setup.after);
 
     let mut lines = Vec::new();
     for (name, text) in &setup.files {
@@ -165,10 +153,7 @@ fn setup(setup: &StoreSetup) -> Vec<String> {
             lines.push(format!("# n1/{name} is too long to quote"));
         }
     }
-    if !lines.is_empty() {
-        blocks.push(block("The first node's configuration", "text", &lines));
-    }
-    blocks
+    quote(doc, "The first node's configuration", "text", &lines);
 }
 
 fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
@@ -224,7 +209,7 @@ fn steps(finding: &Finding, run: &RunRecord) -> Vec<String> {
         }
         Some(Restart::Nothing) | None => {}
     }
-    (1..).zip(steps).map(|(number, step)| format!("{number}. {step}")).collect()
+    steps
 }
 
 fn load_step(run: &RunRecord) -> String {
@@ -333,37 +318,35 @@ fn expected(finding: &Finding, run: &RunRecord) -> String {
 }
 
 /// Tells the same story as `splitbrain run`, and quotes the logs.
-fn observed(finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) -> Vec<String> {
-    let story = story::failure(run, detail, Medium::Page);
-    let mut blocks = vec![format!("```text\n{}\n```", story.join("\n"))];
+fn observed(doc: &mut Document, finding: &Finding, run: &RunRecord, detail: Option<&RunDetail>) {
+    let mut story = Document::default();
+    story::failure(&mut story, run, detail, Medium::Page);
+    doc.heading("Observed", "");
+    doc.code("text", story.lines());
 
-    if !finding.log_excerpt.is_empty() {
-        blocks.push(block(
-            "The log around that time, without repeated messages",
-            "text",
-            &finding.log_excerpt,
-        ));
+    quote(doc, "The log around that time, without repeated messages", "text", &finding.log_excerpt);
+    if finding.message.is_none() {
+        quote(doc, "No passing run logged lines like these", "text", &finding.log_lines);
     }
-    if finding.message.is_none() && !finding.log_lines.is_empty() {
-        blocks.push(block("No passing run logged lines like these", "text", &finding.log_lines));
-    }
-    blocks
 }
 
-fn reproduction(finding: &Finding) -> String {
+fn reproduction(doc: &mut Document, finding: &Finding) {
     match &finding.setup.suite {
         _ if finding.image.is_some() => {
-            "Found with Splitbrain. To repeat its checks, run `splitbrain replay .` in this directory.".to_string()
+            doc.item("", "Found with Splitbrain. To repeat its checks, run `splitbrain replay .` in this directory.");
         }
         Some(suite) if suite.lines().count() <= SUITE_LINES_MAX => {
-            let instruction = "Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
-            let suite = block(instruction, "yaml", &[suite.trim_end().to_string()]);
-            format!("<details><summary>Reproduce it with Splitbrain</summary>\n\n{suite}\n</details>")
+            let instruction = "Found with Splitbrain. Save this as `suite.yaml`, and run `splitbrain run suite.yaml --repeat 5`";
+            quote(doc, instruction, "yaml", &[suite.trim_end().to_string()]);
         }
-        _ => "Found with Splitbrain. To reproduce it, run `splitbrain run plan.yaml --repeat 5` with this run's `plan.yaml`.".to_string(),
+        _ => doc.item("", "Found with Splitbrain. To reproduce it, run `splitbrain run plan.yaml --repeat 5` with this run's `plan.yaml`."),
     }
 }
 
-fn block(introduction: &str, language: &str, lines: &[String]) -> String {
-    format!("{introduction}:\n\n```{language}\n{}\n```", lines.join("\n"))
+/// Adds a code block after its introduction, unless there are no lines.
+fn quote(doc: &mut Document, introduction: &str, language: &'static str, lines: &[String]) {
+    if !lines.is_empty() {
+        doc.item("", &format!("{introduction}:"));
+        doc.code(language, lines.to_vec());
+    }
 }

@@ -6,22 +6,18 @@ use splitbrain_record::{
     DatabaseRecord, IsolationRecord, LatencyRecord, RunRecord, RunResult, SuiteRecord, units,
 };
 
-use crate::text::layout::{table, words};
+use crate::text::layout::document::{Document, Field};
+use crate::text::layout::words;
 
-pub(crate) fn section(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<String> {
-    let rows = rows(suite, record);
-    let lines =
-        rows.iter().flat_map(|(label, text)| table::wrapped(&format!("  {label:19}"), text));
-    table::titled(&title(suite, record), lines.collect())
-}
-
-pub(crate) fn title(suite: &SuiteRecord, record: &DatabaseRecord) -> String {
+/// Adds the summary, if the suite tested a database.
+pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
+    let Some(record) = &suite.database else { return };
     let test = if record.isolation.is_empty() { "Failover" } else { "Isolation" };
-    format!("{test} test of {}", suite.suite)
+    doc.heading(&format!("{test} test of {}", suite.suite), "");
+    doc.fields(rows(suite, record));
 }
 
-/// Returns the labels and the values. An empty label continues the previous row.
-pub(crate) fn rows(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<(&'static str, String)> {
+fn rows(suite: &SuiteRecord, record: &DatabaseRecord) -> Vec<Field> {
     let date = suite.started.replace('T', " ").replace("+00:00", " UTC");
     let mut rows = vec![("Date", date), ("Hosts", record.hosts.join(", "))];
     let mut failed =

@@ -8,11 +8,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_history::Micros;
-use splitbrain_record::{Dimension, ImageCoverage, Obstacle, RunResult, Waiver, page, units};
+use splitbrain_record::{Dimension, ImageCoverage, Obstacle, RunResult, Waiver, units};
 
 use super::finding::{self, Finding};
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
 use crate::text::sections::{verdict, warnings};
 
 /// One finished run in the search.
@@ -42,11 +43,12 @@ pub fn explore_step(step: &ExploreStep<'_>, style: &Style) -> String {
         result => words::result(result),
     };
     let head = format!("[{:>7}]  {}  {}  ", duration(step.seconds), step.name, result);
-    let mut lines = table::wrapped(&head, step.plan);
+    let mut doc = Document::default();
+    doc.item(&head, step.plan);
     if step.result != RunResult::Pass || step.is_known || !step.is_complete {
-        lines.extend(step.why.lines().flat_map(|line| table::wrapped("           ", line.trim())));
+        doc.items("           ", step.why.lines());
     }
-    theme::finish(&lines, style).trim_end().to_string()
+    doc.text(style).trim_end().to_string()
 }
 
 /// A search's result. Saved as JSON in `findings.json`.
@@ -155,40 +157,49 @@ pub struct KeptRun {
 
 /// Renders the full report, with the coverage.
 pub fn explore(report: &ExploreReport, style: &Style) -> String {
-    let mut lines = [head(report), coverage(report), not_tried(report), undecided(report)].concat();
-    lines.extend(report.findings.iter().flat_map(finding::lines));
-    theme::finish(&lines, style) + &explore_brief(report, style)
+    let mut doc = Document::default();
+    head(&mut doc, report);
+    coverage(&mut doc, report);
+    not_tried(&mut doc, report);
+    undecided(&mut doc, report);
+    for found in &report.findings {
+        finding::section(&mut doc, found);
+    }
+    doc.text(style) + &explore_brief(report, style)
 }
 
 /// Renders the screen that a search prints when it ends.
 pub fn explore_brief(report: &ExploreReport, style: &Style) -> String {
-    let mut lines = effort(report);
-    lines.extend(warnings(report).iter().flat_map(|warning| table::wrapped("Warning: ", warning)));
+    let mut doc = Document::default();
+    effort(&mut doc, report);
+    doc.items("Images:    ", report.crash_images.as_ref().map(crash_images));
+    doc.items("Warning: ", warnings(report));
     for (issue, plans) in &report.known {
-        let plans = units::counted(*plans as u64, "plan");
-        lines.extend(table::paragraph("KNOWN  ", &format!("{issue} in {plans}")));
+        doc.paragraph("KNOWN  ", &format!("{issue} in {}", units::counted(*plans as u64, "plan")));
     }
 
     // The most severe finding comes last, so that it stays on the screen.
-    if !report.findings.is_empty() {
-        lines.push(String::new());
-        lines.extend(report.findings.iter().rev().flat_map(finding::headline));
+    doc.gap();
+    for found in report.findings.iter().rev() {
+        finding::headline(&mut doc, found);
     }
 
-    lines.extend([String::new(), format!("Details:  {}/report.txt", report.directory)]);
+    doc.gap();
+    doc.command("Details:  ", &format!("{}/report.txt", report.directory));
     if let Some(command) = &report.command {
-        let command = format!("{command} --resume {}", words::quoted(&report.directory));
-        lines.extend(page::command("Continue: ", &command));
+        doc.command(
+            "Continue: ",
+            &format!("{command} --resume {}", words::quoted(&report.directory)),
+        );
     }
-    lines.extend(verdict::lines(report.exit.0, &report.exit.1));
-    theme::finish(&lines, style)
+    verdict::last_line(&mut doc, report.exit.0, &report.exit.1);
+    format!("\n{}", doc.text(style))
 }
 
-fn effort(report: &ExploreReport) -> Vec<String> {
+fn effort(doc: &mut Document, report: &ExploreReport) {
     let effort = format!("{} (seed {})", duration(report.seconds), report.seed);
-    let images: Vec<_> = report.crash_images.iter().flat_map(crash_images).collect();
     if report.runs == 0 {
-        return [table::paragraph("", &format!("Searched for {effort}.")), images].concat();
+        return doc.item("", &format!("Searched for {effort}."));
     }
 
     let plans = units::counted(report.runs as u64, "plan");
@@ -199,21 +210,19 @@ fn effort(report: &ExploreReport) -> Vec<String> {
         text.push_str(&format!(" {inconclusive} of them did not test enough to count."));
     }
 
-    let mut lines = table::paragraph("", &text);
-    lines.extend(tested_faults(report));
-    lines.extend(other_faults(report));
+    doc.item("", &text);
+    doc.items("Faults:    ", tested_faults(report));
+    doc.items("Injected:  ", other_faults(report));
     let workloads: Vec<&str> = report.workloads.keys().map(String::as_str).collect();
-    lines.extend(table::wrapped("Workloads: ", &workloads.join(", ")));
-    lines.extend(images);
-    lines
+    doc.item("Workloads: ", &workloads.join(", "));
 }
 
 /// Lists the faults that have been tested: `3 of 16 tested (kill, pause, partition)`.
-fn tested_faults(report: &ExploreReport) -> Vec<String> {
+fn tested_faults(report: &ExploreReport) -> Option<String> {
     let mut possible: Vec<_> = report.offer.parts.iter().collect();
     possible.retain(|part| part.dimension == Dimension::Fault && part.obstacle.is_none());
     if possible.is_empty() {
-        return Vec::new();
+        return None;
     }
 
     let names = possible.iter().map(|part| part.name.as_str());
@@ -222,15 +231,15 @@ fn tested_faults(report: &ExploreReport) -> Vec<String> {
     if !tested.is_empty() {
         text += &format!(" ({})", tested.join(", "));
     }
-    table::wrapped("Faults:    ", &text)
+    Some(text)
 }
 
 /// Lists the faults that took effect, if no plan has tested a fault by itself. That happens if the
 /// search ended while it measured the failover, or if it ran only fixed schedules.
-fn other_faults(report: &ExploreReport) -> Vec<String> {
+fn other_faults(report: &ExploreReport) -> Option<String> {
     let mut faults = report.offer.parts.iter().filter(|part| part.dimension == Dimension::Fault);
     if report.faults.is_empty() || faults.any(|part| report.coverage[&part.name].is_covered()) {
-        return Vec::new();
+        return None;
     }
 
     let counts: Vec<_> = report
@@ -240,12 +249,12 @@ fn other_faults(report: &ExploreReport) -> Vec<String> {
             format!("{} in {}", kind.noun(), units::counted(*plans as u64, "plan"))
         })
         .collect();
-    table::wrapped("Injected:  ", &format!("{}, as part of a fixed schedule", counts.join(", ")))
+    Some(format!("{}, as part of a fixed schedule", counts.join(", ")))
 }
 
-fn crash_images(images: &ImageCoverage) -> Vec<String> {
+fn crash_images(images: &ImageCoverage) -> String {
     if images.images == 0 {
-        return table::wrapped("Images:    ", "none");
+        return "none".to_string();
     }
 
     let mut text = format!(
@@ -274,7 +283,7 @@ fn crash_images(images: &ImageCoverage) -> Vec<String> {
         let starts = units::counted(images.lone_starts, "image");
         text += &format!(" On {starts}, we only checked that the crashed node starts.");
     }
-    table::wrapped("Images:    ", &text)
+    text
 }
 
 fn warnings(report: &ExploreReport) -> Vec<String> {
@@ -335,7 +344,7 @@ fn warnings(report: &ExploreReport) -> Vec<String> {
     all
 }
 
-fn head(report: &ExploreReport) -> Vec<String> {
+fn head(doc: &mut Document, report: &ExploreReport) {
     let ExploreReport { undecided, incomplete, cut_short, seed, .. } = report;
     let plans = units::counted(report.runs as u64, "plan");
     let mut effort = format!(
@@ -350,14 +359,13 @@ fn head(report: &ExploreReport) -> Vec<String> {
         effort += &format!(", part {number}/{of}");
     }
 
-    let mut lines = table::wrapped("EXPLORE  ", &effort);
+    doc.heading("EXPLORE", &effort);
     for (name, target) in &report.offer.guarantees {
         let has_several = report.offer.guarantees.len() > 1;
         let label = if has_several { format!("  {name}: ") } else { "  ".to_string() };
-        lines.extend(table::wrapped(&label, target));
+        doc.item(&label, target);
     }
-    lines.extend(report.offer.failover.iter().flat_map(|sentence| table::wrapped("  ", sentence)));
-    lines
+    doc.items("  ", &report.offer.failover);
 }
 
 /// The choices that the report lists, with their labels. The others, such as the cluster's state before the
@@ -370,18 +378,21 @@ const LISTED: [(Dimension, &str); 5] = [
     (Dimension::Guarantee, "guarantees"),
 ];
 
-fn coverage(report: &ExploreReport) -> Vec<String> {
-    let mut lines = Vec::new();
+fn coverage(doc: &mut Document, report: &ExploreReport) {
+    let mut fields = Vec::new();
     for (dimension, label) in LISTED {
         let parts = report.offer.parts.iter().filter(|part| part.dimension == dimension);
         let tried: Vec<String> = parts.filter_map(|part| plans_with(report, part)).collect();
         let is_only_guarantee =
             dimension == Dimension::Guarantee && report.offer.guarantees.len() == 1;
         if !tried.is_empty() && !is_only_guarantee {
-            lines.extend(table::wrapped(&format!("  {label:12}"), &tried.join(", ")));
+            fields.push((label, tried.join(", ")));
         }
     }
-    table::titled("COVERAGE  the number of plans that passed or failed", lines)
+    if !fields.is_empty() {
+        doc.heading("COVERAGE", "the number of plans that passed or failed");
+        doc.fields(fields);
+    }
 }
 
 /// Counts the decided plans that included a part: `kill 12 (1 failed)`. Returns `None` if there are
@@ -396,7 +407,7 @@ fn plans_with(report: &ExploreReport, part: &OfferedPart) -> Option<String> {
     }
 }
 
-fn not_tried(report: &ExploreReport) -> Vec<String> {
+fn not_tried(doc: &mut Document, report: &ExploreReport) {
     let mut by_reason: BTreeMap<String, Vec<&OfferedPart>> = BTreeMap::new();
     for part in &report.offer.parts {
         // An obstacle that prevents a pass is always worth showing.
@@ -419,26 +430,28 @@ fn not_tried(report: &ExploreReport) -> Vec<String> {
         by_reason.entry(reason).or_default().push(part);
     }
 
-    let mut lines = Vec::new();
+    if !by_reason.is_empty() {
+        doc.heading("NOT TRIED", "");
+    }
     for (reason, parts) in by_reason {
-        lines.extend(table::wrapped("  - ", &format!("{reason}:")));
+        doc.item("  - ", &format!("{reason}:"));
         for alike in parts.chunk_by(|part, next| part.dimension == next.dimension) {
             let listed = LISTED.iter().find(|(dimension, _)| *dimension == alike[0].dimension);
             let label = listed.map_or("plans", |(_, label)| label);
             let names: Vec<_> = alike.iter().map(|part| part.name.as_str()).collect();
-            lines.extend(table::wrapped(&format!("    {label:12}"), &names.join(", ")));
+            doc.item(&format!("    {label:12}"), &names.join(", "));
         }
     }
-    table::titled("NOT TRIED", lines)
 }
 
-fn undecided(report: &ExploreReport) -> Vec<String> {
-    let mut lines = Vec::new();
+fn undecided(doc: &mut Document, report: &ExploreReport) {
+    if !report.undecided_runs.is_empty() {
+        doc.heading("UNDECIDED", "these runs are kept");
+    }
     for run in &report.undecided_runs {
         let why = run.why.lines().next().unwrap_or_default();
-        lines.extend(table::wrapped(&format!("  {}  ", run.name), why));
+        doc.item(&format!("  {}  ", run.name), why);
     }
-    table::titled("UNDECIDED  these runs are kept", lines)
 }
 
 fn duration(seconds: f64) -> String {

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::rate::{self, HitRate};
-use splitbrain_record::{RunRecord, RunResult, SuiteRecord, Symptom, page, units};
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord, Symptom, units};
 
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::{Document, Field};
+use crate::text::layout::{theme, words};
 use crate::text::sections::next;
 
 /// The maximum number of failed runs to list by name.
@@ -80,28 +81,25 @@ pub struct FailureRate<'a> {
 pub fn failure_rate(report: &FailureRate<'_>, style: &Style) -> String {
     let FailureRate { of, symptom, jobs, suite, .. } = report;
     let seeds = if report.fresh { "a fresh seed for each run" } else { "the recorded seed" };
-    let title = format!("{symptom} in {of}, {jobs} at a time, {seeds}");
-    let mut lines = table::wrapped("REPLAY  ", &title);
+    let mut doc = Document::default();
+    doc.heading("REPLAY", &format!("{symptom} in {of}, {jobs} at a time, {seeds}"));
 
     if suite.runs.iter().all(|run| rate::shows(symptom, run).is_none()) {
-        lines.push("  no run was decided, so the failure rate is unknown".to_string());
+        doc.item("  ", "no run was decided, so the failure rate is unknown");
     } else {
-        lines.push(format!("  failed {}", rate::share(symptom, &suite.runs)));
+        doc.item("  ", &format!("failed {}", rate::share(symptom, &suite.runs)));
     }
-    for (label, text) in details(report) {
-        lines.extend(table::wrapped(&format!("  {label:14}  "), &text));
-    }
-    lines.extend(report.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
+    doc.fields(details(report));
+    doc.items("  note: ", report.notes);
 
-    let command = format!("splitbrain report {}", words::quoted(&suite.directory));
-    lines.push(String::new());
-    lines.extend(page::command("All runs: ", &command));
-    lines.extend(next::exit(suite.exit_code, &suite.exit_reason));
-    theme::finish(&lines, style)
+    doc.gap();
+    doc.command("All runs: ", &format!("splitbrain report {}", words::quoted(&suite.directory)));
+    next::exit(&mut doc, suite.exit_code, &suite.exit_reason);
+    doc.text(style)
 }
 
-/// Returns the rows below the failure rate, as label and text pairs.
-fn details(report: &FailureRate<'_>) -> Vec<(&'static str, String)> {
+/// Returns the rows below the failure rate.
+fn details(report: &FailureRate<'_>) -> Vec<Field> {
     let FailureRate { symptom, planned, suite, first_anomalies, .. } = report;
     let mut rows = Vec::new();
 

@@ -7,8 +7,9 @@
 use serde::Serialize;
 use splitbrain_history::Micros;
 use splitbrain_history::verdict::AnomalyKind;
-use splitbrain_record::{CheckName, CrashImage, Examination, Invariant, Symptom, page, units};
+use splitbrain_record::{CheckName, CrashImage, Examination, Invariant, Symptom, units};
 
+use crate::text::layout::document::Document;
 use crate::text::layout::{table, words};
 use crate::text::{KeptRun, StoreSetup};
 
@@ -194,42 +195,37 @@ fn without_prefix(line: &str) -> &str {
     rest
 }
 
-/// Renders a finding for the screen: its title, and the page that has the rest.
-pub(crate) fn headline(finding: &Finding) -> Vec<String> {
-    let title = format!("{} ({})", finding.title(), finding.count());
-    let page = format!("{}/{}", finding.directory, finding.bug_report);
+/// Adds a finding for the screen: its title, and the page that has the rest.
+pub(crate) fn headline(doc: &mut Document, finding: &Finding) {
+    doc.item("FOUND  ", &format!("{} ({})", finding.title(), finding.count()));
 
     // Among several damaged files, we don't know which one matters.
     let image = finding.image.as_ref().filter(|found| !found.is_after_new_writes());
-    let damage = match image.map(|found| &found.image.damage[..]) {
-        Some([only]) => table::wrapped("       ", only),
-        _ => Vec::new(),
-    };
-    [table::wrapped("FOUND  ", &title), damage, page::command("       ", &page)].concat()
+    if let Some([only]) = image.map(|found| &found.image.damage[..]) {
+        doc.item("       ", only);
+    }
+    doc.command("       ", &format!("{}/{}", finding.directory, finding.bug_report));
 }
 
-/// Renders a finding's lines for a report.
-pub(crate) fn lines(finding: &Finding) -> Vec<String> {
+/// Adds a finding for a report.
+pub(crate) fn section(doc: &mut Document, finding: &Finding) {
     let first = units::duration(Micros((finding.seconds * 1e6) as u64));
-    let title = format!("{} ({}, first after {first})", finding.title(), finding.count());
-
-    let mut lines = table::paragraph("FOUND  ", &title);
-    lines.extend(details(finding));
+    doc.paragraph(
+        "FOUND  ",
+        &format!("{} ({}, first after {first})", finding.title(), finding.count()),
+    );
+    details(doc, finding);
 
     let path = words::quoted(&finding.directory);
-    let bug_report = format!("{}/{}", finding.directory, finding.bug_report);
-    lines.extend(page::command("  details       ", &format!("splitbrain report {path}")));
     let times = if finding.image.is_some() { "" } else { " -n 20" };
-    lines.extend(page::command("  repeat        ", &format!("splitbrain replay {path}{times}")));
-    lines.extend(page::command("  bug report    ", &bug_report));
-    lines
+    doc.command("  details       ", &format!("splitbrain report {path}"));
+    doc.command("  repeat        ", &format!("splitbrain replay {path}{times}"));
+    doc.command("  bug report    ", &format!("{}/{}", finding.directory, finding.bug_report));
 }
 
-/// Renders the labeled facts below a finding's title.
-fn details(finding: &Finding) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut add =
-        |label: &str, text: &str| lines.extend(table::wrapped(&format!("  {label:14}"), text));
+/// Adds the labeled facts below a finding's title.
+fn details(doc: &mut Document, finding: &Finding) {
+    let mut add = |label: &str, text: &str| doc.item(&format!("  {label:14}"), text);
 
     add("what", &finding.why);
     if let Some(kind) = finding.kind.anomaly() {
@@ -265,5 +261,4 @@ fn details(finding: &Finding) -> Vec<String> {
             "if the store guarantees less than was checked, name its level with --consistency";
         add("note", note);
     }
-    lines
 }

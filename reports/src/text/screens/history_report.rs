@@ -10,7 +10,8 @@ use splitbrain_judge::measure::{main_anomaly, operations};
 use splitbrain_record::{Recheck, units};
 
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
 use crate::text::sections::counterexample::{self, RunData};
 use crate::text::sections::{gates, next};
 
@@ -41,17 +42,30 @@ pub struct HistoryReport<'a> {
 
 /// Renders the report on one history file.
 pub fn history_report(report: &HistoryReport<'_>, style: &Style) -> String {
-    let mut lines = head(report);
-    lines.extend(gates::checkers(report.judgements, true));
+    let HistoryReport { history, judgements, recheck, .. } = *report;
+    let (word, sentence) = headline(report);
+    let mut doc = head(report.file, word, &sentence, report.levels);
 
-    let listed = main_anomaly::listed(report.judgements, None);
-    let run =
-        RunData { history: report.history, events: &[], faults: &[], recheck: report.recheck };
-    let total = words::found(report.judgements).values().sum();
-    lines.extend(counterexample::section(&listed, total, run));
+    let mut fields =
+        vec![("workload", workload(history)), ("operations", operation_counts(history))];
+    let completeness = if history.complete {
+        "yes, the trailer is there and counts all events"
+    } else {
+        "NO: the file is truncated, so it cannot pass; a violation in it is still proven"
+    };
+    fields.push(match report.foreign {
+        Some(format) => ("format", format.to_string()),
+        None => ("complete", completeness.to_string()),
+    });
+    doc.fields([&fields, report.remarks].concat());
 
-    lines.extend(next::exit(report.exit_code, report.exit_reason));
-    theme::finish(&lines, style)
+    gates::checkers(&mut doc, judgements, None);
+    if let Some(main) = main_anomaly::main_anomaly(judgements, None) {
+        let run = RunData { history, events: &[], faults: &[], recheck };
+        counterexample::section(&mut doc, main.anomaly, Some(run));
+    }
+    next::exit(&mut doc, report.exit_code, report.exit_reason);
+    doc.text(style)
 }
 
 /// Combines all checkers' verdicts. With no checkers, the verdict is unknown.
@@ -60,32 +74,29 @@ fn verdict(judgements: &[Judgement]) -> Verdict {
     verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown)
 }
 
-/// Renders the report's header: the verdict, the consistency levels, and what the file contains.
-fn head(report: &HistoryReport<'_>) -> Vec<String> {
-    let history = report.history;
-    let (word, sentence) = headline(report);
-    let mut lines = table::wrapped("", &format!("history {}", report.file));
-    lines.extend(table::paragraph(&format!("{word}  "), &sentence));
-    if let Some(levels) = report.levels {
-        lines.extend(level_lines(levels, word == "FAIL"));
-    }
+/// Starts a report with the verdict, and the levels that the history satisfies and violates. After a
+/// violation, suggests a level that it does satisfy.
+pub(super) fn head(
+    file: &str,
+    word: &str,
+    sentence: &str,
+    levels: Option<&LevelSummary>,
+) -> Document {
+    let mut doc = Document::default();
+    doc.item("", &format!("history {file}"));
+    doc.paragraph(&format!("{word}  "), sentence);
 
-    lines.push(String::new());
-    lines.extend(table::wrapped("  workload    ", &workload(history)));
-    lines.extend(table::wrapped("  operations  ", &operation_counts(history)));
-    if let Some(format) = report.foreign {
-        lines.extend(table::wrapped("  format      ", format));
-    } else {
-        let completeness = if history.complete {
-            "yes, the trailer is there and counts all events"
-        } else {
-            "NO: the file is truncated, so it cannot pass; a violation in it is still proven"
-        };
-        lines.extend(table::wrapped("  complete    ", completeness));
+    doc.items("      ", levels.map(|levels| format!("consistency levels: {levels}")));
+    if word == "FAIL"
+        && let Some(weaker) = levels.and_then(LevelSummary::weaker)
+    {
+        doc.item(
+            "      ",
+            &format!("if the store guarantees less, check that: --consistency {weaker}"),
+        );
     }
-
-    lines.extend(remark_rows(report.remarks));
-    lines
+    doc.gap();
+    doc
 }
 
 /// Returns the verdict as a word, and the sentence that explains it.
@@ -167,20 +178,4 @@ fn operation_counts(history: &History) -> String {
         counts.push(format!("{} {ok} ok, {fail} failed, {info} unknown", stats.kind));
     }
     if counts.is_empty() { "none".to_string() } else { counts.join("; ") }
-}
-
-/// Renders the files that the command wrote, each as a label and a description.
-pub(crate) fn remark_rows(files: &[(&str, String)]) -> Vec<String> {
-    files.iter().flat_map(|(name, what)| table::wrapped(&format!("  {name:10}  "), what)).collect()
-}
-
-/// Renders the levels that a history satisfies and violates. After a violation, suggests a level
-/// that it does satisfy.
-pub(crate) fn level_lines(levels: &LevelSummary, has_failed: bool) -> Vec<String> {
-    let mut lines = table::wrapped("      ", &format!("consistency levels: {levels}"));
-    if has_failed && let Some(weaker) = levels.weaker() {
-        let ask = format!("if the store guarantees less, check that: --consistency {weaker}");
-        lines.extend(table::wrapped("      ", &ask));
-    }
-    lines
 }

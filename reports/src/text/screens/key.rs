@@ -7,7 +7,9 @@ use splitbrain_history::{History, Operation};
 use splitbrain_record::{RunRecord, units};
 
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 use crate::text::sections::counterexample::{answered, asked};
 
 /// Lists the operations on `key` in invocation order. A set's name, such as `s`, stands for its
@@ -53,15 +55,12 @@ pub fn key_report(run: &RunRecord, history: &History, key: &str, style: &Style) 
         ]);
     }
 
-    let mut lines = vec![format!(
-        "{} on {key} in {}",
-        units::counted(rows.len() as u64, "operation"),
-        run.name
-    )];
-    lines.extend(table::unlimited(
-        &["sent", "took", "client", "node", "operation and result"],
-        &rows,
-        &[0, 1],
-    ));
-    Some(theme::finish(&lines, style))
+    let mut doc = Document::default();
+    doc.item(
+        "",
+        &format!("{} on {key} in {}", units::counted(rows.len() as u64, "operation"), run.name),
+    );
+    let table = Table::new(&["sent", "took", "client", "node", "operation and result"], rows);
+    doc.code("text", table.right_aligned(&[0, 1]).within(usize::MAX));
+    Some(doc.text(style))
 }

@@ -5,9 +5,9 @@ use consistency_checker::check::{ExplainedCall, Explanation, LevelSummary};
 use splitbrain_history::verdict::Verdict;
 use splitbrain_record::units;
 
-use super::history_report::{level_lines, remark_rows};
+use super::history_report::head;
 use crate::text::Style;
-use crate::text::layout::{table, theme};
+use crate::text::layout::document::Document;
 use crate::text::sections::next;
 
 /// The input for a report on a history that a model judged.
@@ -44,32 +44,29 @@ pub fn model_report(report: &ModelReport<'_>, style: &Style) -> String {
         Verdict::Fail => "FAIL",
         Verdict::Unknown => "UNDECIDED",
     };
-    let mut lines = table::wrapped("", &format!("history {}", report.file));
-    lines.extend(table::paragraph(&format!("{word}  "), report.sentence));
-    if let Some(levels) = report.levels {
-        lines.extend(level_lines(levels, report.verdict == Verdict::Fail));
-    }
+    let mut doc = head(report.file, word, report.sentence, report.levels);
 
     let operations = units::count(report.operations as u64);
-    lines.push(String::new());
-    lines.push(format!("  model       {}", report.model));
-    lines.push(format!("  format      {}", report.format));
-    lines.push(format!("  operations  {operations}"));
-    lines.extend(remark_rows(report.remarks));
+    let fields = [
+        ("model", report.model.to_string()),
+        ("format", report.format.to_string()),
+        ("operations", operations.clone()),
+    ];
+    doc.fields([&fields, report.remarks].concat());
 
     if let Some(explanation) = report.explanation {
-        lines.extend(counterexample(explanation, &operations));
+        counterexample(&mut doc, explanation, &operations);
     }
-    lines.extend(next::exit(report.exit_code, report.exit_reason));
-    theme::finish(&lines, style)
+    next::exit(&mut doc, report.exit_code, report.exit_reason);
+    doc.text(style)
 }
 
 /// Lists the calls that prove the violation, and explains why. `total` is the history's size.
-fn counterexample(explanation: &Explanation, total: &str) -> Vec<String> {
+fn counterexample(doc: &mut Document, explanation: &Explanation, total: &str) {
     let calls = &explanation.calls;
     let count = units::counted(calls.len() as u64, "operation");
-    let title = format!("COUNTEREXAMPLE  proven by {count} of {total}");
-    let mut lines = vec![String::new(), title, String::new()];
+    doc.heading("COUNTEREXAMPLE", &format!("proven by {count} of {total}"));
+    doc.gap();
 
     let ranges: Vec<String> = calls.iter().map(line_range).collect();
     let range_width = ranges.iter().map(String::len).max().unwrap_or(0);
@@ -77,14 +74,11 @@ fn counterexample(explanation: &Explanation, total: &str) -> Vec<String> {
     for (call, range) in calls.iter().zip(&ranges) {
         let mark = if call.is_refused { ">" } else { " " };
         let label = format!("{mark} {range:range_width$}  {:client_width$}  ", call.client);
-        lines.extend(table::wrapped(&label, &call.text));
+        doc.item(&label, &call.text);
     }
 
-    lines.push(String::new());
-    for sentence in &explanation.sentences {
-        lines.extend(table::wrapped("  ", sentence));
-    }
-    lines
+    doc.gap();
+    doc.items("  ", &explanation.sentences);
 }
 
 fn line_range(call: &ExplainedCall) -> String {

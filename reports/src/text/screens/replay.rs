@@ -10,7 +10,9 @@ use splitbrain_judge::measure::schedule::{FaultTiming, ON_TIME};
 use splitbrain_record::{FaultId, FaultKind, RunRecord, TargetRecord, units};
 
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
 /// A run and its replay.
 #[derive(Clone, Debug)]
@@ -44,26 +46,31 @@ pub struct ReplayedFault {
 
 /// Renders the section, which is printed above the replay's report.
 pub fn replay(replay: &Replay<'_>, style: &Style) -> String {
-    let mut lines = table::wrapped("REPLAY  ", &format!("of {}", replay.of));
-
-    let mut row = |name: &str, text: String| {
-        lines.extend(table::wrapped(&format!("  {name:8}  "), &text));
-    };
-    row("binary", binary(replay.then.map(|run| &run.target), &replay.now.target));
-    row("found", found(replay.then, replay.now));
-    if !replay.faults.is_empty() {
-        row("order", order(&replay.faults));
-        row("times", times(&replay.faults));
-        row("victims", victims(&replay.faults));
-
-        let rows: Vec<Vec<String>> = replay.faults.iter().map(fault).collect();
-        let header = ["#", "fault", "began then", "began now", "off by", "hit then", "hit now"];
-        lines.extend(table::blank(&header, &rows, &[0, 2, 3, 4], 5));
-        lines.push("  began: since the load began".to_string());
+    let mut fields = vec![
+        ("binary", binary(replay.then.map(|run| &run.target), &replay.now.target)),
+        ("found", found(replay.then, replay.now)),
+    ];
+    let faults = &replay.faults;
+    if !faults.is_empty() {
+        fields.extend([
+            ("order", order(faults)),
+            ("times", times(faults)),
+            ("victims", victims(faults)),
+        ]);
     }
 
-    lines.extend(replay.notes.iter().flat_map(|note| table::wrapped("  note: ", note)));
-    theme::finish(&lines, style)
+    let mut doc = Document::default();
+    doc.heading("REPLAY", &format!("of {}", replay.of));
+    doc.fields(fields);
+    if !faults.is_empty() {
+        let header = ["#", "fault", "began then", "began now", "off by", "hit then", "hit now"];
+        doc.table(
+            Table::new(&header, faults.iter().map(fault).collect()).right_aligned(&[0, 2, 3, 4]),
+        );
+        doc.item("  began: ", "since the load began");
+    }
+    doc.items("  note: ", replay.notes);
+    doc.text(style)
 }
 
 fn binary(then: Option<&TargetRecord>, now: &TargetRecord) -> String {

@@ -2,10 +2,12 @@
 
 use splitbrain_history::Micros;
 use splitbrain_judge::measure::rate::HitRate;
-use splitbrain_record::{FaultId, Symptom, page, units};
+use splitbrain_record::{FaultId, Symptom, units};
 
 use crate::text::Style;
-use crate::text::layout::{table, theme, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::{self, Table};
+use crate::text::layout::{theme, words};
 use crate::text::sections::next;
 
 /// One candidate plan that we tested.
@@ -89,28 +91,11 @@ pub fn shrink(report: &ShrinkReport, style: &Style) -> String {
         units::counted(report.runs, "run"),
         units::duration(report.took)
     );
-    let mut lines = table::wrapped("SHRINK  ", &title);
-    lines.extend(table::wrapped("  ", &effort));
+    let mut doc = Document::default();
+    doc.heading("SHRINK", &title);
+    doc.item("  ", &effort);
 
-    lines.push(String::new());
-    lines.extend(comparison(report));
-
-    lines.push(String::new());
-    if report.faults.is_empty() {
-        lines.push("FAULTS LEFT  none: it fails without any fault".to_string());
-    } else {
-        lines.push("FAULTS LEFT".to_string());
-        lines.extend(report.faults.iter().flat_map(|fault| table::wrapped("  ", fault)));
-    }
-
-    lines.extend(table::titled("NEXT", commands(report)));
-    lines.extend(next::exit(report.exit.0, &report.exit.1));
-    theme::finish(&lines, style)
-}
-
-/// Renders a table with the recorded plan and the smallest one side by side.
-fn comparison(report: &ShrinkReport) -> Vec<String> {
-    let rows = [
+    let rows = vec![
         vec![
             "faults".to_string(),
             report.recorded_faults.to_string(),
@@ -118,21 +103,21 @@ fn comparison(report: &ShrinkReport) -> Vec<String> {
         ],
         vec!["failed".to_string(), report.before.to_string(), report.after.to_string()],
     ];
-    table::blank(&["", "recorded", "left"], &rows, &[], 1)
-}
+    doc.gap();
+    doc.table(Table::new(&["", "recorded", "left"], rows));
 
-/// Renders the commands that run the smallest plan and examine its failure.
-fn commands(report: &ShrinkReport) -> Vec<String> {
-    let file = words::quoted(&report.file);
-    let mut lines = page::command("  run it        ", &format!("splitbrain run {file}"));
+    let caption = if report.faults.is_empty() { "none: it fails without any fault" } else { "" };
+    doc.heading("FAULTS LEFT", caption);
+    doc.items("  ", &report.faults);
 
-    if let Some(example) = &report.example {
-        let failed = words::quoted(example);
-        let replay = format!("splitbrain replay {failed} -n 50");
-        lines.extend(page::command("  see it fail   ", &format!("splitbrain check {failed}")));
-        lines.extend(page::command("  how often     ", &replay));
+    doc.heading("NEXT", "");
+    doc.command("  run it        ", &format!("splitbrain run {}", words::quoted(&report.file)));
+    if let Some(failed) = report.example.as_deref().map(words::quoted) {
+        doc.command("  see it fail   ", &format!("splitbrain check {failed}"));
+        doc.command("  how often     ", &format!("splitbrain replay {failed} -n 50"));
     }
-    lines
+    next::exit(&mut doc, report.exit.0, &report.exit.1);
+    doc.text(style)
 }
 
 #[cfg(test)]

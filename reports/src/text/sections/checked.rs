@@ -10,7 +10,7 @@ use splitbrain_record::{
     Check, CheckName, FaultClass, Metric, Outcome, RunRecord, SuiteRecord, units,
 };
 
-use crate::text::layout::table;
+use crate::text::layout::document::Document;
 
 /// Returns a phrase for each guarantee that held in these runs.
 pub(crate) fn guarantees(runs: &[&RunRecord]) -> Vec<String> {
@@ -57,15 +57,16 @@ fn gates(runs: &[&RunRecord]) -> Option<String> {
     (!gates.is_empty()).then(|| format!("gates held: {}", gates.join("; ")))
 }
 
-/// Renders the checks that did not apply, for the full report.
-pub(crate) fn limits(suite: &SuiteRecord) -> Vec<String> {
+/// Lists the checks that did not apply, for the full report.
+pub(crate) fn limits(doc: &mut Document, suite: &SuiteRecord) {
     let runs: Vec<_> = suite.runs.iter().flat_map(RunRecord::workloads).collect();
-    let mut lines = Vec::new();
-    for subject in distinct(runs.iter().flat_map(|run| not_checked(run))) {
-        let text = with_share(&subject, &runs, |run| not_checked(run).contains(&subject));
-        lines.extend(text.iter().flat_map(|text| table::wrapped("  ", text)));
+    let subjects = distinct(runs.iter().flat_map(|run| not_checked(run)));
+    if !subjects.is_empty() {
+        doc.heading("NOT CHECKED", "");
     }
-    table::titled("NOT CHECKED", lines)
+    for subject in subjects {
+        doc.items("  ", with_share(&subject, &runs, |run| not_checked(run).contains(&subject)));
+    }
 }
 
 /// Counts the distinct checks of one kind that held.

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use splitbrain_judge::measure::timeline::Timeline;
 use splitbrain_record::{Event, EventRecord, Execution, ExecutionEnd, RunRecord, units};
 
-use super::operations;
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
 /// Explains the glyphs in [`timeline_row`].
 pub(crate) const LEGEND: &str = "; a command: = runs, o exits with 0, k is killed, ! fails";
@@ -14,8 +15,8 @@ pub(crate) const LEGEND: &str = "; a command: = runs, o exits with 0, k is kille
 /// The glyphs, from the least to the most important.
 const GLYPHS: &str = ".=ok!";
 
-/// Renders a row for each command.
-pub(crate) fn section(run: &RunRecord) -> Vec<String> {
+/// Adds a row for each command.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord) {
     let mut rows = Vec::new();
     for stats in &run.commands {
         let mut row = vec![stats.name.clone()];
@@ -26,10 +27,8 @@ pub(crate) fn section(run: &RunRecord) -> Vec<String> {
     }
 
     let header = ["command", "executions", "ok", "failed", "killed", "longest"];
-    table::titled(
-        &format!("COMMANDS  {}", operations::load(run)),
-        table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0),
-    )
+    doc.heading("COMMANDS", "");
+    doc.table(Table::new(&header, rows).right_aligned(&[1, 2, 3, 4, 5]));
 }
 
 /// Returns the commands that none of these runs executed.

@@ -1,45 +1,34 @@
-//! The COUNTEREXAMPLE section: a diagram showing the operations that prove an anomaly.
+//! The COUNTEREXAMPLE section: a table of the operations that prove an anomaly.
 //!
-//! Each operation gets a row, below rows for the faults and leaders at that time. For example, here
-//! x=901 was acknowledged, but the final read returns the older value 899:
+//! For example, here x=901 was acknowledged, but the final read returns the older value 899:
 //!
 //! ```text
-//!                             |--|--|--|---//--|--|
-//!   c104 -> n2  write x=899   [==]         //        ok
-//! > c102 -> n1  write x=901         [==]   //        ok  <- lost write
-//!   c100 -> n1  final read x               //  [==]  899
+//! sent      returned  client  node  request       response          leader  faults
+//! 2.930 s   2.933 s   c104    n2    write x=899   ok                n1      -
+//! 2.996 s   2.999 s   c102    n1    write x=901   ok <- lost write  n1      -
+//! 10.452 s  10.453 s  c100    n1    final read x  899               n2      -
 //! ```
-//!
-//! [`crate::text::layout::axis`] lays out the time axis.
-
-use std::collections::BTreeSet;
 
 use splitbrain_history::operation::{ClientId, Consistency, Op, Outcome, Reply, StepReply, Value};
-use splitbrain_history::verdict::{Anomaly, Judgement};
-use splitbrain_history::{History, Micros, Operation, OperationId, Origin};
-use splitbrain_judge::checks::shards;
+use splitbrain_history::verdict::{Anomaly, AnomalyKind};
+use splitbrain_history::{History, Operation, OperationId, Origin};
 use splitbrain_judge::measure::cluster::ClusterHistory;
-use splitbrain_record::{EventRecord, FaultRecord, GroupId, Opinion, Recheck, page, units};
+use splitbrain_judge::wording;
+use splitbrain_record::{EventRecord, FaultRecord, Opinion, Recheck, units};
 
-use super::faults;
-use crate::text::layout::axis::{self, Axis};
-use crate::text::layout::table::{self, paragraph, shortened, wrapped};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::{Table, shortened};
 use crate::text::layout::words;
 
-/// Columns reserved for an operation's result.
+/// The columns that [`row`] fills.
+pub(crate) const HEADER: [&str; 6] = ["sent", "returned", "client", "node", "request", "response"];
+
+/// The maximum number of characters to quote from a response.
 const ANSWER: usize = 20;
-/// The maximum number of operations to draw. A proof has at most six, or one per replica.
+/// The maximum number of operations to list. A proof has at most six, or one per replica.
 const ROWS_MAX: usize = 8;
-/// Minimum columns for the client and node.
-const CALLER_MIN: usize = 6;
-/// Maximum columns for the client and node.
-const CALLER_MAX: usize = 14;
-/// Maximum columns for the request.
-const REQUEST_MAX: usize = 26;
 /// How many elements to show from a list that a transaction read.
 const ELEMENTS_MAX: usize = 4;
-/// How many additional anomalies to list, one line each.
-const OTHERS_MAX: usize = 3;
 
 /// Data from the run in which a counterexample occurred.
 #[derive(Clone, Copy, Debug)]
@@ -51,34 +40,95 @@ pub(crate) struct RunData<'a> {
     pub(crate) recheck: Option<&'a Recheck>,
 }
 
-/// Draws the first anomaly, and lists a few others. `total` is how many were found, which may be
-/// more than `anomalies` contains.
-pub(crate) fn section(anomalies: &[&Anomaly], total: u64, run: RunData<'_>) -> Vec<String> {
-    let Some(first) = anomalies.first() else { return Vec::new() };
-    let proof = proof(first, run.history);
+/// Adds an anomaly's proof. Without the run's data there is no table, only the explanation.
+pub(crate) fn section(doc: &mut Document, anomaly: &Anomaly, run: Option<RunData<'_>>) {
+    let Anomaly { kind, key, explanation, .. } = anomaly;
+    let caption = format!("{} on \"{key}\": {}", words::anomaly(*kind), kind.meaning());
+    doc.heading("COUNTEREXAMPLE", &caption);
+    let Some(run) = run else { return doc.items("  ", explanation) };
 
-    let title =
-        format!("{} on \"{}\": {}", words::anomaly(first.kind), first.key, first.kind.meaning());
-    let mut lines = paragraph("COUNTEREXAMPLE  ", &title);
-    lines.extend(wrapped("  ", &proof_size(first, &proof, run.history)));
-
-    let drawn = select_rows(first, &proof);
-    lines.extend(draw(first, &drawn, run));
-    if drawn.len() < proof.len() {
-        lines.push(format!("  and {} more, not drawn", proof.len() - drawn.len()));
+    let proof = proof(anomaly, run.history);
+    let shown = select_rows(anomaly, &proof);
+    doc.item("  ", &proof_size(anomaly, &proof, run.history));
+    doc.table(table(anomaly, &shown, run));
+    if shown.len() < proof.len() {
+        doc.item("  ", &format!("and {} more, not shown", proof.len() - shown.len()));
     }
 
-    lines.push(String::new());
-    for sentence in &first.explanation {
-        lines.extend(wrapped("  ", sentence));
+    doc.gap();
+    doc.items("  ", explanation);
+    if let Some(culprit) = proof.iter().find(|operation| operation.id == anomaly.culprit)
+        && !run.faults.is_empty()
+    {
+        let when = wording::faults_at(culprit.invoked.at, run.faults);
+        doc.item("  ", &format!("{} sent {} {when}.", culprit.client, culprit.op));
     }
-    lines.extend(circumstances(first, run));
-    if let Some(recheck) = run.recheck {
-        lines.extend(wrapped("  ", &second_opinion(recheck)));
+    doc.items("  ", run.recheck.map(second_opinion));
+}
+
+/// Lists the operations, each with the cluster's state if we recorded it.
+fn table(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Table {
+    let cells = |operation| row(operation, anomaly, Some(anomaly.kind), run.history);
+    let mut rows: Vec<_> = operations.iter().copied().map(cells).collect();
+    if run.events.is_empty() {
+        return Table::new(&HEADER, rows);
     }
 
-    lines.extend(others(anomalies, total, run.history));
-    lines
+    let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
+    for (row, operation) in rows.iter_mut().zip(operations) {
+        row.extend([leaders(operation, &cluster), active_faults(operation, run.faults)]);
+    }
+    Table::new(&[&HEADER[..], &["leader", "faults"]].concat(), rows)
+}
+
+/// Returns an operation's cells. If it is the *culprit*, the operation that the checker blames for
+/// `anomaly`, we add the `mark`.
+pub(crate) fn row(
+    operation: &Operation,
+    anomaly: &Anomaly,
+    mark: Option<AnomalyKind>,
+    history: &History,
+) -> Vec<String> {
+    let mut response = answered(operation, culprit_value(anomaly, history));
+    if operation.id == anomaly.culprit {
+        response.extend(mark.map(|kind| format!(" <- {}", words::anomaly(kind))));
+    }
+    let responder = match operation.node {
+        _ if operation.origin == Origin::Backup => "backup".to_string(),
+        Some(node) => node.to_string(),
+        None => "-".to_string(),
+    };
+
+    vec![
+        units::moment(operation.invoked.at),
+        operation.completed.map_or("never".to_string(), |end| units::moment(end.at)),
+        operation.client.to_string(),
+        responder,
+        asked(operation),
+        response,
+    ]
+}
+
+/// Names the leaders when an operation was sent: `n1 and n3`, or `n1 in group g2` in a sharded store.
+fn leaders(operation: &Operation, cluster: &ClusterHistory) -> String {
+    let at = operation.invoked.at;
+    let group = cluster.groups.owner(operation.op.key(), at);
+    match &cluster.in_group(group).leaders(at)[..] {
+        [] => "-".to_string(),
+        leaders => words::nodes(leaders) + &group.unwrap_or_default().suffix(),
+    }
+}
+
+/// Lists the faults, by number, that were active at any time during an operation.
+fn active_faults(operation: &Operation, faults: &[FaultRecord]) -> String {
+    let returned = operation.completed.unwrap_or(operation.invoked).at;
+    let is_active = |fault: &&FaultRecord| {
+        fault.began().is_some_and(|began| began <= returned)
+            && fault.healed.is_none_or(|healed| healed > operation.invoked.at)
+    };
+
+    let ids: Vec<_> = faults.iter().filter(is_active).map(|fault| fault.id.0.to_string()).collect();
+    if ids.is_empty() { "-".to_string() } else { ids.join(", ") }
 }
 
 /// Says how many operations the proof needs: `proven by 3 of 572 operations`.
@@ -128,151 +178,20 @@ pub(crate) fn proof<'a>(anomaly: &Anomaly, history: &'a History) -> Vec<&'a Oper
     ids.iter().filter_map(|id| history.operations.get(id.0 as usize)).collect()
 }
 
-/// Selects up to [`ROWS_MAX`] operations to draw, always including the culprit.
+/// Selects up to [`ROWS_MAX`] operations to list, always including the culprit.
 pub(crate) fn select_rows<'a>(
     anomaly: &Anomaly,
     operations: &[&'a Operation],
 ) -> Vec<&'a Operation> {
-    let mut drawn: Vec<&Operation> = operations.iter().take(ROWS_MAX).copied().collect();
-    let has_culprit = drawn.iter().any(|operation| operation.id == anomaly.culprit);
+    let mut shown: Vec<&Operation> = operations.iter().take(ROWS_MAX).copied().collect();
+    let has_culprit = shown.iter().any(|operation| operation.id == anomaly.culprit);
     if !has_culprit
         && let Some(culprit) = operations.iter().find(|operation| operation.id == anomaly.culprit)
     {
-        drawn.pop();
-        drawn.push(culprit);
+        shown.pop();
+        shown.push(culprit);
     }
-    drawn
-}
-
-/// Draws an anomaly's diagram: a time axis, the faults and leaders along it, and a row for each
-/// operation, with a bar from its invocation to its completion. We mark the *culprit*, the
-/// operation that the checker blames.
-fn draw(anomaly: &Anomaly, operations: &[&Operation], run: RunData<'_>) -> Vec<String> {
-    let labels = LabelColumns::measure(operations);
-    let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
-
-    let mut axis = Axis::new(operations);
-    let faults = axis.segments(|from, to| fault_label(run.faults, from, to));
-    let leaders = axis.segments(|at, _| leader_label(anomaly, run.history, &cluster, at));
-    // Space the ticks widely, with room for the labels, unless that makes the diagram wider than
-    // the page.
-    axis.place_ticks(axis::WIDE, &[&faults, &leaders]);
-    if labels.width() + axis.width() + ANSWER > page::width() {
-        axis.place_ticks(axis::NARROW, &[]);
-    }
-
-    let mut lines =
-        vec![labels.row("", "seconds", &axis.times()), labels.row("", "", &axis.scale())];
-    for (name, segments) in [("fault", &faults), ("leader", &leaders)] {
-        // Omit a row whose labels do not fit. The sentences below the diagram have the same facts.
-        if let Some(drawn) = axis.draw_segments(segments) {
-            lines.push(labels.row("", name, &drawn));
-        }
-    }
-
-    let written = culprit_value(anomaly, run.history);
-    for operation in operations {
-        let bar_and_answer = format!("{}  {}", axis.bar(operation), answered(operation, written));
-        let mut line = labels.row(&caller(operation), &asked(operation), &bar_and_answer);
-        if operation.id == anomaly.culprit {
-            // Mark the culprit in the left margin, and name its anomaly at the right.
-            line.replace_range(0..1, ">");
-            let note = format!("  <- {}", words::anomaly(anomaly.kind));
-            // On a narrow page, the response matters more than the name, which is in the title.
-            if line.chars().count() + note.len() <= page::width() {
-                line.push_str(&note);
-            }
-        }
-        lines.push(shortened(&line, page::width()));
-    }
-    lines
-}
-
-/// The widths of the diagram's two label columns, on the left.
-struct LabelColumns {
-    caller_width: usize,
-    request_width: usize,
-}
-
-impl LabelColumns {
-    fn measure(operations: &[&Operation]) -> LabelColumns {
-        let callers: Vec<String> = operations.iter().copied().map(caller).collect();
-        let requests: Vec<String> = operations.iter().copied().map(asked).collect();
-        LabelColumns {
-            caller_width: table::width(&callers).clamp(CALLER_MIN, CALLER_MAX),
-            request_width: table::width(&requests).min(REQUEST_MAX),
-        }
-    }
-
-    /// Returns the label columns' total width, including the spaces around them.
-    fn width(&self) -> usize {
-        self.row("", "", "").chars().count()
-    }
-
-    /// Renders a diagram row, with `drawing` after the labels.
-    fn row(&self, caller: &str, request: &str, drawing: &str) -> String {
-        let LabelColumns { caller_width, request_width } = *self;
-        let caller = shortened(caller, CALLER_MAX);
-        let request = shortened(request, REQUEST_MAX);
-        format!("  {caller:caller_width$}  {request:request_width$}  {drawing}")
-    }
-}
-
-/// Names the faults that were active between two ticks, including faults that start and end in
-/// between.
-fn fault_label(records: &[FaultRecord], from: Micros, to: Micros) -> String {
-    let in_force = faults::in_force(records, from, to);
-    let names: Vec<String> =
-        in_force.iter().map(|fault| format!("{} {}", fault.id.0, fault.kind)).collect();
-    names.join(", ")
-}
-
-/// Names the leaders at time `at`: `n1 n3`, or `g2:n1` in a sharded store. Empty if there was no
-/// leader.
-fn leader_label(
-    anomaly: &Anomaly,
-    history: &History,
-    cluster: &ClusterHistory,
-    at: Micros,
-) -> String {
-    let group = group_of(anomaly, history, cluster, at);
-    let leaders = cluster.in_group(group).leaders(at);
-    if leaders.is_empty() {
-        return String::new();
-    }
-
-    let names = words::nodes(&leaders).replace(" and ", " ");
-    match group {
-        Some(group) => format!("{group}:{names}"),
-        None => names,
-    }
-}
-
-/// Returns the group that owned the anomaly's key at time `at`, or else the group that owned the
-/// culprit's key.
-fn group_of(
-    anomaly: &Anomaly,
-    history: &History,
-    cluster: &ClusterHistory,
-    at: Micros,
-) -> Option<GroupId> {
-    let culprit = history.operations.get(anomaly.culprit.0 as usize)?;
-    cluster.groups.owner(&anomaly.key, at).or_else(|| cluster.groups.owner(culprit.op.key(), at))
-}
-
-fn caller(operation: &Operation) -> String {
-    match responder(operation) {
-        Some(responder) => format!("{} -> {responder}", operation.client),
-        None => operation.client.to_string(),
-    }
-}
-
-/// Names the node that responded, or the backup that a read went to.
-pub(crate) fn responder(operation: &Operation) -> Option<String> {
-    if operation.origin == Origin::Backup {
-        return Some("backup".to_string());
-    }
-    operation.node.map(|node| node.to_string())
+    shown
 }
 
 /// Formats an operation's request.
@@ -288,7 +207,7 @@ pub(crate) fn asked(operation: &Operation) -> String {
 }
 
 /// Returns the value that the culprit wrote, so that we can show whether a list contains it.
-pub(crate) fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
+fn culprit_value(anomaly: &Anomaly, history: &History) -> Option<Value> {
     let mut op = &history.operations.get(anomaly.culprit.0 as usize)?.op;
     while let Op::Once { op: inner, .. } = op {
         op = inner;
@@ -406,163 +325,6 @@ fn step_result(result: &StepReply) -> Option<String> {
     }
 }
 
-/// Describes the faults and leaders when the culprit was invoked. The culprit is the operation that
-/// the checker blames for the anomaly. Empty for a history that was recorded elsewhere, since it
-/// has no events or faults.
-fn circumstances(anomaly: &Anomaly, run: RunData<'_>) -> Vec<String> {
-    let Some(culprit) = run.history.operations.get(anomaly.culprit.0 as usize) else {
-        return Vec::new();
-    };
-    if run.events.is_empty() && run.faults.is_empty() {
-        return Vec::new();
-    }
-
-    let at = culprit.invoked.at;
-    let cluster = ClusterHistory::reconstruct(run.history.header.nodes, run.events, run.faults);
-    let group = group_of(anomaly, run.history, &cluster, at);
-    let roles = cluster.in_group(group);
-
-    let when = format!("At {}, when {} began", units::moment(at), culprit.op);
-    let in_force = faults::at(run.faults, at);
-    let owners = key_owners(&proof(anomaly, run.history), &cluster, at);
-
-    // No node ever claimed to be the leader: either the store has no leader, or it doesn't report
-    // one.
-    if roles.terms().is_empty() {
-        return wrapped("  ", &format!("{when}: {in_force}.{owners}"));
-    }
-
-    let mut text = format!("{when}: {}; {in_force}.{owners}", who_led(roles, group, at));
-    for sentence in next_leader_change(roles, run.history, at) {
-        text.push_str(&format!(" {sentence}."));
-    }
-    wrapped("  ", &text)
-}
-
-/// Says which groups owned the proof's keys, and which keys moved. Each sentence starts with a
-/// space. Empty if no group owns any key.
-fn key_owners(proof: &[&Operation], cluster: &ClusterHistory, at: Micros) -> String {
-    let keys: BTreeSet<_> = proof.iter().flat_map(|operation| operation.op.keys()).collect();
-    let mut owned = Vec::new();
-    for key in keys {
-        if let Some(group) = cluster.groups.owner(key, at) {
-            owned.push(format!("{group} owned {key}"));
-        }
-    }
-    owned.truncate(ROWS_MAX);
-
-    let mut text = String::new();
-    if !owned.is_empty() {
-        text.push_str(&format!(" Group {}.", owned.join(", ")));
-    }
-    if let Some(moves) = shards::moves(proof, cluster) {
-        text.push_str(&format!(" {moves}."));
-    }
-    text
-}
-
-/// Describes the leaders at time `at`: `n1 was leader`, `no node was seen as leader`.
-fn who_led(roles: &ClusterHistory, group: Option<GroupId>, at: Micros) -> String {
-    let leaders = roles.leaders(at);
-    let verb = match leaders.len() {
-        0 => "was seen as leader",
-        1 => "was leader",
-        2 => "both claimed to be leader",
-        _ => "all claimed to be leader",
-    };
-
-    let place = group.unwrap_or_default().suffix();
-    let last = match roles.last_leader(at) {
-        Some((node, led)) => format!(" ({node} was leader until {})", units::moment(led.to)),
-        None => String::new(),
-    };
-    format!("{} {verb}{place}{last}", words::nodes(&leaders))
-}
-
-/// Says when the next leader appeared, and when the leaders at time `at` stopped leading, in time
-/// order. Empty if no leader followed.
-fn next_leader_change(roles: &ClusterHistory, history: &History, at: Micros) -> Vec<String> {
-    let Some((next, since)) = roles.next_leader(at) else { return Vec::new() };
-    let seen =
-        if roles.led_before(next, at) { "seen as leader again" } else { "first seen as leader" };
-    let mut events = vec![(since, format!("{next} was {seen} at {}", units::moment(since)))];
-
-    // Ignore the shutdown when the run ends.
-    let last_invocation = history.operations.iter().map(|operation| operation.invoked.at).max();
-    for leader in roles.leaders(at) {
-        if let Some(stop) = roles.stopped_leading(leader, at)
-            && last_invocation.is_some_and(|last| stop < last)
-        {
-            events
-                .push((stop, format!("{leader} stopped being leader at {}", units::moment(stop))));
-        }
-    }
-
-    events.sort();
-    events.into_iter().map(|(_, sentence)| sentence).collect()
-}
-
-/// Counts the anomalies that weren't drawn, and lists a few. `total` is how many were found, which
-/// may be more than `anomalies` contains.
-fn others(anomalies: &[&Anomaly], total: u64, history: &History) -> Vec<String> {
-    if total <= 1 {
-        return Vec::new();
-    }
-    let verb = if total == 2 { "was" } else { "were" };
-    let mut lines = vec![format!("  {} more {verb} found:", units::count(total - 1))];
-
-    let mut named = order_others(anomalies);
-    named.truncate(OTHERS_MAX.min(total as usize - 1));
-    for OtherAnomaly { anomaly, is_first_of_kind } in &named {
-        let Some(culprit) = history.operations.get(anomaly.culprit.0 as usize) else { continue };
-        lines.push(format!(
-            "    {}  {}  {}, {}",
-            units::moment(culprit.invoked.at),
-            caller(culprit),
-            asked(culprit),
-            words::anomaly(anomaly.kind)
-        ));
-        if *is_first_of_kind {
-            lines.extend(wrapped("      ", &anomaly.explanation.join(" ")));
-        }
-    }
-
-    let unnamed = total - 1 - named.len() as u64;
-    if unnamed > 0 {
-        lines.push(format!(
-            "    ... and {} more (summary.json lists up to {} for each checker)",
-            units::count(unnamed),
-            Judgement::ANOMALIES_MAX
-        ));
-    }
-    lines
-}
-
-/// An anomaly that is not drawn.
-struct OtherAnomaly<'a> {
-    anomaly: &'a Anomaly,
-    /// Whether this is the first anomaly of its kind. We only explain the first.
-    is_first_of_kind: bool,
-}
-
-/// Returns all anomalies but the first. The first example for each new kind comes before the rest.
-fn order_others<'a>(anomalies: &[&'a Anomaly]) -> Vec<OtherAnomaly<'a>> {
-    let mut seen = BTreeSet::new();
-    let mut kinds = BTreeSet::new();
-    let mut others = Vec::new();
-    for (index, &anomaly) in anomalies.iter().enumerate() {
-        // Two checkers may list the same anomaly.
-        let is_distinct = seen.insert((anomaly.kind, anomaly.culprit));
-        let is_first_of_kind = kinds.insert(anomaly.kind);
-        if index > 0 && is_distinct {
-            others.push(OtherAnomaly { anomaly, is_first_of_kind });
-        }
-    }
-
-    others.sort_by_key(|other| !other.is_first_of_kind);
-    others
-}
-
 #[cfg(test)]
 mod tests {
     use splitbrain_record::Role;
@@ -571,7 +333,7 @@ mod tests {
     use crate::tests::samples::{Events, HistoryBuilder, fault, lost_write};
     use crate::text::WIDTH;
 
-    fn drawn(
+    fn listed(
         builder: &HistoryBuilder,
         mut anomaly: Anomaly,
         events: &Events,
@@ -581,7 +343,9 @@ mod tests {
         anomaly.operations = (0..history.operations.len() as u32).map(OperationId).collect();
         let events = events.records();
         let around = RunData { history: &history, events: &events, faults, recheck: None };
-        let lines = section(&[&anomaly], 1, around);
+        let mut doc = Document::default();
+        section(&mut doc, &anomaly, Some(around));
+        let lines = doc.lines();
         assert!(lines.iter().all(|line| line.chars().count() <= WIDTH), "{lines:#?}");
         lines.into_iter().map(|line| line.trim_end().to_string()).collect::<Vec<_>>().join("\n")
     }
@@ -593,44 +357,37 @@ mod tests {
         builder.write_unknown(1, 2, "r0", 2, 1_002_000, 1_502_000, "timeout");
         builder.read(2, 3, "r0", Some(2), 1_004_000, 1_006_000);
         builder.read(2, 3, "r0", None, 5_000_000, 5_001_000);
-        let text = drawn(&builder, lost_write(0, "r0"), &Events::default(), &[]);
+        let text = listed(&builder, lost_write(0, "r0"), &Events::default(), &[]);
         insta::assert_snapshot!(text, @r#"
-
         COUNTEREXAMPLE  lost write on "r0": a write that was acknowledged or read is gone, and nothing
                         overwrote it
           proven by 4 of 4 operations
-                    seconds     1.000 1.004 1.006 5.000
-                                |--|--|--|--|--//-|--|
-        > c0 -> n1  write r0=1  [========]     //       ok  <- lost write
-          c1 -> n2  write r0=2     [===========//====>  unknown: timeout
-          c2 -> n3  read r0           [=====]  //       2
-          c2 -> n3  read r0                    // [==]  absent
+          sent     returned  client  node  request     response
+          1.000 s  1.005 s   c0      n1    write r0=1  ok <- lost write
+          1.002 s  1.502 s   c1      n2    write r0=2  unknown: timeout
+          1.004 s  1.006 s   c2      n3    read r0     2
+          5.000 s  5.001 s   c2      n3    read r0     absent
         "#);
     }
 
     #[test]
-    fn two_simultaneous_leaders_are_shown_above_the_operations() {
+    fn two_simultaneous_leaders_are_shown_beside_the_operations() {
         let mut builder = HistoryBuilder::new("register", 3);
         builder.write(0, 1, "r0", 1, 2_500_000, 2_501_000);
         builder.read(2, 3, "r0", None, 2_600_000, 2_601_000);
         let mut events = Events::default();
         events.role(0, 1, Role::Leader).role(2_200_000, 3, Role::Leader);
         let faults = [fault(1, "partition", &[1], 2_000_000, 3_000_000)];
-        let text = drawn(&builder, lost_write(0, "r0"), &events, &faults);
+        let text = listed(&builder, lost_write(0, "r0"), &events, &faults);
         insta::assert_snapshot!(text, @r#"
-
         COUNTEREXAMPLE  lost write on "r0": a write that was acknowledged or read is gone, and nothing
                         overwrote it
           proven by 2 of 2 operations
-                    seconds     2.500 2.600
-                                |--|--|--|
-                    fault       1 partition
-                    leader      n1 n3.....
-        > c0 -> n1  write r0=1  [==]        ok  <- lost write
-          c2 -> n3  read r0           [==]  absent
+          sent     returned  client  node  request     response          leader     faults
+          2.500 s  2.501 s   c0      n1    write r0=1  ok <- lost write  n1 and n3  1
+          2.600 s  2.601 s   c2      n3    read r0     absent            n1 and n3  1
 
-          At 2.500 s, when write r0=1 began: n1 and n3 both claimed to be leader; fault 1 (partition of the
-          leader n1) had been active for 500 ms.
+          c0 sent write r0=1 during fault 1 (partition of the leader n1).
         "#);
     }
 
@@ -651,8 +408,8 @@ mod tests {
                 from + 900_000,
             );
         }
-        let text = drawn(&builder, lost_write(11, "a-register"), &Events::default(), &[]);
-        assert!(text.contains("and 4 more, not drawn"), "{text}");
-        assert!(text.contains("\n> c1011 -> n3"), "{text}");
+        let text = listed(&builder, lost_write(11, "a-register"), &Events::default(), &[]);
+        assert!(text.contains("and 4 more, not shown"), "{text}");
+        assert!(text.contains(" c1011 "), "{text}");
     }
 }

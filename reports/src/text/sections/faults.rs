@@ -1,94 +1,45 @@
-//! The FAULTS section: each fault with its victims, its evidence and its cost.
+//! The FAULTS section: each fault with its victims, its cost and its evidence.
 //!
 //! For example, a kill's row shows that it hit the leader n1, when it was active, how long writes
-//! stopped, and how many were lost. The lines below the row show the plan, and evidence such as
+//! stopped, and how many were lost. The lines below the table show the plan, and evidence such as
 //! `process 4701 of n1 ended, process 4731 replaced it`.
 
-use splitbrain_history::Micros;
 use splitbrain_judge::measure::schedule;
 use splitbrain_record::{
     Effect, FaultRecord, OnLinks, RunRecord, TriggerRecord, process_name, units,
 };
 
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
 /// The maximum number of links to name.
 const LINKS_MAX: usize = 6;
 
-/// Renders the faults in the order they started, each followed by its evidence.
-pub(crate) fn section(run: &RunRecord) -> Vec<String> {
+/// Adds the faults in the order they started.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord) {
     if run.faults.is_empty() {
-        return vec![String::new(), "FAULTS  none were planned".to_string()];
+        return doc.heading("FAULTS", "none were planned");
     }
+    let (seen, planned) = words::faults_seen(run);
+    doc.heading("FAULTS", &format!("{seen} of {} took effect", units::counted(planned, "fault")));
 
     // Faults that never started come last.
     let began = |fault: &FaultRecord| fault.requested.or(fault.in_force);
     let mut faults: Vec<&FaultRecord> = run.faults.iter().collect();
     faults.sort_by_key(|fault| (began(fault).is_none(), began(fault), fault.id));
 
-    let header = ["#", "fault", "hit", "active", "writes stopped", "recovery", "lost"];
-    let rows: Vec<Vec<String>> = faults.iter().map(|fault| row(fault)).collect();
-    let right_aligned = [0];
-    let truncated_column = 2;
-    let mut table_lines =
-        table::blank(&header, &rows, &right_aligned, truncated_column).into_iter();
+    let header = ["#", "fault", "hit", "active", "timing", "writes stopped", "recovery", "lost"];
+    let rows = faults.iter().map(|fault| row(run, fault)).collect();
+    doc.table(Table::new(&header, rows).right_aligned(&[0]));
 
-    let (seen, planned) = words::faults_seen(run);
-    let title = format!("FAULTS  {seen} of {} took effect", units::count(planned));
-    let mut lines = vec![String::new(), title];
-
-    // The table's first line is the header. Every other line is a fault, and we add its evidence
-    // below it.
-    lines.extend(table_lines.next());
-    for (line, fault) in table_lines.zip(faults) {
-        lines.push(line);
-        lines.extend(effect(fault));
+    for fault in faults {
+        doc.item(&format!("  {:<3}", fault.id.0), &format!("planned: {}", fault.description));
+        doc.items("     ", effect(fault));
     }
-
-    lines.extend(timing(run));
-    lines.extend(lost_writes_note(run));
-    lines
 }
 
-/// Explains the `lost` column. Empty if no fault lost a write.
-fn lost_writes_note(run: &RunRecord) -> Vec<String> {
-    if !run.faults.iter().any(|fault| fault.lost_writes.is_some_and(|lost| lost > 0)) {
-        return Vec::new();
-    }
-
-    let text = "acknowledged writes that were sent while the fault was active, or outside all \
-                faults but nearest to this one; a write can count for several faults";
-    table::wrapped("  lost: ", text)
-}
-
-/// Describes how far the faults were from their planned times, which matters for a replay.
-fn timing(run: &RunRecord) -> Vec<String> {
-    let Some(accuracy) = schedule::accuracy(run.load_began, &run.faults) else { return Vec::new() };
-    let most = units::duration(accuracy.most);
-    let conditions = run.faults.iter().filter(|fault| fault.planned.is_none()).count() as u64;
-    let fixed = if conditions > 0 { "with a fixed time " } else { "" };
-
-    let mut text = match accuracy.timed {
-        1 if conditions == 0 => format!("the fault began within {most} of its planned time"),
-        1 => format!("the one fault {fixed}began within {most} of it (fault {})", accuracy.worst.0),
-        _ => format!(
-            "{} of {} faults {fixed}began within {} of their planned times; median difference {}, \
-             largest {most} (fault {})",
-            units::count(accuracy.on_time),
-            units::count(accuracy.timed),
-            units::duration(schedule::ON_TIME),
-            units::duration(accuracy.median),
-            accuracy.worst.0
-        ),
-    };
-
-    if conditions > 0 {
-        text.push_str(&format!("; {} waited for a condition", units::count(conditions)));
-    }
-    table::wrapped("  timing: ", &text)
-}
-
-fn row(fault: &FaultRecord) -> Vec<String> {
+fn row(run: &RunRecord, fault: &FaultRecord) -> Vec<String> {
     let in_force = match (fault.began(), fault.healed) {
         (Some(from), Some(to)) => units::stretch(from, to),
         (Some(from), None) => format!("{}, not healed", units::moment(from)),
@@ -99,12 +50,10 @@ fn row(fault: &FaultRecord) -> Vec<String> {
         fault.kind.to_string(),
         words::victims(fault),
         in_force,
+        words::duration_cell(schedule::miss(run.load_began, fault)),
         stopped(fault),
-        fault.recovered_after.map_or("-".to_string(), |time| time.to_string()),
-        match fault.lost_writes {
-            None => "-".to_string(),
-            Some(lost) => units::count(lost),
-        },
+        words::outage(fault.recovered_after),
+        fault.lost_writes.map_or("-".to_string(), units::count),
     ]
 }
 
@@ -115,10 +64,9 @@ fn stopped(fault: &FaultRecord) -> String {
     if group.is_default() { outage } else { format!("{outage} ({group})") }
 }
 
-/// Renders the lines below a fault's row: its plan, its trigger, and what it did.
+/// Describes a fault's trigger, and what the fault did.
 fn effect(fault: &FaultRecord) -> Vec<String> {
-    let mut texts = vec![format!("planned: {}", fault.description)];
-    texts.extend(describe_trigger(fault));
+    let mut texts = Vec::from_iter(describe_trigger(fault));
 
     texts.push(match &fault.effect {
         Effect::Seen(evidence) => format!("effect: {evidence}"),
@@ -136,8 +84,7 @@ fn effect(fault: &FaultRecord) -> Vec<String> {
         let time = units::duration(backoff);
         texts.push(format!("TCP backed off for {time} after the heal; time limits exclude that"));
     }
-
-    texts.iter().flat_map(|text| table::wrapped("     ", text)).collect()
+    texts
 }
 
 /// Describes the event that a fault waited for, and how soon the fault followed it.
@@ -170,51 +117,10 @@ fn describe_links(fault: &FaultRecord) -> String {
     text
 }
 
-/// Returns the faults that were active at any time from `from` to `to`, inclusive.
-pub(crate) fn in_force(faults: &[FaultRecord], from: Micros, to: Micros) -> Vec<&FaultRecord> {
-    let began = |fault: &&FaultRecord| fault.began().is_some_and(|in_force| in_force <= to);
-    let over = |fault: &&FaultRecord| fault.healed.is_some_and(|healed| healed <= from);
-    faults.iter().filter(began).filter(|fault| !over(fault)).collect()
-}
-
-/// Describes the faults that were active at time `at`, or else the next or previous fault.
-pub(crate) fn at(faults: &[FaultRecord], at: Micros) -> String {
-    let time_from_start =
-        |fault: &FaultRecord| units::duration(Micros(at.0.abs_diff(fault.began().unwrap_or(at).0)));
-
-    let mut active = Vec::new();
-    for fault in in_force(faults, at, at) {
-        let time = time_from_start(fault);
-        active.push(format!("{} had been active for {time}", words::fault(fault)));
-    }
-    if !active.is_empty() {
-        return active.join(", ");
-    }
-
-    let to_come = faults.iter().filter(|fault| fault.began().is_some_and(|from| from > at));
-    if let Some(next) = to_come.min_by_key(|fault| fault.began()) {
-        let name = words::fault(next);
-        let time = time_from_start(next);
-        return format!("no fault was active, and {name} became active {time} later");
-    }
-
-    if let Some((healed, last)) = last_healed(faults, at) {
-        let name = words::fault(last);
-        let time = units::duration(at - healed);
-        return format!("no fault was active; {name} had been healed {time} earlier");
-    }
-
-    "no fault was active".to_string()
-}
-
-/// Returns the last fault that was healed before `at`, and when it was healed.
-fn last_healed(faults: &[FaultRecord], at: Micros) -> Option<(Micros, &FaultRecord)> {
-    let healed = faults.iter().filter_map(|fault| Some((fault.healed?, fault)));
-    healed.filter(|(healed, _)| *healed <= at).max_by_key(|(healed, _)| *healed)
-}
-
 #[cfg(test)]
 mod tests {
+    use splitbrain_history::Micros;
+
     use super::*;
     use crate::tests::samples::fault;
 
@@ -230,22 +136,19 @@ mod tests {
         run.faults[1].unavailable =
             Some(splitbrain_record::Interval { at_least: Micros(0), at_most: None });
 
-        let lines = section(&run);
+        let mut doc = Document::default();
+        section(&mut doc, &run);
+        let lines = doc.lines();
         assert!(lines.iter().all(|line| line.chars().count() <= crate::text::WIDTH));
         insta::assert_snapshot!(lines.join("\n"), @"
-
-        FAULTS  2 of 2 took effect
-          #  fault  hit          active           writes stopped  recovery  lost
-          2  pause  n2 (leader)  2.000 – 3.000 s  unknown         -         2
-             planned: leader
+        FAULTS  2 of 2 faults took effect
+          #  fault  hit          active           timing  writes stopped  recovery  lost
+          2  pause  n2 (leader)  2.000 – 3.000 s  1.24 s  unknown         -         2
+          1  kill   n1 (leader)  3.500 – 4.000 s  -       -               -         -
+          2  planned: leader
              effect: seen
-          1  kill   n1 (leader)  3.500 – 4.000 s  -               -         -
-             planned: leader
+          1  planned: leader
              effect: seen
-          timing: the one fault with a fixed time began within 1.24 s of it (fault 2); 1 waited for a
-                  condition
-          lost: acknowledged writes that were sent while the fault was active, or outside all faults but
-                nearest to this one; a write can count for several faults
         ");
     }
 
@@ -271,7 +174,7 @@ mod tests {
             details: "\n  = help: see its log".to_string(),
         });
         let lines = effect(&fault);
-        let shown: Vec<&str> = lines.iter().skip(2).map(|line| line.trim()).collect();
+        let shown: Vec<&str> = lines.iter().skip(1).map(|line| line.trim()).collect();
         assert_eq!(shown, ["FAILED: n1 did not answer for 15 s", "= help: see its log"]);
     }
 }

@@ -1,29 +1,46 @@
 //! The CHECKERS, GATES and EVIDENCE sections: each rule and its result.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use splitbrain_history::verdict::{AnomalyKind, Judgement};
+use splitbrain_judge::measure::main_anomaly;
 use splitbrain_record::{Check, Outcome, RunRecord, units};
 
-use super::assertions;
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
-/// Renders each checker's verdict and summary, and also its counters if `counts` is set.
-pub(crate) fn checkers(judgements: &[Judgement], counts: bool) -> Vec<String> {
-    let name_width = judgements.iter().map(|judgement| judgement.checker.len()).max().unwrap_or(0);
-    let mut lines = Vec::new();
+/// How many kinds of anomaly get an example, besides the one that has the counterexample.
+const OTHERS_MAX: usize = 3;
+
+/// Adds each checker's verdict, summary and counters. `main_kind` is the kind of anomaly that the
+/// run expects, if any.
+pub(crate) fn checkers(
+    doc: &mut Document,
+    judgements: &[Judgement],
+    main_kind: Option<AnomalyKind>,
+) {
+    let Some(name_width) = judgements.iter().map(|judgement| judgement.checker.len()).max() else {
+        return;
+    };
+    doc.heading("CHECKERS", "");
     for judgement in judgements {
-        lines.extend(checker(judgement, name_width, counts));
+        checker(doc, judgement, name_width);
     }
+    doc.items("  ", lost_writes_note(judgements));
 
-    if let Some(note) = lost_writes_note(judgements) {
-        lines.extend(table::wrapped("  ", note));
+    let mut kinds = BTreeSet::new();
+    let mut examples = main_anomaly::listed(judgements, main_kind);
+    examples.retain(|anomaly| kinds.insert(anomaly.kind));
+    for other in examples.iter().skip(1).take(OTHERS_MAX) {
+        let name = words::anomaly(other.kind);
+        doc.item("  also found  ", &format!("{name}: {}", other.explanation.join(" ")));
     }
-    table::titled("CHECKERS", lines)
 }
 
-/// Renders one checker's lines, with its name padded to `name_width`.
-fn checker(judgement: &Judgement, name_width: usize, counts: bool) -> Vec<String> {
+/// Adds one checker's lines, with its name padded to `name_width`.
+fn checker(doc: &mut Document, judgement: &Judgement, name_width: usize) {
     let verdict = judgement.verdict.to_string();
     let label = format!("  {:name_width$}  {verdict:7}  ", judgement.checker);
     let indent = " ".repeat(label.len());
@@ -31,20 +48,19 @@ fn checker(judgement: &Judgement, name_width: usize, counts: bool) -> Vec<String
     // Don't print the counts twice if the summary is just a list of counts.
     let found = words::all(&judgement.found);
     let is_list = !found.is_empty() && judgement.summary == by_name(judgement);
-    let mut lines = table::wrapped(&label, if is_list { &found } else { &judgement.summary });
+    doc.item(&label, if is_list { &found } else { &judgement.summary });
 
     // Leave out counters that are zero.
     let nonzero = judgement.counts.iter().filter(|(_, number)| **number > 0);
     let counters: Vec<String> =
         nonzero.map(|(name, number)| format!("{name} {}", units::count(*number))).collect();
-    if counts && !counters.is_empty() {
-        lines.extend(table::wrapped(&indent, &format!("counted: {}", counters.join(", "))));
+    if !counters.is_empty() {
+        doc.item(&indent, &format!("counted: {}", counters.join(", ")));
     }
 
     if !found.is_empty() && !is_list {
-        lines.extend(table::wrapped(&indent, &format!("found: {found}")));
+        doc.item(&indent, &format!("found: {found}"));
     }
-    lines
 }
 
 /// Explains why two checkers counted different numbers of lost writes, if they did.
@@ -75,37 +91,16 @@ fn by_name(judgement: &Judgement) -> String {
     found.collect::<Vec<_>>().join(", ")
 }
 
-/// Renders every gate with its rule and what we observed.
-pub(crate) fn gates(run: &RunRecord) -> Vec<String> {
-    [gate_table(run, run.gates()), output_of_checks(run), assertions::incidents(run)].concat()
-}
-
-/// Quotes the output from user checks that did not hold.
-pub(crate) fn output_of_checks(run: &RunRecord) -> Vec<String> {
-    let mut lines = Vec::new();
-    for check in run.missed_user_checks().filter(|check| !check.output.is_empty()) {
-        let name = &check.name;
-        let heading =
-            format!("CHECK {name}  the end of its output; all of it is in check-{name}.log");
-        lines.extend([String::new(), heading]);
-        lines.extend(check.output.iter().map(|line| format!("  | {line}")));
-    }
-    lines
-}
-
-/// Renders every evidence requirement.
-pub(crate) fn evidence(run: &RunRecord) -> Vec<String> {
-    evidence_table(run, run.evidence())
-}
-
-fn gate_table<'r>(run: &RunRecord, gates: impl Iterator<Item = &'r Check>) -> Vec<String> {
-    let rows: Vec<Vec<String>> = gates.map(|gate| row(run, gate)).collect();
-    table::folded_section("GATES", &["gate", "result", "rule", "observed"], &rows)
-}
-
-fn evidence_table<'r>(run: &RunRecord, checks: impl Iterator<Item = &'r Check>) -> Vec<String> {
-    let rows: Vec<Vec<String>> = checks.map(|check| row(run, check)).collect();
-    table::folded_section("EVIDENCE", &["evidence", "result", "required", "found"], &rows)
+/// Adds every gate and every evidence requirement, with its rule and what we observed.
+pub(crate) fn tables(doc: &mut Document, run: &RunRecord) {
+    let mut add = |title, header: [&'static str; 4], checks: Vec<&Check>| {
+        if !checks.is_empty() {
+            doc.heading(title, "");
+            doc.table(Table::new(&header, checks.iter().map(|check| row(run, check)).collect()));
+        }
+    };
+    add("GATES", ["gate", "result", "rule", "observed"], run.gates().collect());
+    add("EVIDENCE", ["evidence", "result", "required", "found"], run.evidence().collect());
 }
 
 /// Renders a check's row. Outcomes that the run's expectation doesn't accept are in capitals.
@@ -136,7 +131,11 @@ mod tests {
     fn two_checkers_that_count_lost_writes_differently_are_told_apart() {
         let all = judgement("linearizable", Verdict::Fail, "", &[lost_write(0, "s/")]);
         let acknowledged = judgement("lost-write", Verdict::Pass, "none is lost", &[]);
-        let rendered = |judgements: &[Judgement]| checkers(judgements, false).join(" ");
+        let rendered = |judgements: &[Judgement]| {
+            let mut doc = Document::default();
+            checkers(&mut doc, judgements, None);
+            doc.lines().join(" ")
+        };
         assert!(rendered(&[all.clone(), acknowledged]).contains("that no node acknowledged"));
         let same = judgement("lost-write", Verdict::Fail, "one", &[lost_write(0, "s/")]);
         assert!(!rendered(&[all, same]).contains("that no node acknowledged"));

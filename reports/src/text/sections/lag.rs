@@ -8,17 +8,19 @@ use splitbrain_judge::measure::lag::{self, Lag};
 use splitbrain_record::{RunRecord, units};
 
 use crate::text::RunDetail;
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
 /// A shorter lag may just be the interval between two status polls.
 const LAG_MIN: Micros = Micros(100_000);
 
-/// Renders a row for each node. Empty if no node was behind.
-pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+/// Adds a row for each node, unless no node was behind.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
     let load = Window { from: run.load_began, to: run.load_began + run.load };
     let lags = lag::by_node(&detail.events, load);
     if lags.values().all(|lag| lag.behind < LAG_MIN) {
-        return Vec::new();
+        return;
     }
 
     let stalest_reads = lag::read(&detail.history);
@@ -26,8 +28,8 @@ pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         lags.iter().map(|(node, lag)| row(*node, lag, stalest_reads.get(node).copied())).collect();
 
     let header = ["node", "behind", "at", "positions", "says", "reads"];
-    let title = "LAG  maximum replication lag behind the leader";
-    table::titled(title, table::blank(&header, &rows, &[1, 2, 3, 4, 5], 0))
+    doc.heading("LAG", "maximum replication lag behind the leader");
+    doc.table(Table::new(&header, rows).right_aligned(&[1, 2, 3, 4, 5]));
 }
 
 fn row(node: NodeId, lag: &Lag, stalest_read: Option<Micros>) -> Vec<String> {

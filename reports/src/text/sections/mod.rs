@@ -1,6 +1,5 @@
 //! The sections of a report. Each renders one aspect of a run or a suite as plain lines.
 
-pub(crate) mod answer;
 pub(crate) mod assertions;
 pub(crate) mod checked;
 pub(crate) mod commands;
@@ -11,11 +10,12 @@ pub(crate) mod gates;
 pub(crate) mod lag;
 pub(crate) mod next;
 pub(crate) mod operations;
+pub(crate) mod outcomes;
 pub(crate) mod regions;
 pub(crate) mod scenarios;
 pub(crate) mod standard;
-pub(crate) mod summary;
 pub(crate) mod timeline;
+pub(crate) mod unfinished;
 pub(crate) mod verdict;
 pub(crate) mod warnings;
 pub(crate) mod watch;

@@ -1,20 +1,40 @@
-//! The NEXT section with commands to copy, and the last line with the exit code.
-
-use std::collections::BTreeSet;
+//! The commands to try next, and the last line with the exit code.
 
 use splitbrain_history::verdict::Verdict;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
-use splitbrain_record::{RunRecord, RunResult, SuiteRecord, page, units};
+use splitbrain_record::{RunRecord, RunResult, SuiteRecord};
 
-use crate::text::layout::table::{paragraph, wrapped};
+use crate::text::layout::document::Document;
 use crate::text::layout::words;
 
-/// Renders the commands for investigating a failed run or a canary.
-pub(crate) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
+/// Adds the few commands that the screen has room for.
+pub(crate) fn first_steps(doc: &mut Document, suite: &SuiteRecord, run: &RunRecord) {
     let folder = words::directory(suite, run);
-    let mut lines = vec![String::new(), "NEXT".to_string()];
-    let mut add = |label: &str, command: String| lines.extend(page::command(label, &command));
+    doc.gap();
 
+    if let Some(command) = advice(run) {
+        doc.command("  Advice:  ", &command);
+    }
+    doc.command("  Details: ", &format!("splitbrain report {folder}"));
+    // We only have the nodes' logs if we started them, which is also when their traffic goes
+    // through the harness.
+    if run.target.network.is_some() {
+        doc.command("  Logs:    ", &format!("splitbrain logs {folder}"));
+    }
+    if run.result == RunResult::Fail {
+        doc.command("  Repeat:  ", &format!("splitbrain replay {folder}"));
+    }
+}
+
+/// Adds the NEXT section, with all commands for investigating a run.
+pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord, run: &RunRecord) {
+    let folder = words::directory(suite, run);
+    doc.heading("NEXT", "");
+    let mut add = |label: &str, command: String| doc.command(label, &command);
+
+    if let Some(command) = advice(run) {
+        add("  advice        ", command);
+    }
     let anomaly = main_anomaly(&run.judgements, run.main_kind()).map(|main| main.anomaly);
     if let Some(anomaly) = anomaly {
         let key = words::quoted(anomaly.key.as_str());
@@ -41,52 +61,15 @@ pub(crate) fn run(suite: &SuiteRecord, run: &RunRecord) -> Vec<String> {
     {
         add("  shrink        ", format!("splitbrain shrink {folder}"));
     }
-    lines
 }
 
-/// How many hex digits to show from a suite's hash.
-const HASH_SHOWN: usize = 12;
-
-/// Renders the command that repeats the suite.
-pub(crate) fn again(suite: &SuiteRecord) -> Vec<String> {
-    let SuiteRecord { version, took, .. } = suite;
-    let mut lines = page::command("ran          ", &command_with_seed(suite));
-
-    let build = format!("in {} with splitbrain {version}", units::duration(*took));
-    lines.extend(wrapped("             ", &build));
-    let inputs = inputs(suite);
-    if !inputs.is_empty() {
-        lines.extend(wrapped("             ", &inputs.join("; ")));
-    }
-
-    lines
+/// Returns the command that explains why a run is undecided.
+fn advice(run: &RunRecord) -> Option<String> {
+    let cause = run.checks.iter().filter_map(|check| check.outcome.cause()).min()?;
+    (run.result == RunResult::Undecided).then(|| format!("splitbrain explain {cause}"))
 }
 
-/// Returns a suite's command, adding `--seed` if it would otherwise pick a different seed.
-fn command_with_seed(suite: &SuiteRecord) -> String {
-    let SuiteRecord { command, seed, .. } = suite;
-    // These commands take the seed from the recorded run.
-    let repeats = ["replay", "shrink"].map(|name| format!("splitbrain {name} "));
-    let has_seed =
-        command.contains("--seed") || repeats.iter().any(|start| command.starts_with(start));
-    if has_seed { command.clone() } else { format!("{command} --seed {seed}") }
-}
-
-/// Lists the inputs that the command doesn't determine: the suite's contents, and the kind of
-/// network.
-fn inputs(suite: &SuiteRecord) -> Vec<String> {
-    let mut inputs = Vec::new();
-    if let Some(hash) = suite.suite_sha256.as_ref().and_then(|hash| hash.get(..HASH_SHOWN)) {
-        inputs.push(format!("suite sha256 {hash}"));
-    }
-
-    let paths = suite.runs.iter().flat_map(|run| &run.target.network);
-    let networks: BTreeSet<String> = paths.map(|path| format!("network: {path}")).collect();
-    inputs.extend(networks);
-    inputs
-}
-
-/// Renders the exit code and its reason.
-pub(crate) fn exit(code: u8, reason: &str) -> Vec<String> {
-    paragraph(&format!("exit {code}: "), reason)
+/// Adds the exit code and its reason.
+pub(crate) fn exit(doc: &mut Document, code: u8, reason: &str) {
+    doc.paragraph(&format!("exit {code}: "), reason);
 }

@@ -2,76 +2,62 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_history::History;
 use splitbrain_history::operation::Reason;
-use splitbrain_history::{History, Micros};
 use splitbrain_judge::measure::availability;
-use splitbrain_record::{LatencyRecord, RunRecord, units};
+use splitbrain_record::{LatencyRecord, OperationStats, RunRecord, units};
 
 use super::commands;
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
-/// Renders the OPERATIONS section: a row for each kind of operation, a total row if there are
-/// several kinds, and the error reasons.
-pub(crate) fn section(run: &RunRecord) -> Vec<String> {
+/// Adds a row for each kind of operation, a total row if there are several kinds, and the error
+/// reasons.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord) {
     if !run.commands.is_empty() {
-        return commands::section(run);
+        return commands::section(doc, run);
     }
-
-    let mut lines = vec![String::new(), format!("OPERATIONS  {}", load(run))];
+    doc.heading("OPERATIONS", &load(run));
     if run.operations.is_empty() {
-        lines.push("  none: no client sent an operation".to_string());
-        return lines;
+        return doc.item("  ", "none: no client sent an operation");
     }
 
-    let mut rows: Vec<Vec<String>> = Vec::new();
-    let mut total = Outcomes::default();
+    let mut rows = Vec::new();
     for stats in &run.operations {
-        let outcomes = Outcomes { ok: stats.ok, fail: stats.fail, info: stats.info };
         let latency = LatencyRecord { p50: stats.p50, p99: stats.p99, max: stats.max };
-        rows.push(row(&stats.kind.to_string(), outcomes, latency, run.load));
-
-        total.ok += stats.ok;
-        total.fail += stats.fail;
-        total.info += stats.info;
+        rows.push(row(run, &stats.kind.to_string(), std::slice::from_ref(stats), latency));
     }
     if rows.len() > 1 {
-        rows.push(row("all", total, run.latency, run.load));
+        rows.push(row(run, "all", &run.operations, run.latency));
     }
 
     let header = ["kind", "ok", "failed", "unknown", "ok rate", "p50", "p99", "max"];
-    let right_aligned = [1, 2, 3, 4, 5, 6, 7];
-    let truncated_column = 0;
-    lines.extend(table::blank(&header, &rows, &right_aligned, truncated_column));
-    lines.extend(reasons(run));
-    if let Some(percent) = run.ok_outside_faults {
-        lines.push(format!("  ok outside faults: {percent} %"));
-    }
-    lines
+    doc.table(Table::new(&header, rows).right_aligned(&[1, 2, 3, 4, 5, 6, 7]));
+    doc.items("  not ok: ", reasons(run));
+    doc.items("  ok outside faults: ", run.ok_outside_faults.map(|percent| format!("{percent} %")));
 }
 
-/// How many operations succeeded, failed, and had an unknown outcome.
-#[derive(Clone, Copy, Default)]
-struct Outcomes {
-    ok: u64,
-    fail: u64,
-    info: u64,
+/// Returns the row that sums up these kinds of operation.
+fn row(
+    run: &RunRecord,
+    name: &str,
+    kinds: &[OperationStats],
+    latency: LatencyRecord,
+) -> Vec<String> {
+    let ok = kinds.iter().map(|kind| kind.ok).sum();
+    let failed = kinds.iter().map(|kind| kind.fail).sum();
+    let unknown = kinds.iter().map(|kind| kind.info).sum();
+
+    let mut cells = vec![name.to_string()];
+    cells.extend([ok, failed, unknown].map(units::count));
+    cells.push(units::rate(ok, run.load));
+    cells.extend([latency.p50, latency.p99, latency.max].map(words::duration_cell));
+    cells
 }
 
-fn row(name: &str, outcomes: Outcomes, latency: LatencyRecord, load: Micros) -> Vec<String> {
-    vec![
-        name.to_string(),
-        units::count(outcomes.ok),
-        units::count(outcomes.fail),
-        units::count(outcomes.info),
-        units::rate(outcomes.ok, load),
-        words::duration_cell(latency.p50),
-        words::duration_cell(latency.p99),
-        words::duration_cell(latency.max),
-    ]
-}
-
-/// Renders each node's success rate, for a store where all nodes serve requests.
-pub(crate) fn by_node(run: &RunRecord, history: &History) -> Vec<String> {
+/// Adds each node's success rate, for a store where all nodes serve requests.
+pub(crate) fn by_node(doc: &mut Document, run: &RunRecord, history: &History) {
     let mut shares = Vec::new();
     for (node, availability) in availability::by_node(history) {
         if let Some(share) = availability.share() {
@@ -79,10 +65,9 @@ pub(crate) fn by_node(run: &RunRecord, history: &History) -> Vec<String> {
         }
     }
 
-    if run.leaders.is_one() || shares.is_empty() {
-        return Vec::new();
+    if !run.leaders.is_one() && !shares.is_empty() {
+        doc.item("  ok at each node: ", &shares.join(", "));
     }
-    table::wrapped("  ok at each node: ", &shares.join(", "))
 }
 
 /// Describes the load: clients, rate, duration and timeout.
@@ -106,8 +91,8 @@ pub(crate) fn load(run: &RunRecord) -> String {
     )
 }
 
-/// Renders why operations did not succeed, the most frequent reason first.
-fn reasons(run: &RunRecord) -> Vec<String> {
+/// Says why operations did not succeed, the most frequent reason first.
+fn reasons(run: &RunRecord) -> Option<String> {
     let mut counts: BTreeMap<&Reason, u64> = BTreeMap::new();
     for (reason, number) in run.operations.iter().flat_map(|kind| &kind.reasons) {
         *counts.entry(reason).or_default() += number;
@@ -123,5 +108,5 @@ fn reasons(run: &RunRecord) -> Vec<String> {
         parts.push(format!("not sent {} (no client was free)", units::count(run.shed)));
     }
 
-    if parts.is_empty() { Vec::new() } else { table::wrapped("  not ok: ", &parts.join(", ")) }
+    (!parts.is_empty()).then(|| parts.join(", "))
 }

@@ -5,12 +5,14 @@ use splitbrain_judge::measure::regions::{at_least, writes};
 use splitbrain_record::{DistanceRecord, RunRecord, units};
 
 use crate::text::RunDetail;
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::table::Table;
+use crate::text::layout::words;
 
-/// Renders the REGIONS section: write latency by the leader's region and the receiving node's
-/// region, next to the minimum latency that the distances allow. Empty without regions.
-pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
-    let Some(regions) = &run.regions else { return Vec::new() };
+/// Adds the REGIONS section: write latency by the leader's region and the receiving node's
+/// region, next to the minimum latency that the distances allow. Does nothing without regions.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
+    let Some(regions) = &run.regions else { return };
     let cluster = ClusterHistory::reconstruct(run.target.nodes, &detail.events, &run.faults);
 
     let mut rows = Vec::new();
@@ -27,19 +29,15 @@ pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         ]);
     }
 
-    let title = "REGIONS  write latency from reaching the leader and a majority";
     let header = ["leader in", "asked in", "distance", "writes", "median", "99 %"];
-    let right_aligned = [2, 3, 4, 5];
-    let truncated_column = 0;
-    let table_lines = table::blank(&header, &rows, &right_aligned, truncated_column);
-    let mut lines = table::titled(title, table_lines);
+    doc.heading("REGIONS", "write latency from reaching the leader and a majority");
+    doc.table(Table::new(&header, rows).right_aligned(&[2, 3, 4, 5]));
 
     if let Some(clients) = &regions.clients {
-        lines.push(format!("  clients: all in {clients}; round trips start and end there"));
+        doc.item("  clients: ", &format!("all in {clients}; round trips start and end there"));
     }
     let distances: Vec<String> = regions.distances.iter().map(measured_and_planned).collect();
-    lines.extend(table::wrapped("  measured: ", &distances.join("; ")));
-    lines
+    doc.item("  measured: ", &distances.join("; "));
 }
 
 /// Formats a distance: `eu-us 81 ms of 80 ms`.

@@ -1,31 +1,29 @@
-//! Caveats for the LOSSES section: the store's scenarios that were not run, and the scenarios where
+//! Caveats for the FINDINGS section: the store's scenarios that were not run, and the scenarios where
 //! a setting is known to fail.
 
 use splitbrain_record::{Scenario, TargetRecord};
 
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
 
-/// Lists the scenarios that were left out, after an empty line. Scenarios where one of `target`'s
-/// settings is known to fail come first. Empty if all scenarios were run.
-pub(crate) fn left_out(scenarios: &[Scenario], target: &TargetRecord) -> Vec<String> {
+/// Lists the scenarios that were left out. Those in which one of `target`'s settings is known to
+/// fail come first.
+pub(crate) fn left_out(doc: &mut Document, scenarios: &[Scenario], target: &TargetRecord) {
     let left_out: Vec<&Scenario> =
         scenarios.iter().filter(|scenario| scenario.is_left_out).collect();
     if left_out.is_empty() {
-        return Vec::new();
+        return;
     }
 
-    let mut lines = vec![String::new()];
-    for warning in left_out.iter().filter_map(|scenario| warning(scenario, target)) {
-        lines.extend(table::wrapped("  known to fail: ", &warning));
-    }
-
-    let advice = "these scenarios; run their suites with the same --set";
-    lines.extend(table::wrapped("  left out: ", advice));
+    doc.items(
+        "  known to fail: ",
+        left_out.iter().filter_map(|scenario| warning(scenario, target)),
+    );
+    doc.item("  left out: ", "these scenarios; run their suites with the same --set");
     for group in left_out.chunk_by(|scenario, next| scenario.suite == next.suite) {
         let runs: Vec<&str> = group.iter().map(|scenario| scenario.run.as_str()).collect();
-        lines.extend(table::wrapped(&format!("    {}: ", group[0].suite), &runs.join(", ")));
+        doc.item(&format!("    {}: ", group[0].suite), &runs.join(", "));
     }
-    lines
 }
 
 /// Names the scenarios that are known to fail with a setting that `recommended` has, but `original`
@@ -37,7 +35,7 @@ pub(crate) fn objections(
 ) -> Vec<String> {
     let others = scenarios.iter().filter(|scenario| warning(scenario, original).is_none());
     let warnings = others.filter_map(|scenario| warning(scenario, recommended));
-    warnings.flat_map(|warning| table::wrapped("      but not safe: ", &warning)).collect()
+    warnings.collect()
 }
 
 /// Names a shipped test in which one of the target's settings is known to fail, with its command.

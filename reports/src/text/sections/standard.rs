@@ -13,28 +13,32 @@ use splitbrain_record::{
     Obstacle, Resources, RunResult, StandardScope, SuiteRecord, Untested, Use,
 };
 
-use crate::text::layout::{table, words};
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
 
-/// Renders a paragraph for each guarantee, or nothing if `suite` has no standard tests.
-pub(crate) fn scope(suite: &SuiteRecord) -> Vec<String> {
-    suite.plan.standard.iter().flat_map(paragraph).collect()
+/// Adds a paragraph for each guarantee, or nothing if `suite` has no standard tests.
+pub(crate) fn scope(doc: &mut Document, suite: &SuiteRecord) {
+    for scope in &suite.plan.standard {
+        paragraph(doc, scope);
+    }
 }
 
-fn paragraph(scope: &StandardScope) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    lines.extend(scope.guarantee.iter().map(|name| format!("Guarantee {name}:")));
+fn paragraph(doc: &mut Document, scope: &StandardScope) {
+    doc.gap();
+    doc.items("", scope.guarantee.iter().map(|name| format!("Guarantee {name}:")));
     if let Some(result) = scope.stopped_by {
-        lines.extend(table::wrapped("", why_stopped(result)));
-        return lines;
+        return doc.item("", why_stopped(result));
     }
 
     let mut sentences = vec![format!("Workloads: {}.", words::row(&scope.workloads))];
     sentences.extend(resources_in_use(scope.resources));
     sentences.extend(scope.failover.clone());
-    lines.extend(table::wrapped("", &sentences.join(" ")));
+    doc.item("", &sentences.join(" "));
 
-    lines.extend(untested(&scope.untested));
-    lines
+    if !scope.untested.is_empty() {
+        doc.item("", "Not tested:");
+        untested(doc, &scope.untested);
+    }
 }
 
 fn why_stopped(baseline: RunResult) -> &'static str {
@@ -62,8 +66,7 @@ fn resources_in_use(resources: Resources) -> Option<String> {
 }
 
 /// Lists what was left out, with one item for each reason.
-pub(crate) fn untested(all: &[Untested]) -> Vec<String> {
-    let mut lines = Vec::new();
+fn untested(doc: &mut Document, all: &[Untested]) {
     let mut listed = Vec::new();
     for Untested { obstacle, .. } in all {
         if listed.contains(&obstacle) {
@@ -78,14 +81,9 @@ pub(crate) fn untested(all: &[Untested]) -> Vec<String> {
             Obstacle::NotApplicable(why) => format!("not applicable, because {why}"),
             Obstacle::Failover(why) | Obstacle::Target(why) => why.clone(),
         };
-        lines.extend(table::wrapped("  - ", &format!("{}: {reason}", names.join(", "))));
+        doc.item("  - ", &format!("{}: {reason}", names.join(", ")));
     }
-
-    if !lines.is_empty() {
-        lines.insert(0, "Not tested:".to_string());
-    }
-    lines.extend(remedies(all));
-    lines
+    doc.code("text", remedies(all));
 }
 
 /// Says how to get what this machine lacks, with each remedy once.
@@ -107,14 +105,15 @@ pub fn machine_warning(untestable: &[Untested]) -> Option<String> {
         return None;
     }
 
-    let mut lines = table::wrapped(
+    let mut doc = Document::default();
+    doc.item(
         "warning: ",
         "this machine cannot run every test. Splitbrain can still find a failure, but it will not \
          report a pass while a test that applies to your store is missing.",
     );
-    lines.extend(untested(&impossible).into_iter().skip(1));
-    lines.push("  = help: or accept the missing tests with `--waive machine`".to_string());
-    Some(lines.join("\n"))
+    untested(&mut doc, &impossible);
+    doc.item("  = help: ", "or accept the missing tests with `--waive machine`");
+    Some(doc.lines().join("\n"))
 }
 
 fn name(untested: &Untested) -> String {

@@ -24,6 +24,7 @@ use splitbrain_record::{CheckName, Convergence, GroupId, RunRecord, page, units}
 
 use super::commands;
 use crate::text::RunDetail;
+use crate::text::layout::document::Document;
 use crate::text::layout::{table, theme, words};
 
 /// Columns for the scales on the right.
@@ -35,8 +36,8 @@ const TICK: usize = 10;
 /// The maximum number of groups that get a row.
 const GROUPS_MAX: usize = 6;
 
-/// Renders a run's timeline: rows for the faults, the nodes and the clients, below one time axis.
-pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
+/// Adds a run's timeline: rows for the faults, the nodes and the clients, below one time axis.
+pub(crate) fn section(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
     // A row has two spaces before its label and one after it.
     let columns = page::width() - 3 - LABEL - SCALE;
     let timeline = Timeline::new(
@@ -47,11 +48,10 @@ pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         columns,
     );
     if timeline.columns.is_empty() {
-        return Vec::new();
+        return;
     }
 
-    let mut lines = title(run, &timeline);
-    lines.extend(axis(&timeline));
+    let mut lines = axis(&timeline);
 
     // The faults, and the cluster's state.
     lines.extend(fault_rows(&timeline));
@@ -83,7 +83,9 @@ pub(crate) fn section(run: &RunRecord, detail: &RunDetail) -> Vec<String> {
         "assertion",
         &failed.filter_map(|incident| timeline.column_of(incident.at)).collect::<Vec<_>>(),
     ));
-    lines
+
+    doc.heading("TIMELINE", &caption(run, &timeline));
+    doc.code("text", lines);
 }
 
 /// Returns the interval to draw. It starts at the last whole second before the load, and extends
@@ -116,8 +118,8 @@ fn row(label: &str, columns: &str) -> String {
     format!("  {:LABEL$} {columns}", table::shortened(label, LABEL))
 }
 
-/// Renders an empty line and the title, with the column duration and the legend.
-fn title(run: &RunRecord, timeline: &Timeline) -> Vec<String> {
+/// Returns a column's duration and the legend.
+fn caption(run: &RunRecord, timeline: &Timeline) -> String {
     let mut legend = node_legend(timeline);
     if !timeline.groups.is_empty() {
         legend.push_str(&group_legend(timeline));
@@ -127,7 +129,7 @@ fn title(run: &RunRecord, timeline: &Timeline) -> Vec<String> {
     }
 
     let column = timeline.column.as_secs_f64();
-    table::paragraph("TIMELINE  ", &format!("one column = {column} s; {legend}"))
+    format!("one column = {column} s; {legend}")
 }
 
 /// Explains the glyphs that appear in the node rows and the differences row.
@@ -413,7 +415,9 @@ mod tests {
         run.judgements = check_run(&history).judgements;
         let listed = run.judgements.iter().map(|judgement| judgement.anomalies.len()).max();
         assert_eq!(listed, Some(Judgement::ANOMALIES_MAX));
-        let lines = section(&run, &RunDetail { history, events: Vec::new() });
+        let mut doc = Document::default();
+        section(&mut doc, &run, &RunDetail { history, events: Vec::new() });
+        let lines = doc.lines();
         let columns = lines.iter().find(|line| line.starts_with("  ok/s")).unwrap();
         let columns = columns.chars().filter(|glyph| theme::LEVELS.contains(glyph)).count();
         let marks = lines.iter().find(|line| line.starts_with("  lost writes")).unwrap();

@@ -3,11 +3,20 @@
 use splitbrain_judge::ExitCode;
 use splitbrain_record::{Purpose, RunResult, SuiteRecord, page, units};
 
-use crate::text::layout::{table, words};
+use super::findings;
+use crate::text::Style;
+use crate::text::layout::document::Document;
+use crate::text::layout::words;
 
-/// Renders an empty line and the verdict for an exit code. The last line always has the verdict. If
-/// `reason` doesn't fit there, we print it above.
-pub(crate) fn lines(code: u8, reason: &str) -> Vec<String> {
+/// Renders an empty line and the verdict for an exit code.
+pub fn verdict(code: u8, reason: &str, style: &Style) -> String {
+    let mut doc = Document::default();
+    last_line(&mut doc, code, reason);
+    format!("\n{}", doc.text(style))
+}
+
+/// Adds the verdict for an exit code. If `reason` doesn't fit on that line, we put it above.
+pub(crate) fn last_line(doc: &mut Document, code: u8, reason: &str) {
     const RESULTS: [RunResult; 5] = [
         RunResult::Pass,
         RunResult::Fail,
@@ -18,34 +27,38 @@ pub(crate) fn lines(code: u8, reason: &str) -> Vec<String> {
     let result = RESULTS.into_iter().find(|result| ExitCode::from_result(*result) as u8 == code);
     let word = result.map_or("STOPPED", words::result);
 
-    let line = format!("{word}  {reason}");
-    if line.chars().count() <= page::width() && !line.contains('\n') {
-        return vec![String::new(), line];
+    let label = format!("{word}  ");
+    doc.gap();
+    if label.len() + reason.chars().count() <= page::width() && !reason.contains('\n') {
+        doc.item(&label, reason);
+    } else {
+        doc.items("", reason.lines());
+        doc.item(&label, "see above");
     }
-
-    let mut lines = vec![String::new()];
-    lines.extend(reason.lines().flat_map(|line| table::wrapped("", line)));
-    lines.push(format!("{word}  see above"));
-    lines
 }
 
-/// Renders a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
-pub(crate) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
+/// Adds a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
+pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
+    if !suite.repeated.is_empty() {
+        let names = words::row(&suite.repeated);
+        let note = format!("{names} had no result while short of CPU time, and ran again alone.");
+        doc.paragraph("Note: ", &note);
+    }
+
+    let suite = &*findings::without_alternatives(suite);
     if suite.is_empty_part() {
-        return table::paragraph("DONE  ", &suite.exit_reason);
+        return doc.paragraph("DONE  ", &suite.exit_reason);
     }
     if is_clean_by_hand(suite) {
         let operations = units::counted(words::operations(&suite.runs[0]), "operation");
-        return lines(
-            suite.exit_code,
-            &format!("no anomalies in {operations}, but a pass needs `splitbrain run`"),
-        );
+        let reason = format!("no anomalies in {operations}, but a pass needs `splitbrain run`");
+        return last_line(doc, suite.exit_code, &reason);
     }
 
     // Missing runs and interrupts can decide a suite's result even though no run has that result.
     let deciding = suite.runs.iter().filter(|run| run.result == suite.result).count();
     if words::was_stopped(suite) || deciding == 0 {
-        return lines(suite.exit_code, &suite.exit_reason);
+        return last_line(doc, suite.exit_code, &suite.exit_reason);
     }
 
     let mut text = match suite.result {
@@ -60,17 +73,14 @@ pub(crate) fn suite_lines(suite: &SuiteRecord) -> Vec<String> {
         }
         None => text.push_str(&format!(" (seed {})", suite.seed)),
     }
-    [failed_tests(suite), lines(suite.exit_code, &text)].concat()
-}
 
-/// Names the failed tests if there are several, since some may have scrolled off the screen by now.
-fn failed_tests(suite: &SuiteRecord) -> Vec<String> {
+    // Name the failed tests if there are several, since some may have scrolled off the screen by now.
     let failed = suite.runs.iter().filter(|run| run.result == RunResult::Fail);
     let names: Vec<&str> = failed.map(|run| run.name.as_str()).collect();
-    if names.len() < 2 {
-        return Vec::new();
+    if names.len() > 1 {
+        doc.paragraph("Failed: ", &names.join(", "));
     }
-    table::paragraph("Failed: ", &names.join(", "))
+    last_line(doc, suite.exit_code, &text);
 }
 
 /// Returns whether `check` at the interactive prompt found nothing. A few operations are never

@@ -10,13 +10,10 @@ use splitbrain_record::{
 };
 
 use super::{commands, scenarios};
-use crate::text::RunDetail;
-use crate::text::layout::{table, words};
+use crate::text::layout::words;
+use crate::text::{LoadDetail, RunDetail};
 
-pub(crate) fn lines(
-    suite: &SuiteRecord,
-    detail: &dyn Fn(&RunRecord) -> Option<RunDetail>,
-) -> Vec<String> {
+pub(crate) fn all(suite: &SuiteRecord, detail: LoadDetail<'_>) -> Vec<String> {
     let runs: Vec<_> = suite.runs.iter().flat_map(RunRecord::workloads).collect();
     let mut warnings = Vec::new();
 
@@ -45,8 +42,7 @@ pub(crate) fn lines(
         ));
     }
     warnings.extend(never_held(&assertion_coverage(&suite.runs).never_held()));
-
-    warnings.iter().flat_map(|warning| table::wrapped("Warning: ", warning)).collect()
+    warnings
 }
 
 /// Warns if the members changed but the replicas were not compared. A new member may then have passed by

@@ -1,12 +1,12 @@
 //! Reports the live check's results: an early violation, and an early stop.
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{EarlyViolation, Outcome, RunRecord, RunResult, StopRecord, units};
+use splitbrain_record::{EarlyViolation, Effect, Outcome, RunRecord, RunResult, StopRecord, units};
 
-use crate::text::layout::{table, words};
+use crate::text::layout::words;
 
-/// Renders the lines about the live check. Empty if there is nothing to report.
-pub(crate) fn about(run: &RunRecord) -> Vec<String> {
+/// Returns what the live check found, if there is anything to report.
+pub(crate) fn summary(run: &RunRecord) -> Option<String> {
     let watch = &run.live_check;
     let mut sentences = Vec::new();
 
@@ -21,11 +21,7 @@ pub(crate) fn about(run: &RunRecord) -> Vec<String> {
     if let Some(why) = &watch.failure {
         sentences.push(format!("the check during the run was incomplete: {why}"));
     }
-
-    if sentences.is_empty() {
-        return Vec::new();
-    }
-    table::wrapped("  watch     ", &sentences.join("; "))
+    (!sentences.is_empty()).then(|| sentences.join("; "))
 }
 
 /// Says why a run was stopped early, what it skipped as a result, and where its data is.
@@ -33,7 +29,8 @@ fn describe_stop(stopped: &StopRecord, run: &RunRecord) -> Vec<String> {
     let at = units::moment(stopped.at);
     let mut sentences = vec![format!("stopped early at {at}: {} was proven by then", stopped.kind)];
 
-    let skipped = words::faults_skipped(run);
+    let skipped =
+        run.faults.iter().filter(|fault| matches!(fault.effect, Effect::Skipped(_))).count();
     if skipped > 0 {
         let planned = units::counted(run.faults.len() as u64, "planned fault");
         sentences.push(format!("{skipped} of {planned} did not happen"));
@@ -72,7 +69,7 @@ mod tests {
     use splitbrain_history::Micros;
     use splitbrain_history::operation::Key;
     use splitbrain_history::verdict::AnomalyKind;
-    use splitbrain_record::{Effect, LiveCheckRecord};
+    use splitbrain_record::LiveCheckRecord;
 
     use super::*;
     use crate::tests::samples;
@@ -103,25 +100,27 @@ mod tests {
         let cluster = "splitbrain-77-1795900000000000".to_string();
         let stopped = Some(StopRecord { at, kind, frozen, cluster, not_frozen: None });
         let run = run(LiveCheckRecord { violation: violation(), failure: None, stopped });
-        insta::assert_snapshot!(about(&run).join("\n"), @"
-        watch     stopped early at 3.467 s: stale-read was proven by then; 1 of 1 planned fault did not
-                  happen; not measured: availability; data of n1, n2 and n3 from that moment, cluster
-                  splitbrain-77-1795900000000000: leader-killed/nodes/n*/frozen
-        ");
+        assert_eq!(
+            summary(&run).unwrap(),
+            "stopped early at 3.467 s: stale-read was proven by then; 1 of 1 planned fault did not \
+             happen; not measured: availability; data of n1, n2 and n3 from that moment, cluster \
+             splitbrain-77-1795900000000000: leader-killed/nodes/n*/frozen"
+        );
     }
 
     #[test]
     fn a_run_that_continued_shows_the_early_violation_and_gaps_of_the_check() {
         let failure = Some("it keeps at most 2 values, and there are more".to_string());
         let known = run(LiveCheckRecord { violation: violation(), failure, stopped: None });
-        insta::assert_snapshot!(about(&known).join("\n"), @"
-          watch     found during the run, at 3.215 s: stale-read: read r1 saw 5, and another value was there
-                    in between; the check during the run was incomplete: it keeps at most 2 values, and
-                    there are more
-          ");
+        assert_eq!(
+            summary(&known).unwrap(),
+            "found during the run, at 3.215 s: stale-read: read r1 saw 5, and another value was there \
+             in between; the check during the run was incomplete: it keeps at most 2 values, and \
+             there are more"
+        );
         let mut caught =
             run(LiveCheckRecord { violation: violation(), ..LiveCheckRecord::default() });
         caught.result = RunResult::Pass;
-        assert!(about(&caught).is_empty(), "a canary that was caught needs no second word");
+        assert!(summary(&caught).is_none(), "a canary that was caught needs no second word");
     }
 }
