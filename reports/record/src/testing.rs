@@ -262,7 +262,6 @@ pub fn lost_write(culprit: u32, key: &str) -> Anomaly {
         culprit: OperationId(culprit),
         operations: vec![OperationId(culprit)],
         swaps: Vec::new(),
-        cycle: Vec::new(),
         explanation: Vec::new(),
     }
 }

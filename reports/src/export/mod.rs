@@ -2,7 +2,6 @@
 //! a test case (`junit`), annotate the failures (`github`), and put the report on its summary page
 //! (`markdown`).
 
-mod cycle;
 pub mod github;
 pub mod junit;
 pub mod markdown;

@@ -2,8 +2,7 @@
 //! shaded.
 //!
 //! For example, killing the leader shows up as a shaded band. Inside it, the throughput drops, the
-//! failed operations get their own color, and another node's row changes to leader. If the anomaly
-//! is a dependency cycle, its graph follows.
+//! failed operations get their own color, and another node's row changes to leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -11,17 +10,14 @@ use std::ops::Range;
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
+use splitbrain_history::Micros;
 use splitbrain_history::operation::Outcome;
-use splitbrain_history::verdict::Edge;
-use splitbrain_history::{History, Micros};
 use splitbrain_judge::measure::Window;
 use splitbrain_judge::measure::cluster::NodeState;
-use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::measure::timeline::Timeline;
 use splitbrain_judge::violation::Violation;
 use splitbrain_record::{ExecutionEnd, RunRecord, units};
 
-use super::cycle;
 use crate::text::failure::milestones;
 use crate::text::layout::{theme, words};
 use crate::text::sections::commands;
@@ -38,12 +34,12 @@ const PLOT: u32 = WIDTH - AXIS - LEGEND;
 const LABEL_ROWS: usize = 4;
 const LABELS_MAX: usize = 8;
 
-pub(super) const FONT: (&str, u32) = ("sans-serif", 15);
+const FONT: (&str, u32) = ("sans-serif", 15);
 const GRID: RGBColor = RGBColor(228, 231, 235);
 const SHADE: RGBAColor = RGBAColor(110, 118, 129, 0.18);
 
-pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
-pub(super) type Drawn = Result<(), Box<dyn Error>>;
+type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+type Drawn = Result<(), Box<dyn Error>>;
 
 /// An operation's outcome. Later variants are drawn on top.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,8 +63,6 @@ struct Picture<'r> {
     /// The legend's name for anomalous operations.
     anomaly: String,
     timeline: Timeline,
-    cycle: &'r [Edge],
-    history: &'r History,
 }
 
 /// Draws a run.
@@ -85,9 +79,6 @@ pub fn run(run: &RunRecord, detail: &RunDetail) -> String {
         run,
         points: points.into_iter().filter(|point| window.contains(point.sent)).collect(),
         anomaly: violation.map(|violation| violation.label).unwrap_or_default(),
-        cycle: main_anomaly(&run.judgements, run.main_kind())
-            .map_or(&[], |main| &main.anomaly.cycle),
-        history: &detail.history,
         timeline: Timeline::new(
             &detail.history,
             &detail.events,
@@ -141,8 +132,7 @@ impl Picture<'_> {
         let header = 36 + ROW * self.run.faults.len().min(LABEL_ROWS) as u32;
         let roles = 50 + (24 * self.timeline.nodes.len() as u32).max(5 * ROW);
         let plots = header + 380 + roles;
-        let root = SVGBackend::with_string(text, (WIDTH, plots + cycle::height(self.cycle)))
-            .into_drawing_area();
+        let root = SVGBackend::with_string(text, (WIDTH, plots)).into_drawing_area();
         root.fill(&WHITE)?;
 
         let title = format!(
@@ -154,12 +144,10 @@ impl Picture<'_> {
         root.draw(&Text::new(title, (AXIS as i32, 10), (FONT.0, 19)))?;
         self.draw_faults(&root, header as i32 + 380)?;
 
-        let panels =
-            root.split_by_breakpoints([0u32; 0], [header, header + 240, header + 380, plots]);
+        let panels = root.split_by_breakpoints([0u32; 0], [header, header + 240, header + 380]);
         self.draw_latency(&panels[1])?;
         self.draw_throughput(&panels[2])?;
         self.draw_roles(&panels[3])?;
-        cycle::draw(&panels[4], self.cycle, self.history)?;
         Ok(root.present()?)
     }
 
@@ -345,29 +333,7 @@ fn color(state: NodeState) -> RGBColor {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_history::OperationId;
-
-    use super::Edge;
     use crate::tests::samples;
-
-    #[test]
-    fn a_dependency_cycle_is_drawn_below_the_plots() {
-        let (mut suite, details) = samples::lost_write_on_raft();
-        let failed = &mut suite.runs[0];
-        let edge = |from, to, label: &str| Edge {
-            from: OperationId(from),
-            to: OperationId(to),
-            label: label.into(),
-        };
-        for anomaly in failed.judgements.iter_mut().flat_map(|judgement| &mut judgement.anomalies) {
-            anomaly.cycle = vec![edge(0, 1, "rw x"), edge(1, 0, "wr y")];
-        }
-
-        let picture = super::run(failed, &details[&failed.name]);
-
-        assert!(picture.contains("rw x") && picture.contains("wr y"), "{picture}");
-        assert_eq!(picture.matches("<polygon").count(), 2);
-    }
 
     #[test]
     fn the_image_has_its_axes_its_fault_and_its_legends() {

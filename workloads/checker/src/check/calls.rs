@@ -121,7 +121,6 @@ fn failed<M: Model>(
         culprit: id(proof.refused),
         operations: proof.calls.into_iter().map(id).collect(),
         swaps: Vec::new(),
-        cycle: Vec::new(),
         explanation: proof.sentences,
     };
 

@@ -390,15 +390,7 @@ fn explain_register(
     )];
 
     let Candidate { kind, culprit, .. } = *candidate;
-    Anomaly {
-        kind,
-        key: versions.key.clone(),
-        culprit,
-        operations,
-        swaps,
-        explanation,
-        cycle: Vec::new(),
-    }
+    Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
 /// Says why the final version cannot have overwritten the lost value, `written`.

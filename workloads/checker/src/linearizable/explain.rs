@@ -35,15 +35,7 @@ pub(super) fn anomaly(versions: &Versions<'_>, candidate: &Candidate<KeyedViolat
         }
     };
 
-    Anomaly {
-        kind,
-        key: versions.key.clone(),
-        culprit,
-        operations,
-        swaps,
-        explanation,
-        cycle: Vec::new(),
-    }
+    Anomaly { kind, key: versions.key.clone(), culprit, operations, swaps, explanation }
 }
 
 /// Returns the operations and the swaps that prove a violation.

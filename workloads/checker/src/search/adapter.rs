@@ -49,7 +49,6 @@ pub(crate) fn search<M: Model>(
         culprit,
         operations,
         swaps: Vec::new(),
-        cycle: Vec::new(),
         explanation: Vec::new(),
     };
     SearchResult::Violation(explain(anomaly, &counterexample, &calls))

@@ -38,15 +38,7 @@ impl<P> Candidate<P> {
         let mut operations: Vec<_> = operations.into_iter().chain([culprit]).collect();
         operations.sort_unstable();
         operations.dedup();
-        Anomaly {
-            kind,
-            key: key.clone(),
-            culprit,
-            operations,
-            swaps: Vec::new(),
-            explanation,
-            cycle: Vec::new(),
-        }
+        Anomaly { kind, key: key.clone(), culprit, operations, swaps: Vec::new(), explanation }
     }
 
     fn with_proof<Q>(&self, proof: Q) -> Candidate<Q> {

@@ -4,7 +4,7 @@
 //! For example: "T1 must come before T2, because T1 read y without 1, which T2 appended."
 
 use splitbrain_history::operation::{Key, Value};
-use splitbrain_history::verdict::{Anomaly, AnomalyKind, Edge};
+use splitbrain_history::verdict::{Anomaly, AnomalyKind};
 use splitbrain_history::{Operation, OperationId};
 
 use super::classes;
@@ -152,28 +152,7 @@ impl Transactions<'_> {
         operations.sort_unstable();
         operations.dedup();
 
-        let cycle = match proof {
-            TxnEvidence::Cycle(index) => {
-                cycles[index].steps.iter().map(|step| self.edge(step)).collect()
-            }
-            _ => Vec::new(),
-        };
-        Anomaly { kind, key, culprit, operations, swaps: Vec::new(), explanation, cycle }
-    }
-
-    fn edge(&self, step: &Step) -> Edge {
-        let label = match step.how {
-            Dependency::Ww(version)
-            | Dependency::Overwritten(version)
-            | Dependency::Superseded { read: version, .. } => {
-                format!("ww {}", self.key_of(version))
-            }
-            Dependency::Wr(version) => format!("wr {}", self.key_of(version)),
-            Dependency::Rw(version) => format!("rw {}", self.key_of(version)),
-            Dependency::Session => "session".to_string(),
-            Dependency::RealTime => "real time".to_string(),
-        };
-        Edge { from: OperationId(step.from), to: OperationId(step.to), label }
+        Anomaly { kind, key, culprit, operations, swaps: Vec::new(), explanation }
     }
 
     fn object_of_evidence(

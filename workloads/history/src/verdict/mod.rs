@@ -176,21 +176,6 @@ pub struct Anomaly {
     pub swaps: Vec<OperationId>,
     /// The contradiction in one or two sentences, with times in seconds since the run's start.
     pub explanation: Vec<String>,
-    /// The edges of a dependency cycle among transactions, in order. Empty for other anomalies.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cycle: Vec<Edge>,
-}
-
-/// An edge in a dependency cycle: `from` must come before `to`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Edge {
-    /// The earlier transaction.
-    pub from: OperationId,
-    /// The later transaction.
-    pub to: OperationId,
-    /// Why, in Adya's terms and with the key, such as `rw x` or `real time`.
-    pub label: String,
 }
 
 /// One checker's result for one history.

@@ -210,7 +210,6 @@ impl<'h> CounterOperations<'h> {
             culprit: culprit.id,
             operations: shown,
             swaps: Vec::new(),
-            cycle: Vec::new(),
             explanation: proof.sentences,
         })
     }
