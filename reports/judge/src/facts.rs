@@ -39,7 +39,6 @@ pub(crate) struct Facts<'a> {
     pub history: &'a History,
     pub load: Option<Window>,
     pub shed: u64,
-    pub background_cpu: Option<f64>,
     /// Every planned fault.
     pub faults: Vec<FaultRecord>,
     /// The crashes seen as process exits, followed by the crashes seen in logs.
@@ -108,7 +107,6 @@ impl<'a> Facts<'a> {
             history,
             load: None,
             shed: 0,
-            background_cpu: None,
             faults: Vec::new(),
             crashes: Vec::new(),
             down: BTreeSet::new(),
@@ -145,10 +143,9 @@ impl<'a> Facts<'a> {
             Event::Phase(Phase::Load) => self.load = Some(Window { from: record.us, to: end }),
             Event::Phase(Phase::Restart) => self.is_restarted = true,
             Event::Phase(Phase::Stopped) => self.is_complete = true,
-            Event::LoadEnded { shed, background_cpu } => {
+            Event::LoadEnded { shed } => {
                 self.load = self.load.map(|load| Window { to: record.us, ..load });
                 self.shed = *shed;
-                self.background_cpu = *background_cpu;
             }
             Event::FaultEnded(fault) => self.note_fault(fault),
 

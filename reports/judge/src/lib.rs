@@ -252,7 +252,6 @@ fn record_measurements(run: Facts<'_>) -> RunRecord {
         latency: latency::summarize(run.history),
         shed: run.shed,
         ok_outside_faults,
-        background_cpu: run.background_cpu,
         faults: run.faults,
         settled_after,
         regions: run.regions.cloned(),

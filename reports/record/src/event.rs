@@ -182,8 +182,6 @@ pub enum Event {
     LoadEnded {
         /// The number of arrivals that timed out waiting for a free client.
         shed: u64,
-        /// The share of CPU time that other programs used during the load, from 0 to 1.
-        background_cpu: Option<f64>,
     },
     /// The result of waiting for the healed cluster.
     Settling(Settling),

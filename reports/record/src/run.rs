@@ -101,9 +101,6 @@ pub struct RunRecord {
     /// The success percentage for operations sent while no fault was active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ok_outside_faults: Option<u8>,
-    /// The share of CPU time that other programs used during the load, from 0 to 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub background_cpu: Option<f64>,
     /// How long the harness or a node was waiting for a CPU during the load, or during the whole
     /// run if the load never began.
     pub starved: Micros,
@@ -181,7 +178,6 @@ impl RunRecord {
             latency: LatencyRecord::default(),
             shed: 0,
             ok_outside_faults: None,
-            background_cpu: None,
             starved: Micros(0),
             faults: Vec::new(),
             fault_classes: BTreeSet::new(),

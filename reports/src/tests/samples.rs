@@ -284,7 +284,6 @@ fn run(
         latency: latency::summarize(&history),
         shed,
         ok_outside_faults: None,
-        background_cpu: Some(0.02),
         faults,
         settled_after: Some(Micros(310_000)),
         regions: None,

@@ -1,5 +1,4 @@
-//! Measures how much CPU time other programs use during a run. Latencies are comparable only between
-//! runs with a similar background load.
+//! Measures how busy the CPUs are, so that we know how many runs the machine has room for.
 
 use std::time::Duration;
 
@@ -42,25 +41,11 @@ impl CpuTime {
             / procfs::ticks_per_second() as f64;
         machine_time.max(ours / elapsed.as_secs_f64() / f64::from(processors)).min(1.0)
     }
-
-    /// Returns the share of CPU time that other programs have used since `earlier`, from 0 to 1.
-    pub fn background_share_since(&self, earlier: CpuTime) -> f64 {
-        let busy = self.busy.saturating_sub(earlier.busy);
-        let total = busy + self.idle.saturating_sub(earlier.idle);
-        busy.saturating_sub(self.ours.saturating_sub(earlier.ours)) as f64 / total.max(1) as f64
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_background_share_excludes_idle_time_and_our_own() {
-        let time = |busy, idle, ours| CpuTime { busy, idle, ours };
-        assert_eq!(time(250, 850, 70).background_share_since(time(50, 50, 20)), 0.15);
-        assert_eq!(time(50, 50, 70).background_share_since(time(50, 50, 70)), 0.0);
-    }
 
     #[test]
     fn our_own_cpu_time_is_counted() {

@@ -76,9 +76,7 @@ pub(crate) async fn begin<'a>(
     match plan.image() {
         Some(image) => {
             recording.events.emit_past(image.load_began, Event::Phase(Phase::Load));
-            recording
-                .events
-                .emit_past(image.at, Event::LoadEnded { shed: 0, background_cpu: None });
+            recording.events.emit_past(image.at, Event::LoadEnded { shed: 0 });
         }
         None => recording.events.emit(Event::Phase(Phase::Start)),
     }

@@ -64,7 +64,7 @@ pub(crate) fn pending_faults(plan: &PlannedRun) -> Vec<FaultRecord> {
 /// report needs the faults to explain any violation that's already proven.
 pub(crate) async fn wind_up(events: &EventLog, unfinished: CleanupState) {
     if unfinished.is_under_load {
-        events.emit(Event::LoadEnded { shed: 0, background_cpu: None });
+        events.emit(Event::LoadEnded { shed: 0 });
     }
     record_ended_faults(events, unfinished.ended_faults);
     if let Some(mut injection) = unfinished.injection {

@@ -18,7 +18,6 @@ use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, Phase, StopRecord};
 use splitbrain_testbed::Testbed as _;
 use splitbrain_testbed::cluster::Frozen;
-use splitbrain_testbed::linux::CpuTime;
 use tokio::sync::watch;
 
 use crate::run::observers::resources::ResourceObserver;
@@ -51,15 +50,13 @@ pub(super) async fn run_load(run: &Run<'_>, unfinished: &mut CleanupState) -> an
 
     let resources = ResourceObserver::start(run.plan, &run.cluster).await;
     run.events.emit(Event::Phase(Phase::Load));
-    let cpu_before = CpuTime::now();
     let injection = unfinished.injection.insert(inject(run));
     unfinished.is_under_load = true;
 
     let (steering, shed_by_workload) = drive_loads(run, &live_check, injection).await?;
 
-    let background_cpu = cpu_before.and_then(background_cpu_since);
     for (workload, shed) in run.workloads().zip(shed_by_workload) {
-        workload.events.emit_own(Event::LoadEnded { shed, background_cpu });
+        workload.events.emit_own(Event::LoadEnded { shed });
     }
     unfinished.is_under_load = false;
 
@@ -150,9 +147,4 @@ async fn stop_early(workload: &Workload<'_>, kind: AnomalyKind) -> anyhow::Resul
     let stop = StopRecord { at, kind, frozen, cluster, not_frozen };
     workload.events.emit_own(Event::StoppedEarly(stop));
     Ok(())
-}
-
-/// Returns the share of the machine's processor time that other programs have used since `before`.
-fn background_cpu_since(before: CpuTime) -> Option<f64> {
-    Some(CpuTime::now()?.background_share_since(before))
 }
