@@ -390,7 +390,7 @@ fn the_report_on_own_settings_names_their_losses_and_the_setting_that_prevents_t
     assert!(words.contains("no anomalies without resource-tokens"), "{stdout}");
 
     let (_, report, _) = run_to_end(splitbrain(directory.path()).arg("report"));
-    assert!(report.contains("FINDINGS") && report.contains("no resource-tokens"), "{report}");
+    assert!(report.contains("FINDINGS") && report.contains("resource-tokens unset"), "{report}");
 }
 
 #[test]

@@ -118,7 +118,7 @@ pub(crate) fn contrast(shown: &TargetRecord, other: &TargetRecord) -> String {
     for (name, value) in differing(other, shown) {
         settings.push(match value {
             Some(value) => format!("{name}={value}"),
-            None => format!("no {name}"),
+            None => format!("{name} unset"),
         });
     }
 
