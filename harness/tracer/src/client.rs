@@ -15,7 +15,6 @@ use anyhow::{Context as _, bail};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value as Json, to_value};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::functions::{self, FunctionPattern, Located};
@@ -33,24 +32,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// while the tracer sets them.
 const BREAKPOINTS_AT_ONCE: usize = 500;
 
-/// What we can ask a host to do with a traced node. Most calls concern the node's *server*: all
-/// processes running the program that listens on the node's client port.
-#[derive(Clone, Debug)]
-pub enum TraceCall {
-    /// Skew the clocks, or reset them. The node doesn't have to be running.
-    Skew(Skew),
-    /// Returns [`ClocksRead`].
-    ClocksRead,
-    /// Load the function names now, so that a later stall starts on time. This can take seconds.
-    ReadFunctions,
-    /// Wait at most this long until a thread enters the function, and stall it there.
-    Stall(FunctionPattern, Duration),
-    /// Returns the current [`Stall`], if there is one.
-    CurrentStall,
-    /// Resume the other threads now, and the stalled thread after this delay.
-    EndStall(Duration),
-}
-
 /// The evidence for a clock fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClocksRead {
@@ -67,7 +48,7 @@ pub struct ClocksRead {
 }
 
 /// A thread that is stopped at a function's entry.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stall {
     /// The thread's ID.
     pub thread: u32,
@@ -101,7 +82,8 @@ impl Tracer {
     /// Starts a node's tracer.
     pub fn start(node: &str) -> anyhow::Result<Tracer> {
         let (ours, theirs) = UnixStream::pair()?;
-        let channel = Channel::open(format!("the tracer of {node}"), ours, None, Failures)?;
+        let channel =
+            Channel::open(format!("the tracer of {node}"), ours, None, Arc::new(Failures))?;
 
         let process = Command::new("/proc/self/exe")
             .arg0("splitbrain")
@@ -139,29 +121,20 @@ impl Tracer {
         self.channel.failure()
     }
 
-    /// Executes a call. `server` finds the node's server processes, which may take milliseconds.
-    pub async fn execute(
-        &self,
-        call: TraceCall,
-        server: impl Future<Output = anyhow::Result<Vec<u32>>>,
-    ) -> anyhow::Result<Json> {
-        Ok(match call {
-            TraceCall::Skew(skew) => self.call(TracerCommand::Skew(skew)).await?,
-            TraceCall::ClocksRead => to_value(self.clocks_read(server.await?).await?)?,
-            TraceCall::ReadFunctions => {
-                // Ignore errors here. If a stall hits this node, it reports them.
-                locate(server.await?, None).await.ok();
-                Json::Null
-            }
-            TraceCall::Stall(function, within) => {
-                to_value(self.stall(server.await?, function, within).await?)?
-            }
-            TraceCall::CurrentStall => to_value(self.current_stall().await?)?,
-            TraceCall::EndStall(late) => to_value(self.end_stall(late).await?)?,
-        })
+    /// Skews the clocks, or resets them. The node doesn't have to be running.
+    pub async fn skew(&self, skew: Skew) -> anyhow::Result<()> {
+        self.call(TracerCommand::Skew(skew)).await
     }
 
-    async fn clocks_read(&self, server: Vec<u32>) -> anyhow::Result<ClocksRead> {
+    /// Loads the function names of `server`, so that a later stall starts on time. This can take
+    /// seconds.
+    pub async fn read_functions(&self, server: Vec<u32>) {
+        // Ignore errors here. If a stall hits this node, it reports them.
+        locate(server, None).await.ok();
+    }
+
+    /// Returns the clocks that the `server` processes have read since the skew was set.
+    pub async fn clocks_read(&self, server: Vec<u32>) -> anyhow::Result<ClocksRead> {
         let mut latest = ClocksRead::default();
         let mut read = Vec::new();
         for pid in server {
@@ -173,7 +146,8 @@ impl Tracer {
         Ok(ClocksRead { clocks, ..latest })
     }
 
-    async fn stall(
+    /// Waits at most `within` until a thread of `server` enters the function, and stalls it there.
+    pub async fn stall(
         &self,
         server: Vec<u32>,
         function: FunctionPattern,
@@ -190,7 +164,8 @@ impl Tracer {
         self.call(TracerCommand::ClearBreakpoints).await
     }
 
-    async fn current_stall(&self) -> anyhow::Result<Option<Stall>> {
+    /// Returns the stalled thread, if there is one.
+    pub async fn current_stall(&self) -> anyhow::Result<Option<Stall>> {
         let stalled: Option<StalledThread> = self.call(TracerCommand::StalledThread).await?;
         let Some(StalledThread { thread, address, others, stopped }) = stalled else {
             return Ok(None);
@@ -201,7 +176,8 @@ impl Tracer {
         Ok(Some(Stall { thread, function, others, stopped }))
     }
 
-    async fn end_stall(&self, late: Duration) -> anyhow::Result<()> {
+    /// Resumes the other threads now, and the stalled thread after `late`.
+    pub async fn end_stall(&self, late: Duration) -> anyhow::Result<()> {
         if self.current_stall().await?.is_none() {
             return Ok(());
         }
@@ -254,19 +230,14 @@ fn names(located: &[Located]) -> BTreeMap<u64, String> {
 /// Turns a tracer's report into a channel failure.
 struct Failures;
 
-impl Observer<TracerCommand> for Failures {
+impl Observer for Failures {
     type Report = Failed;
 
-    fn report(
-        &mut self,
-        _: &Arc<Channel<TracerCommand>>,
-        why: Failed,
-        _: Vec<u8>,
-    ) -> anyhow::Result<()> {
+    fn report(&self, why: Failed) -> anyhow::Result<()> {
         bail!(why.0)
     }
 
-    fn closed(self, _: std::io::Error) -> String {
+    fn closed(&self, _: std::io::Error) -> String {
         "was it killed? The kernel then kills the node too".to_string()
     }
 }

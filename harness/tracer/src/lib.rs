@@ -26,8 +26,7 @@ mod x86_64;
 
 use std::ffi::OsString;
 
-pub use client::Tracer;
-pub use client::{ClocksRead, Stall, TraceCall, check_machine};
+pub use client::{ClocksRead, Stall, Tracer, check_machine};
 pub use functions::FunctionPattern;
 pub use skew::{ClockKind, Skew};
 

@@ -14,7 +14,7 @@ use splitbrain_targets::Membership;
 use splitbrain_targets::description::{Request, ResponseCheck};
 use splitbrain_targets::disk::DiskReport;
 use splitbrain_targets::{MemberChange, Members, RequestError};
-use splitbrain_tracer::{ClocksRead, Stall, TraceCall};
+use splitbrain_tracer::{ClocksRead, Stall};
 use tokio::sync::watch;
 
 use super::Cluster;
@@ -163,11 +163,12 @@ impl Testbed for Cluster {
     }
 
     async fn clocks_read(&self, node: NodeId) -> anyhow::Result<ClocksRead> {
-        self.owner(node).trace(node, TraceCall::ClocksRead).await
+        let host = &self.owner(node).host;
+        host.tracer(node)?.clocks_read(host.server(node).await?).await
     }
 
     async fn stall(&self, node: NodeId) -> anyhow::Result<Option<Stall>> {
-        self.owner(node).trace(node, TraceCall::CurrentStall).await
+        self.owner(node).host.tracer(node)?.current_stall().await
     }
 
     async fn process(&self, node: NodeId) -> Option<ProcessInfo> {
@@ -308,16 +309,17 @@ impl Cluster {
             NodeChange::Data(change) => self.change_data(node, change).await?,
             NodeChange::Disk(orders) => self.shared.send_disk_orders(node, orders).await?,
             NodeChange::ForbidWrites(forbid) => self.host.forbid_writes(node, forbid).await?,
-            NodeChange::Clocks(skew) => self.trace(node, TraceCall::Skew(skew)).await?,
+            NodeChange::Clocks(skew) => self.host.tracer(node)?.skew(skew).await?,
             // While a stall is starting or ending, one thread is stopped and the others are
             // running. A freeze couldn't pause the process in that state.
             NodeChange::Stall(function, within) => {
                 let _guard = self.starts.activity.read().await;
-                self.trace::<()>(node, TraceCall::Stall(function, within)).await?;
+                let server = self.host.server(node).await?;
+                self.host.tracer(node)?.stall(server, function, within).await?;
             }
             NodeChange::EndStall(late) => {
                 let _guard = self.starts.activity.read().await;
-                self.trace::<()>(node, TraceCall::EndStall(late)).await?;
+                self.host.tracer(node)?.end_stall(late).await?;
             }
         }
         Ok(())

@@ -38,7 +38,6 @@ use std::time::Duration;
 
 use anyhow::{anyhow, bail, ensure};
 use futures_util::future::select_all;
-use serde::de::DeserializeOwned;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, Link};
@@ -55,12 +54,10 @@ pub use restore::RestoreStage;
 pub use shared::Shared;
 use starts::Starts;
 
-use splitbrain_tracer::TraceCall;
-
 use super::events::EventLog;
 use super::host::files::NodeFile;
 use super::host::log_tail::log_tail;
-use super::host::{Host, Instrument, run_line, run_template};
+use super::host::{Host, Instrument, run_line};
 use super::network::{AllLinks, ClientProxy, LinkProfile, Links as _};
 use super::process::handle::Processes;
 use super::status::{ClusterStatus, StatusPoller};
@@ -214,8 +211,8 @@ impl Cluster {
         line: &str,
         timeout: Duration,
     ) -> anyhow::Result<(u16, String)> {
-        run_template(&*self.host, &*self.target_of(node)?, &self.topology, node, line, timeout)
-            .await
+        let argv = self.target_of(node)?.argv(line, node, &self.topology)?;
+        self.host.run(node, &argv, timeout).await
     }
 
     /// Returns whether the nodes run on a file layer.
@@ -314,14 +311,11 @@ impl Cluster {
         for cluster in self.with_services().filter(|cluster| cluster.is_traced).collect::<Vec<_>>()
         {
             for node in cluster.current_members() {
-                cluster.trace::<()>(node, TraceCall::ReadFunctions).await?;
+                let server = cluster.host.server(node).await?;
+                cluster.host.tracer(node)?.read_functions(server).await;
             }
         }
         Ok(())
-    }
-
-    async fn trace<T: DeserializeOwned>(&self, node: NodeId, call: TraceCall) -> anyhow::Result<T> {
-        Ok(serde_json::from_value(self.host.trace(node, call).await?)?)
     }
 
     /// Returns a node followed by its sidecars.

@@ -51,19 +51,19 @@ pub(crate) async fn connect<C: Serialize + Send + 'static>(
     }
 
     let helper = format!("the helper container {name}");
-    Ok(Channel::open(helper, ours, Some(SILENCE), ContainerObserver)?)
+    Ok(Channel::open(helper, ours, Some(SILENCE), Arc::new(ContainerObserver))?)
 }
 
 struct ContainerObserver;
 
-impl<C> Observer<C> for ContainerObserver {
+impl Observer for ContainerObserver {
     type Report = ();
 
-    fn report(&mut self, _: &Connection<C>, (): (), _: Vec<u8>) -> anyhow::Result<()> {
+    fn report(&self, (): ()) -> anyhow::Result<()> {
         Ok(())
     }
 
-    fn closed(self, error: io::Error) -> String {
+    fn closed(&self, error: io::Error) -> String {
         match error.kind() {
             io::ErrorKind::TimedOut => error.to_string(),
             _ => "was it removed, or the engine stopped?".to_string(),
@@ -87,12 +87,12 @@ pub(crate) fn serve<C: DeserializeOwned>(
     writeln!(output, "{MARKER}started")?;
     let sender = Sender::start(output, Heartbeat::On)?;
     loop {
-        let (NumberedCall { number, call }, _) = match frame::receive(&mut input) {
+        let NumberedCall { number, call } = match frame::receive(&mut input) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
             received => received?,
         };
         let result = execute(call).map_err(Into::into);
-        sender.send(&Message::<()>::Answer(number, result), &[])?;
+        sender.send(&Message::<()>::Answer(number, result))?;
     }
 }
 

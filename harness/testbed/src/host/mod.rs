@@ -29,13 +29,14 @@ pub use self::node_files::NodeFiles;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use splitbrain_history::operation::NodeId;
 use splitbrain_targets::{Occasion, Settings};
-use splitbrain_tracer::TraceCall;
+use splitbrain_tracer::Tracer;
 
 use crate::process::command_host::Invocation;
 pub use sample::ProcessSample;
@@ -86,9 +87,13 @@ pub trait Host: Send + Sync {
     /// Returns the executable that a node's main process runs.
     async fn program(&self, node: NodeId) -> Option<Program>;
 
-    /// Passes a call to a node's tracer, and returns the result as JSON. The node must have
-    /// [`Instrument::Tracer`].
-    async fn trace(&self, node: NodeId, _call: TraceCall) -> anyhow::Result<serde_json::Value> {
+    /// Returns a node's tracer. The node must have [`Instrument::Tracer`].
+    fn tracer(&self, node: NodeId) -> anyhow::Result<Arc<Tracer>> {
+        anyhow::bail!("{node} cannot be traced")
+    }
+
+    /// Returns a traced node's server: the processes that run the program on its client port.
+    async fn server(&self, node: NodeId) -> anyhow::Result<Vec<u32>> {
         anyhow::bail!("{node} cannot be traced")
     }
 
@@ -164,7 +169,7 @@ pub(super) async fn run_line(
 ) -> anyhow::Result<(u16, String)> {
     let line = with_pid(host, node, line).await;
     let timeout = target.description().timeouts().command;
-    let (code, output) = run_template(host, target, topology, node, &line, timeout).await?;
+    let (code, output) = host.run(node, &target.argv(&line, node, topology)?, timeout).await?;
     Ok((code, secret::masked(&output)))
 }
 
@@ -172,18 +177,6 @@ pub(super) async fn run_line(
 pub(super) async fn with_pid(host: &dyn Host, node: NodeId, line: &str) -> String {
     let pid = host.main_process(node).await.map_or(0, |process| process.pid);
     line.replace("{pid}", &pid.to_string())
-}
-
-/// Expands a command line for a node, and runs it.
-pub(super) async fn run_template(
-    host: &dyn Host,
-    target: &Target,
-    topology: &Topology,
-    node: NodeId,
-    line: &str,
-    timeout: Duration,
-) -> anyhow::Result<(u16, String)> {
-    host.run(node, &target.argv(line, node, topology)?, timeout).await
 }
 
 /// A signal to a node.

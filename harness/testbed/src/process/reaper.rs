@@ -195,7 +195,7 @@ impl Supervisor {
 
             // Read unbuffered, because buffered bytes wouldn't wake poll(2).
             if ready[0].any() != Some(false) {
-                let (request, _) = frame::receive(&mut &*socket)?;
+                let request = frame::receive(&mut &*socket)?;
                 self.answer(request)?;
             }
         }
@@ -407,7 +407,7 @@ impl Supervisor {
     }
 
     fn send(&mut self, message: Message<&Report>) -> io::Result<()> {
-        self.reports.write_all(&frame::encode(&message, &[])?)
+        self.reports.write_all(&frame::encode(&message)?)
     }
 
     /// Kills and reaps until no children are left. We only kill direct children, whose PIDs can't

@@ -111,17 +111,12 @@ impl Connection {
     }
 }
 
-impl Observer<ReaperCall> for Arc<Reported> {
+impl Observer for Reported {
     type Report = Report;
 
     /// Updates the known process states with a report from the reaper, which starts and supervises
     /// the processes.
-    fn report(
-        &mut self,
-        _: &Arc<Channel<ReaperCall>>,
-        report: Report,
-        _: Vec<u8>,
-    ) -> anyhow::Result<()> {
+    fn report(&self, report: Report) -> anyhow::Result<()> {
         match report {
             Report::Forked { pid, purpose } => {
                 let process = Tracked { purpose, state: watch::Sender::default() };
@@ -151,7 +146,7 @@ impl Observer<ReaperCall> for Arc<Reported> {
         Ok(())
     }
 
-    fn closed(self, error: io::Error) -> String {
+    fn closed(&self, error: io::Error) -> String {
         // Dropping the senders wakes all waiters with an error.
         self.processes.lock().clear();
         error.to_string()
@@ -199,7 +194,7 @@ mod tests {
             let status = ExitStatus::Code(7);
             let forked = Report::Forked { pid, purpose: Purpose::Node(NodeId(1)) };
             for report in [forked, Report::Exited { pid, status, asked: false }] {
-                reaper.write_all(&frame::encode(&Message::Report(report), &[]).unwrap()).unwrap();
+                reaper.write_all(&frame::encode(&Message::Report(report)).unwrap()).unwrap();
             }
         }
         drop(reaper);

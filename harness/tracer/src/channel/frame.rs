@@ -1,8 +1,7 @@
 //! A channel's wire format and heartbeat.
 //!
-//! A frame starts with two big-endian `u32` lengths, followed by a JSON message and then raw bytes
-//! with those lengths. For example, the message `null` without raw bytes is `00000004 00000000`
-//! followed by `null`. An empty frame is a heartbeat.
+//! A frame is a big-endian `u32` length, followed by a JSON message with that length. For example,
+//! the message `null` is `00000004` followed by `null`. An empty frame is a heartbeat.
 //!
 //! Each direction has its own thread, so that a busy async runtime doesn't look like a lost
 //! connection.
@@ -53,8 +52,8 @@ impl Sender {
     /// # Errors
     ///
     /// If [`encode`] fails.
-    pub fn send(&self, message: &impl Serialize, bytes: &[u8]) -> io::Result<()> {
-        self.0.send(encode(message, bytes)?).ok();
+    pub fn send(&self, message: &impl Serialize) -> io::Result<()> {
+        self.0.send(encode(message)?).ok();
         Ok(())
     }
 }
@@ -68,7 +67,7 @@ fn write_frames(
     loop {
         match frames.recv_timeout(interval) {
             Ok(frame) => output.write_all(&frame)?,
-            Err(RecvTimeoutError::Timeout) => output.write_all(&[0; 8])?,
+            Err(RecvTimeoutError::Timeout) => output.write_all(&[0; 4])?,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
         output.flush()?;
@@ -79,16 +78,15 @@ fn write_frames(
 ///
 /// # Errors
 ///
-/// If a path is not UTF-8, or a part is longer than 4 GiB.
-pub fn encode(message: &impl Serialize, bytes: &[u8]) -> io::Result<Vec<u8>> {
+/// If a path is not UTF-8, or the message is longer than 4 GiB.
+pub fn encode(message: &impl Serialize) -> io::Result<Vec<u8>> {
     let json = serde_json::to_vec(message)?;
-    let json_length = u32::try_from(json.len()).map_err(io::Error::other)?;
-    let bytes_length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-    Ok([&json_length.to_be_bytes()[..], &bytes_length.to_be_bytes(), &json, bytes].concat())
+    let length = u32::try_from(json.len()).map_err(io::Error::other)?;
+    Ok([&length.to_be_bytes()[..], &json].concat())
 }
 
-/// The prefix for the lines that an agent prints before its first frame. We need it because a login
-/// script or Compose may print lines too.
+/// The prefix for the lines that an agent prints before its first frame. We need it because Compose
+/// may print lines too.
 pub const MARKER: &str = "splitbrain-agent: ";
 
 /// Finds the next line with the marker, and returns the text after it. We must not read past that
@@ -128,21 +126,18 @@ impl<R: Read + AsFd> Read for Timed<R> {
 }
 
 /// Reads the next frame that is not a heartbeat.
-pub fn receive<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<(T, Vec<u8>)> {
+pub fn receive<T: DeserializeOwned>(input: &mut impl Read) -> io::Result<T> {
     loop {
-        let mut header = [0; 8];
+        let mut header = [0; 4];
         input.read_exact(&mut header)?;
-        let lengths = u64::from_be_bytes(header);
-        if lengths == 0 {
+        let length = u32::from_be_bytes(header);
+        if length == 0 {
             continue;
         }
 
-        // The upper half is the JSON's length, and the lower half is the raw bytes' length.
-        let mut json = vec![0; (lengths >> 32) as usize];
-        let mut bytes = vec![0; lengths as u32 as usize];
+        let mut json = vec![0; length as usize];
         input.read_exact(&mut json)?;
-        input.read_exact(&mut bytes)?;
-        return Ok((serde_json::from_slice(&json)?, bytes));
+        return Ok(serde_json::from_slice(&json)?);
     }
 }
 
@@ -156,12 +151,9 @@ mod tests {
     fn heartbeats_are_skipped_and_silence_is_an_error() {
         let (mut ours, theirs) = UnixStream::pair().unwrap();
         ours.write_all(&[0; 16]).unwrap();
-        Sender::start(ours.try_clone().unwrap(), Heartbeat::On)
-            .unwrap()
-            .send(&"text", &[1, 2])
-            .unwrap();
+        Sender::start(ours.try_clone().unwrap(), Heartbeat::On).unwrap().send(&"text").unwrap();
         let mut input = Timed(theirs, Duration::from_secs(60));
-        assert_eq!(receive::<String>(&mut input).unwrap(), ("text".to_string(), vec![1, 2]));
+        assert_eq!(receive::<String>(&mut input).unwrap(), "text");
         input.1 = Duration::from_millis(10);
         assert_eq!(receive::<String>(&mut input).unwrap_err().kind(), ErrorKind::TimedOut);
     }

@@ -1,4 +1,4 @@
-//! The connection from the harness to a helper process: the reaper, or an agent on a host or in a
+//! The connection from the harness to a helper process: the reaper, a tracer, or an agent in a
 //! container.
 //!
 //! The harness sends numbered calls. The helper responds to each one, and can send reports in
@@ -8,7 +8,6 @@
 //! Both sides are the same build of the same program, so the format has no version. A helper exits
 //! when its input closes.
 
-pub mod errors;
 pub mod frame;
 
 use std::collections::HashMap;
@@ -25,10 +24,8 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use splitbrain_record::{Diagnostic, TargetFailure};
 use tokio::sync::{oneshot, watch};
 
-use crate::channel::errors::find_diagnostic;
 use frame::{Heartbeat, Sender, Timed};
 
 /// A message to a helper.
@@ -44,56 +41,41 @@ pub struct NumberedCall<C> {
 #[derive(Serialize, Deserialize)]
 pub enum Message<R> {
     /// The result of the call with this number.
-    Answer(u64, Result<Json, Failure>),
+    Answer(u64, Answer),
     /// An event that no request asked for.
     Report(R),
 }
 
-/// A call's error. Store failures and errors with a help text keep their types across the channel.
+/// A call's error, with its causes.
 #[derive(Serialize, Deserialize)]
-pub enum Failure {
-    /// A store failure.
-    Target(TargetFailure),
-    /// An error with a help text.
-    Diagnostic(Diagnostic),
-    /// Any other error.
-    Other(String),
-}
+pub struct Failure(String);
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Failure {
-        if let Some(diagnostic) = find_diagnostic(&error) {
-            return Failure::Diagnostic(diagnostic);
-        }
-        error.downcast().map_or_else(|other| Failure::Other(format!("{other:#}")), Failure::Target)
+        Failure(format!("{error:#}"))
     }
 }
 
 /// Receives everything other than call results, in order. Its methods run on the thread that reads
 /// the results, so they must not wait for one.
-pub trait Observer<C>: Send + 'static {
+pub trait Observer: Send + Sync + 'static {
     /// The events that the helper sends without being asked.
     type Report: DeserializeOwned;
 
     /// Handles a report. Returning an error marks the helper as failed.
-    fn report(
-        &mut self,
-        channel: &Arc<Channel<C>>,
-        report: Self::Report,
-        bytes: Vec<u8>,
-    ) -> anyhow::Result<()>;
+    fn report(&self, report: Self::Report) -> anyhow::Result<()>;
 
     /// Explains why the connection ended, given the last read's error.
-    fn closed(self, error: io::Error) -> String;
+    fn closed(&self, error: io::Error) -> String;
 }
 
-/// A call's result, and the raw bytes from its frame.
-type Answer = (Result<Json, Failure>, Vec<u8>);
+/// A call's result.
+type Answer = Result<Json, Failure>;
 
 /// The harness's end of a connection whose calls have the type `C`. Dropping it makes the helper
 /// exit.
 pub struct Channel<C> {
-    /// The helper's name in messages, such as `host db1`.
+    /// The helper's name in messages, such as `the tracer of n1`.
     name: String,
     stream: UnixStream,
     sender: Sender,
@@ -113,7 +95,7 @@ impl<C: Serialize + 'static> Channel<C> {
         name: String,
         stream: UnixStream,
         silence: Option<Duration>,
-        observer: impl Observer<C>,
+        observer: Arc<impl Observer>,
     ) -> io::Result<Arc<Channel<C>>> {
         let input = BufReader::new(Timed(stream.try_clone()?, silence.unwrap_or(Duration::MAX)));
         let heartbeat = if silence.is_some() { Heartbeat::On } else { Heartbeat::Off };
@@ -137,10 +119,10 @@ impl<C: Serialize + 'static> Channel<C> {
 
     /// Reads the helper's messages, passing each result to its caller and each report to
     /// `observer`. When the connection ends, we fail the channel and all pending calls.
-    fn read(channel: Weak<Self>, mut input: impl io::Read, mut observer: impl Observer<C>) {
+    fn read(channel: Weak<Self>, mut input: impl io::Read, observer: Arc<impl Observer>) {
         let error = loop {
-            let (message, bytes) = match frame::receive(&mut input) {
-                Ok(frame) => frame,
+            let message = match frame::receive(&mut input) {
+                Ok(message) => message,
                 Err(error) => break error,
             };
             // Keep reading after the channel was dropped: the helper must not block on its output while
@@ -148,9 +130,9 @@ impl<C: Serialize + 'static> Channel<C> {
             let Some(channel) = channel.upgrade() else { continue };
 
             match message {
-                Message::Answer(number, result) => channel.answer(number, (result, bytes)),
+                Message::Answer(number, result) => channel.answer(number, result),
                 Message::Report(report) => {
-                    if let Err(error) = observer.report(&channel, report, bytes) {
+                    if let Err(error) = observer.report(report) {
                         channel.fail(format!("{}: {error:#}", channel.name));
                     }
                 }
@@ -174,52 +156,32 @@ impl<C: Serialize + 'static> Channel<C> {
     /// Makes a call, and returns its result. There is no timeout, because all calls fail when the
     /// connection ends.
     pub async fn call<T: DeserializeOwned>(&self, call: C) -> anyhow::Result<T> {
-        Ok(self.call_with(call, &[]).await?.0)
-    }
-
-    /// Like [`Channel::call`], with raw bytes in both directions.
-    pub async fn call_with<T: DeserializeOwned>(
-        &self,
-        call: C,
-        bytes: &[u8],
-    ) -> anyhow::Result<(T, Vec<u8>)> {
-        let answer = self.begin(call, bytes)?.await;
+        let answer = self.begin(call)?.await;
         self.decode(answer.ok())
     }
 
     /// Like [`Channel::call`], for synchronous interfaces. The runtime's other tasks keep running.
     pub fn call_blocking<T: DeserializeOwned>(&self, call: C) -> anyhow::Result<T> {
-        let answer = self.begin(call, &[])?;
-        Ok(self.decode(tokio::task::block_in_place(|| answer.blocking_recv()).ok())?.0)
-    }
-
-    /// Makes a call without waiting for its result.
-    pub fn notify(&self, call: C) {
-        self.begin(call, &[]).ok();
+        let answer = self.begin(call)?;
+        self.decode(tokio::task::block_in_place(|| answer.blocking_recv()).ok())
     }
 
     /// Sends a call, and returns a receiver for its result.
-    fn begin(&self, call: C, bytes: &[u8]) -> io::Result<oneshot::Receiver<Answer>> {
+    fn begin(&self, call: C) -> io::Result<oneshot::Receiver<Answer>> {
         let number = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         if let Some(calls) = self.calls.lock().as_mut() {
             calls.insert(number, answer);
         }
 
-        self.sender.send(&NumberedCall { number, call }, bytes)?;
+        self.sender.send(&NumberedCall { number, call })?;
         Ok(answered)
     }
 
-    fn decode<T: DeserializeOwned>(&self, answer: Option<Answer>) -> anyhow::Result<(T, Vec<u8>)> {
+    fn decode<T: DeserializeOwned>(&self, answer: Option<Answer>) -> anyhow::Result<T> {
         match answer.with_context(|| self.failure().unwrap_or_default())? {
-            (Ok(json), bytes) => Ok((serde_json::from_value(json)?, bytes)),
-            (Err(Failure::Target(failure)), _) => Err(failure.into()),
-            (Err(Failure::Diagnostic(diagnostic)), _) => Err(Diagnostic::new(
-                format!("{}: {}", self.name, diagnostic.message),
-                diagnostic.help,
-            )
-            .into()),
-            (Err(Failure::Other(why)), _) => Err(anyhow!("{}: {why}", self.name)),
+            Ok(json) => Ok(serde_json::from_value(json)?),
+            Err(Failure(why)) => Err(anyhow!("{}: {why}", self.name)),
         }
     }
 

@@ -83,8 +83,7 @@ impl EventLoop {
             has_more_stops = self.handle_stops()?;
 
             if has_call {
-                let Ok((NumberedCall { number, call }, _)) = frame::receive(&mut self.harness)
-                else {
+                let Ok(NumberedCall { number, call }) = frame::receive(&mut self.harness) else {
                     return self.await_exits();
                 };
                 let answer = self.answer(call).map_err(Into::into);
@@ -144,7 +143,7 @@ impl EventLoop {
     }
 
     fn send(&mut self, message: Message<Failed>) -> io::Result<()> {
-        self.harness.write_all(&frame::encode(&message, &[])?)
+        self.harness.write_all(&frame::encode(&message)?)
     }
 }
 

@@ -23,7 +23,7 @@ use splitbrain_file_layer::health;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Diagnostic, Event, ProcessChange, TargetFailure};
 use splitbrain_targets::{Launcher as _, Target, Topology};
-use splitbrain_tracer::{TraceCall, Tracer};
+use splitbrain_tracer::Tracer;
 
 use self::hashes::Hashes;
 use self::observer::Observer;
@@ -98,7 +98,7 @@ impl Host for LocalHost {
         let mut roots = self.roots_sharing_links(node);
         roots.push(prepared.root().clone());
         (self.on_fork)(node, prepared.pid(), &roots);
-        if let Some(tracer) = self.tracer(node)? {
+        if let Some(tracer) = self.tracer_if_traced(node)? {
             tracer.expect(prepared.pid()).await?;
         }
 
@@ -160,15 +160,18 @@ impl Host for LocalHost {
         tokio::task::spawn_blocking(move || hashes.program(pid)).await.ok()?
     }
 
-    async fn trace(&self, node: NodeId, call: TraceCall) -> anyhow::Result<serde_json::Value> {
-        let tracer = self.tracer(node)?.with_context(|| format!("{node} is not traced"))?;
+    fn tracer(&self, node: NodeId) -> anyhow::Result<Arc<Tracer>> {
+        self.tracer_if_traced(node)?.with_context(|| format!("{node} is not traced"))
+    }
+
+    async fn server(&self, node: NodeId) -> anyhow::Result<Vec<u32>> {
         let description = self.target.description();
         if self.target.spec().runs_commands() || description.is_worker() {
-            return tracer.execute(call, tracers::workers(self.latest(node))).await;
+            return tracers::workers(self.latest(node)).await;
         }
 
         let port = self.topology.nodes[&node].client.port();
-        tracer.execute(call, tracers::server(self.latest(node), port)).await
+        tracers::server(self.latest(node), port).await
     }
 
     async fn run(
@@ -320,7 +323,7 @@ impl LocalHost {
     }
 
     /// Returns a process's tracer, if it is traced.
-    fn tracer(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
+    fn tracer_if_traced(&self, node: NodeId) -> anyhow::Result<Option<Arc<Tracer>>> {
         let is_traced =
             self.is_instrumented(node) && self.instruments.contains(&Instrument::Tracer);
         if is_traced { self.state.tracers.get_or_start(node).map(Some) } else { Ok(None) }
@@ -385,7 +388,7 @@ impl LocalHost {
         let NodeFiles(run) = &self.files;
 
         // The tracer is innermost, so that the file layer's server isn't traced.
-        if let Some(tracer) = self.tracer(node)? {
+        if let Some(tracer) = self.tracer_if_traced(node)? {
             argv = tracer.wrap(argv);
         }
 
