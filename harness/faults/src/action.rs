@@ -128,13 +128,6 @@ impl FaultContext<'_> {
         self.reservation.is_none_or(Reservation::is_alone)
     }
 
-    /// Waits until every other fault on the same nodes has started healing.
-    pub async fn await_other_faults(&self) {
-        if let Some(reservation) = self.reservation {
-            reservation.await_other_faults().await;
-        }
-    }
-
     /// Waits until other faults have killed all victims.
     pub(super) async fn await_kill_of_victims(&self) {
         match self.reservation {

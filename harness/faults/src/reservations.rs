@@ -516,7 +516,7 @@ impl Reservation {
     }
 
     /// Waits until every other fault on this fault's nodes has started healing.
-    pub(super) async fn await_other_faults(&self) {
+    async fn await_other_faults(&self) {
         self.wait_for(|own, all| {
             all.values().all(|other| other.is_healing || !own.overlaps(other))
         })

@@ -156,12 +156,6 @@ impl fmt::Display for EventKind {
 }
 
 impl Trigger {
-    /// Creates a trigger that fires on `last`, once the events in `after` have happened.
-    pub fn new(after: Vec<Awaited>, last: Awaited, during: During) -> Trigger {
-        let Awaited { event, pattern, label, node, nth, delay } = last;
-        Trigger { event, pattern, label, node, nth, delay, after, during }
-    }
-
     /// Returns the final event, which fires the trigger.
     fn last(&self) -> Awaited {
         let Trigger { event, pattern, label, node, nth, delay, .. } = self.clone();
@@ -200,11 +194,6 @@ impl Trigger {
 }
 
 impl Awaited {
-    /// Creates a wait for the first event of this kind, at any node.
-    pub fn first(event: EventKind) -> Awaited {
-        Awaited { event, pattern: None, label: None, node: None, nth: None, delay: None }
-    }
-
     /// Returns the target features that we need to observe this event.
     fn features(&self) -> Vec<Feature> {
         let names_role = self.node.as_ref().is_some_and(|node| Selector::ROLES.contains(node));

@@ -6,7 +6,6 @@
 //! recovery time and any lost writes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -216,12 +215,6 @@ pub enum FaultClass {
     Stall,
     /// An operator runs a task, or changes the leader or the members.
     Operator,
-}
-
-impl fmt::Display for FaultClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
 }
 
 /// The result of waiting for the right moment to start or end a fault.

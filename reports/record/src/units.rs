@@ -63,16 +63,6 @@ pub fn counted(number: u64, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{} {noun}s", count(number)) }
 }
 
-/// A percentage with one decimal, rounded down so that `100.0 %` means all. Returns `None` if
-/// `whole` is 0.
-pub fn percent(part: u64, whole: u64) -> Option<String> {
-    if whole == 0 {
-        return None;
-    }
-    let tenths = u128::from(part) * 1000 / u128::from(whole);
-    Some(format!("{}.{} %", tenths / 10, tenths % 10))
-}
-
 /// Space on a disk: `0.4 kB`, `63 kB`, `4.2 MB`, `1.3 GB`.
 pub fn bytes(number: u64) -> String {
     let (number, unit) = match number {
@@ -125,14 +115,6 @@ mod tests {
         assert_eq!(counted(1, "fault"), "1 fault");
         assert_eq!(counted(0, "fault"), "0 faults");
         assert_eq!(counted(1_200, "fault"), "1,200 faults");
-    }
-
-    #[test]
-    fn a_share_never_rounds_up_to_all() {
-        assert_eq!(percent(9_999, 10_000).unwrap(), "99.9 %");
-        assert_eq!(percent(3, 3).unwrap(), "100.0 %");
-        assert_eq!(percent(0, 7).unwrap(), "0.0 %");
-        assert_eq!(percent(0, 0), None);
     }
 
     #[test]

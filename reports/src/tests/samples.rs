@@ -335,7 +335,10 @@ fn gates(ok: u64, asked: u64) -> Vec<Check> {
             if held { record::Outcome::Held(observed) } else { record::Outcome::broken(observed) };
         Check::new(name.parse().unwrap(), rule, outcome)
     };
-    let share = splitbrain_record::units::percent(ok, asked).unwrap_or("no operations".into());
+    let share = match (ok * 1000).checked_div(asked) {
+        Some(tenths) => format!("{}.{} %", tenths / 10, tenths % 10),
+        None => "no operations".into(),
+    };
     vec![
         gate("no-crash", "no node crashes", "0".into(), true),
         gate("settled", "no node is down or behind 20.0 s after the heal", "310 ms".into(), true),

@@ -97,10 +97,10 @@ mod tests {
              - kill: { node: n3, at: 9s, when: { acknowledged: 9 }, at-most: 2s, for: 1s }\n",
         );
         let timings = BTreeMap::from([
-            (FaultId(1), timing(1_400_400, 1_000_000, &[2])),
-            (FaultId(2), timing(3_000_900, 1_000_000, &[3])),
-            (FaultId(3), timing(3_000_700, 1_000_000, &[1])),
-            (FaultId(4), timing(9_300_000, 1_000_000, &[3])),
+            (FaultId(1), timing(1_400_400, &[2])),
+            (FaultId(2), timing(3_000_900, &[3])),
+            (FaultId(3), timing(3_000_700, &[1])),
+            (FaultId(4), timing(9_300_000, &[3])),
         ]);
         let ReplayPlan { plan, recorded_ids, notes } = rewrite(&plan, &timings);
         assert_eq!(notes, Vec::<String>::new());
@@ -122,7 +122,7 @@ mod tests {
              - kill: { node: n2, at: 3s, for: 1s, drawn: true }\n  \
              - kill: { node: n3, at: 5s, when: { acknowledged: 9 }, at-most: 2s, for: 1s }\n",
         );
-        let timings = BTreeMap::from([(FaultId(1), timing(1_000_000, 1_000_000, &[1]))]);
+        let timings = BTreeMap::from([(FaultId(1), timing(1_000_000, &[1]))]);
 
         assert_eq!(rewrite(&plan, &timings).recorded_ids, [1, 3].map(FaultId));
     }

@@ -114,11 +114,9 @@ pub(crate) mod tests {
         from_yaml("s.yaml", &yaml, &kinds()).unwrap()
     }
 
-    pub(crate) fn timing(requested: u64, lasted: u64, victims: &[u16]) -> FaultTiming {
+    pub(crate) fn timing(requested: u64, victims: &[u16]) -> FaultTiming {
         FaultTiming {
             requested: Some(Micros(requested)),
-            in_force: Some(Micros(requested + 700)),
-            heal_requested: Some(Micros(requested + 700 + lasted)),
             victims: victims.iter().copied().map(NodeId).collect(),
         }
     }

@@ -21,24 +21,13 @@ pub fn miss(load_began: Micros, fault: &FaultRecord) -> Option<Micros> {
     Some(Micros(fault.requested?.0.abs_diff(planned)))
 }
 
-/// A fault's times and victims, taken from its events. Times are relative to the load's start.
+/// A fault's start and victims, taken from its events. The time is relative to the load's start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FaultTiming {
     /// When we started injecting the fault, or `None` if it was skipped or the run ended first.
     pub requested: Option<Micros>,
-    /// When the fault was confirmed to be active.
-    pub in_force: Option<Micros>,
-    /// When we started healing the fault.
-    pub heal_requested: Option<Micros>,
     /// The nodes that the fault was injected into.
     pub victims: Vec<NodeId>,
-}
-
-impl FaultTiming {
-    /// Returns how long the fault was active before we started healing it.
-    pub fn lasted(&self) -> Option<Micros> {
-        Some(self.heal_requested?.saturating_sub(self.in_force?))
-    }
 }
 
 /// Returns the timing of every fault that has an event.
@@ -50,15 +39,9 @@ pub fn fault_timings(events: &[EventRecord]) -> BTreeMap<FaultId, FaultTiming> {
     for record in events {
         let Event::Fault { fault, step } = &record.event else { continue };
         let timing = faults.entry(*fault).or_default();
-        let at = Some(record.us.saturating_sub(load.us));
-        match step {
-            FaultStep::Requested { victims, .. } => {
-                timing.requested = at;
-                timing.victims.clone_from(victims);
-            }
-            FaultStep::InForce => timing.in_force = at,
-            FaultStep::HealRequested => timing.heal_requested = at,
-            FaultStep::Healed | FaultStep::Skipped { .. } => {}
+        if let FaultStep::Requested { victims, .. } = step {
+            timing.requested = Some(record.us.saturating_sub(load.us));
+            timing.victims.clone_from(victims);
         }
     }
     faults
@@ -118,7 +101,7 @@ mod tests {
         ];
         let faults = fault_timings(&events);
         let first = &faults[&FaultId(1)];
-        assert_eq!((first.requested, first.lasted()), (Some(Micros(1_000)), Some(Micros(3_000))));
+        assert_eq!(first.requested, Some(Micros(1_000)));
         assert_eq!(first.victims, victims);
         assert_eq!(faults[&FaultId(2)].requested, None);
         assert_eq!(fault_timings(&events[2..]), BTreeMap::new(), "no load, no faults");

@@ -178,11 +178,7 @@ mod tests {
     use crate::tests::samples;
 
     fn fault_timings(requested: u64, victim: u16) -> FaultTiming {
-        FaultTiming {
-            requested: Some(Micros(requested)),
-            victims: vec![NodeId(victim)],
-            ..FaultTiming::default()
-        }
+        FaultTiming { requested: Some(Micros(requested)), victims: vec![NodeId(victim)] }
     }
 
     #[test]
