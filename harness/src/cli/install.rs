@@ -13,7 +13,7 @@ use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::{self, Suite};
 use splitbrain_targets::installed::Package;
 
-use super::{CommandResult, Failure, eprint, print, progress, sources, with_notifying_pool};
+use super::{CommandResult, Failure, eprint, print, sources, style, with_notifying_pool};
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -137,7 +137,7 @@ fn install(
 /// Returns a status line with the step's elapsed time and latest output. It is hidden unless stderr
 /// is a terminal.
 fn spinner() -> ProgressBar {
-    if !progress::is_interactive() {
+    if !style::is_interactive() {
         return ProgressBar::hidden();
     }
 

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,17 +21,12 @@ use splitbrain_runner::suite::stop::Stop;
 
 use super::{eprint, print, screen, style};
 
-/// Returns whether stderr is a terminal that can move its cursor.
-pub(super) fn is_interactive() -> bool {
-    std::io::stderr().is_terminal() && std::env::var("TERM").is_ok_and(|term| term != "dumb")
-}
-
 /// Returns the display for a batch. With a `results` style, it prints each test's line on stdout.
 pub(super) fn display(quiet: bool, style: Style, results: Option<Style>) -> Arc<dyn Progress> {
     let bar = ProgressBar::hidden();
     let live: Box<dyn Progress> = if !quiet && tracing::enabled!(tracing::Level::INFO) {
         Box::new(Lines { style, faults: Mutex::default(), sidecars: Mutex::default() })
-    } else if !quiet && is_interactive() {
+    } else if !quiet && style::is_interactive() {
         Box::new(Bar { style, bar: bar.clone(), current: Mutex::default() })
     } else {
         Box::new(())

@@ -11,18 +11,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use splitbrain_record::page;
 use splitbrain_results::url_password;
 
-use super::{progress, style};
-
-/// Whether this command's reports are colored.
-static STDOUT_HAS_COLORS: AtomicBool = AtomicBool::new(false);
+use super::style;
 
 /// Whether a write to stdout failed even though someone was still reading it.
 pub(super) static STDOUT_FAILED: AtomicBool = AtomicBool::new(false);
-
-/// Lets colors through to stdout from now on.
-pub(super) fn allow_colors() {
-    STDOUT_HAS_COLORS.store(true, Ordering::Relaxed);
-}
 
 /// Prints on stdout. A closed pipe or terminal does not change the exit code, but a full disk does.
 pub(super) fn print(text: &str) {
@@ -37,7 +29,7 @@ pub(super) fn print(text: &str) {
 
 /// Like [`print`], but leaves errors to the caller.
 pub(super) fn try_print(text: &str) -> io::Result<()> {
-    let text = filtered(text, STDOUT_HAS_COLORS.load(Ordering::Relaxed));
+    let text = filtered(text, style::stdout_color());
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()
@@ -46,7 +38,7 @@ pub(super) fn try_print(text: &str) -> io::Result<()> {
 /// Prints a line on stderr, and ignores errors.
 pub(super) fn eprint(text: &str) {
     // In a terminal, first erase the progress bar or an echoed `^C`.
-    let erase = if progress::is_interactive() { "\r\x1b[2K" } else { "" };
+    let erase = if style::is_interactive() { "\r\x1b[2K" } else { "" };
     let text = filtered(text, style::stderr_color());
     writeln!(io::stderr().lock(), "{erase}{text}").ok();
 }

@@ -2,10 +2,14 @@
 
 use std::env;
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ColorChoice;
 use rustix::termios::tcgetwinsize;
 use splitbrain_reports::text::{Charset, Style};
+
+/// Whether this command's reports are colored.
+static STDOUT_HAS_COLORS: AtomicBool = AtomicBool::new(false);
 
 /// Options that control how reports look.
 #[derive(Clone, Copy, clap::Args)]
@@ -28,15 +32,23 @@ enum CharsetChoice {
 /// Returns the style for stdout.
 pub(super) fn stdout(args: StyleArgs) -> Style {
     let color = color(args.color, std::io::stdout().is_terminal());
-    if color {
-        super::screen::allow_colors();
-    }
+    STDOUT_HAS_COLORS.fetch_or(color, Ordering::Relaxed);
     Style { color, ..file(args) }
 }
 
 /// Returns the style for report files and progress lines, which have no colors.
 pub(super) fn file(args: StyleArgs) -> Style {
     Style { charset: charset(args.charset), color: false }
+}
+
+/// Returns whether [`stdout`] has chosen colors.
+pub(super) fn stdout_color() -> bool {
+    STDOUT_HAS_COLORS.load(Ordering::Relaxed)
+}
+
+/// Returns whether stderr is a terminal that can move its cursor.
+pub(super) fn is_interactive() -> bool {
+    std::io::stderr().is_terminal() && env::var("TERM").is_ok_and(|term| term != "dumb")
 }
 
 /// Returns whether error messages on stderr are colored.
