@@ -110,6 +110,11 @@ pub fn suite(test: &Test, kinds: &KnownTargets) -> anyhow::Result<Suite> {
 
 /// Explains why a workload cannot run by URL. Other mistakes are left to the suite's validation.
 fn check_workload(name: &str, store: &str) -> Result<(), Diagnostic> {
+    let refusal = |why: &str| format!("the workload `{name}` cannot run with --url: {why}");
+    if name == "commands" {
+        return Err(Diagnostic::new(refusal("it needs a directory"), "use --commands DIR"));
+    }
+
     let spec = splitbrain_config::from_json::<WorkloadSpec>(&json!({ name: {} }));
     let (Ok(spec), Some(target)) = (spec, description(store)) else { return Ok(()) };
     let capabilities = target.capabilities();
@@ -124,7 +129,7 @@ fn check_workload(name: &str, store: &str) -> Result<(), Diagnostic> {
         other => format!("it needs {other}, which the driver for {store} does not offer"),
     };
     Err(Diagnostic::new(
-        format!("the workload `{name}` cannot run with --url: {why}"),
+        refusal(&why),
         "docs/reference/database-urls.md lists each store's workloads",
     ))
 }
@@ -222,10 +227,10 @@ mod tests {
             let (_, yaml) = embedded::descriptions().find(|(name, _)| *name == store).unwrap();
             let local = yaml.lines().find_map(|line| line.strip_prefix("can: ")).unwrap_or("");
 
-            for (name, _) in WORKLOADS.into_iter().filter(|(name, _)| *name != "commands") {
-                let spec: WorkloadSpec =
-                    splitbrain_config::from_json(&json!({ name: {} })).unwrap();
-                let runs_locally = spec.needs().iter().all(|need| local.contains(need.name()));
+            for (name, _) in WORKLOADS {
+                let spec = splitbrain_config::from_json::<WorkloadSpec>(&json!({ name: {} }));
+                let runs_locally = name != "commands"
+                    && spec.unwrap().needs().iter().all(|need| local.contains(need.name()));
                 let test = Test {
                     store: store.to_string(),
                     name: "own".to_string(),
