@@ -306,5 +306,5 @@ fn explore_confirms_a_finding_and_its_parts_can_be_resumed_and_merged() {
     assert!(code == 1 && stdout.contains("Tried 2 plans in"), "{stdout}\n{stderr}");
     let (code, _, stderr) =
         program::run(directory(), &["merge", "explored/latest", "explored/latest"]);
-    assert!(code == 2 && stderr.contains("are both part 1/1"), "{stderr}");
+    assert!(code == 2 && stderr.contains("are both part 1/2"), "{stderr}");
 }

@@ -158,8 +158,8 @@ tests:
   - name: it
     workload: { register: { keys: 1 } }
     faults:
-      - restart: { node: n2, set: { program: ./starts-once }, at: 500ms, for: 1s }
-      - kill: { node: n2, trigger: { event: fault-healed, match: restart }, at-most: 28s, for: 200ms }
+      - restart: { label: upgrade, node: n2, set: { program: ./starts-once }, at: 500ms, for: 1s }
+      - kill: { node: n2, trigger: { event: fault-healed, label: upgrade }, at-most: 28s, for: 200ms }
 ";
     std::fs::write(scratch.path().join("hangs.yaml"), suite).unwrap();
     let output = program::command()
