@@ -34,7 +34,7 @@ fn extended(inherited: &str, hosts: &BTreeSet<String>) -> String {
     all.remove("");
     all.extend(LOCALHOST);
     all.extend(hosts.iter().map(String::as_str));
-    Vec::from_iter(all).join(",")
+    all.into_iter().collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]

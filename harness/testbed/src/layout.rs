@@ -10,7 +10,7 @@ use splitbrain_targets::{ProcessList, ProcessRole, Target, Timeouts, Topology};
 /// Which processes a cluster has, and what its target says about them.
 #[derive(Clone, Debug, Default)]
 pub struct Layout {
-    /// What this cluster's nodes are in the run.
+    /// The role that this cluster's nodes play in the run.
     pub role: ProcessRole,
     /// How many leaders the store has.
     pub leaders: Leaders,

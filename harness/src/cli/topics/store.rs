@@ -67,7 +67,8 @@ fn summarize_profile(profile: &Profile) -> String {
     if anomalies.is_empty() {
         return format!("{}; no anomaly is predicted", profile.meaning);
     }
-    format!("{}; can show {}", profile.meaning, Vec::from_iter(anomalies).join(", "))
+    let anomalies: Vec<_> = anomalies.into_iter().collect();
+    format!("{}; can show {}", profile.meaning, anomalies.join(", "))
 }
 
 fn explain_profile(profile: &Profile, store: &StoreMetadata) -> String {

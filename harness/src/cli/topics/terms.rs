@@ -1,4 +1,4 @@
-//! The terms that are in no list: the words of reports, and the glossary.
+//! Terms from the reports and the glossary. `explain` knows them, but `list` does not show them.
 
 use splitbrain_record::{Cause, Metric};
 use splitbrain_runner::suite::manual;

@@ -66,7 +66,7 @@ fn stopped(fault: &FaultRecord) -> String {
 
 /// Describes a fault's trigger, and what the fault did.
 fn effect(fault: &FaultRecord) -> Vec<String> {
-    let mut texts = Vec::from_iter(describe_trigger(fault));
+    let mut texts: Vec<_> = describe_trigger(fault).into_iter().collect();
 
     texts.push(match &fault.effect {
         Effect::Seen(evidence) => format!("effect: {evidence}"),

@@ -147,7 +147,7 @@ fn anomalies(run: &RunRecord) -> Vec<AnomalyKind> {
 
 /// Returns what a run found besides its [`anomalies`]. Only a run that passed may look clean.
 fn other_findings(run: &RunRecord) -> Vec<String> {
-    let mut findings = Vec::from_iter(words::failed_check(run));
+    let mut findings: Vec<_> = words::failed_check(run).into_iter().collect();
     if findings.is_empty() && anomalies(run).is_empty() {
         findings.push(match run.result {
             RunResult::Pass => words::finding(run),
