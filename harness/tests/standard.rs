@@ -23,3 +23,13 @@ fn only_the_power_failure_shows_that_a_store_syncs_too_late() {
     ends(directory.path(), &run("kill"), PASS, &["no power failure was tested"]);
     ends(directory.path(), &run("power-failure"), FAIL, &["FAIL power-failure"]);
 }
+
+#[test]
+#[ignore = "long"]
+fn a_catch_up_is_interrupted_after_a_number_of_bytes() {
+    let directory = tempfile::tempdir().unwrap();
+    ends(directory.path(), "run store --standard --only interrupted-catch-up", PASS, &[]);
+
+    let report = "report runs/latest/interrupted-catch-up";
+    ends(directory.path(), report, PASS, &["had received 1,500 bytes"]);
+}

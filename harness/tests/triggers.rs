@@ -129,3 +129,18 @@ fn a_fault_that_refers_to_a_missing_trigger_is_refused() {
     with_faults("kill: { node: n1, trigger: { event: became-leader }, for: 1s }")
         .ends(USAGE, &["the leader is unknown"]);
 }
+
+#[test]
+#[ignore = "long"]
+fn steps_follow_one_another_and_go_on_after_a_wait_that_reaches_its_limit() {
+    let steps = "steps: [ \
+        { faults: [{ kill: { node: n1, trigger: { event: log-line, match: never }, at-most: 200ms, for: 1s } }] }, \
+        { repeat: 2, faults: [ \
+            { pause: { node: n1, when: { acknowledged: 5 }, at-most: 20s, \
+                       until: { trigger: { event: fault-active, label: crash } } } }, \
+            { kill: { node: source, label: crash, at: 300ms, for: 100ms } } ] } ]";
+    let toy = Toy::new().flaw("data-directory").workload("set");
+    let toy = toy.run("duration: 60s").run("stop: after-faults").run(steps);
+
+    toy.ends(UNDECIDED, &["fault 1 (kill) never began", "4 faults"]);
+}

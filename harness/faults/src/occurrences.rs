@@ -4,7 +4,7 @@
 //! first two through, and hold the third until the fault is ready for it.
 //!
 //! System calls, acknowledgements and requests have exact timing, because the node, client or reply
-//! waits for the fault. We only notice a role change at the next status poll, and a log line within
+//! waits for the fault. We only notice a role change at the next status poll, and a log line or a byte within
 //! [`POLL_INTERVAL`].
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,7 +15,8 @@ use std::time::Duration;
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{
-    CallRecord, Event, EventRecord, FaultId, FaultStep, GroupId, Role, TriggerRecord,
+    CallRecord, Event, EventRecord, FaultId, FaultStep, GroupId, Link, Role, StepId, TriggerRecord,
+    units,
 };
 use splitbrain_results::logs;
 use splitbrain_testbed::clock::Clock;
@@ -30,7 +31,7 @@ use super::schedule::PlannedFault;
 use super::trigger::{Awaited, EventKind, Trigger};
 use super::{Injector, Selector, requests};
 
-/// How often logs are read.
+/// How often logs and traffic counters are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The maximum number of characters that a report quotes from a log line.
@@ -76,6 +77,16 @@ impl Occurrence {
     }
 }
 
+/// What a trigger's labels and its `source` refer to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Origin {
+    /// The waiting fault's step. A label is only visible within its own step, so that a step can be
+    /// repeated.
+    pub step: Option<StepId>,
+    /// The node that `source` selects in the first event.
+    pub source: Option<NodeId>,
+}
+
 /// A trigger's progress through its sequence of events.
 pub(super) struct Progress {
     /// The number of remaining steps, including the current one.
@@ -94,6 +105,7 @@ pub(super) struct Occurrences<'a> {
     counter: Arc<Counter>,
     /// The plan's faults.
     faults: &'a BTreeMap<FaultId, PlannedFault>,
+    step: Option<StepId>,
     observer: Observer,
     /// Events that we observed, but haven't returned or skipped yet.
     seen: VecDeque<Occurrence>,
@@ -142,6 +154,11 @@ impl Counter {
 
     /// Counts an event at a node, and returns whether it is the `nth` or a later one.
     fn is_reached(&self, node: NodeId) -> bool {
+        self.is_reached_after(node, 1)
+    }
+
+    /// Like [`Counter::is_reached`], for several events at once.
+    fn is_reached_after(&self, node: NodeId, events: u64) -> bool {
         let leads = || !self.status.borrow().led_by(node).is_empty();
         let counts = match &self.node {
             Some(Selector::Source) => Some(node) == self.source,
@@ -150,7 +167,7 @@ impl Counter {
             _ => true,
         };
         let is_named = self.among.as_ref().is_none_or(|named| named.contains(&node));
-        counts && is_named && self.count.fetch_add(1, Ordering::Relaxed) + 1 >= self.nth
+        counts && is_named && self.count.fetch_add(events, Ordering::Relaxed) + events >= self.nth
     }
 }
 
@@ -158,6 +175,7 @@ impl Counter {
 enum Observer {
     Status { updates: watch::Receiver<ClusterStatus>, known: KnownRoles },
     Logs(BTreeMap<NodeId, LogPosition>),
+    Bytes(BTreeMap<NodeId, u64>),
     Faults(FaultObserver),
     Writes(mpsc::UnboundedReceiver<HeldClient>),
     Calls(mpsc::UnboundedReceiver<HeldCall>),
@@ -183,6 +201,7 @@ impl Observer {
 
         Some(match awaited.event {
             EventKind::LogLine => Observer::Logs(ends_of_logs(injector).await),
+            EventKind::ByteReceived => Observer::Bytes(bytes_received(injector)),
             EventKind::FaultActive | EventKind::FaultHealed => Observer::Faults(FaultObserver {
                 since: injector.clock.now(),
                 events: injector.events.subscribe(),
@@ -205,6 +224,20 @@ impl Observer {
             }
         })
     }
+}
+
+/// Returns how many bytes each node has received from the other nodes so far.
+fn bytes_received(injector: &Injector) -> BTreeMap<NodeId, u64> {
+    let nodes: Vec<NodeId> = injector.status.borrow().nodes().collect();
+    let received_by = |node: NodeId| -> u64 {
+        let inbound =
+            nodes.iter().filter(|peer| **peer != node).map(|peer| Link::peers(*peer, node));
+        inbound
+            .filter_map(|link| injector.testbed.links().traffic(link))
+            .map(|seen| seen.passed)
+            .sum()
+    };
+    nodes.iter().map(|node| (*node, received_by(*node))).collect()
 }
 
 /// Returns the current end position of each process's log.
@@ -263,6 +296,7 @@ impl FaultObserver {
         record: EventRecord,
         awaited: &Awaited,
         faults: &BTreeMap<FaultId, PlannedFault>,
+        own_step: Option<StepId>,
         clock: Clock,
     ) -> Option<Vec<Occurrence>> {
         let Event::Fault { fault, step } = record.event else { return Some(Vec::new()) };
@@ -270,7 +304,8 @@ impl FaultObserver {
         // them.
         let Some(planned) = faults.get(&fault) else { return Some(Vec::new()) };
         let awaits_label = awaited.label.is_some();
-        if awaits_label && awaited.label != planned.label {
+        let is_visible = planned.step.is_none() || planned.step == own_step;
+        if awaits_label && !(is_visible && awaited.label == planned.label) {
             return Some(Vec::new());
         }
 
@@ -354,13 +389,14 @@ impl<'a> Occurrences<'a> {
         injector: &'a Injector,
         trigger: &'a Trigger,
         faults: &'a BTreeMap<FaultId, PlannedFault>,
+        Origin { step, source }: Origin,
     ) -> Option<Occurrences<'a>> {
         let mut later: VecDeque<Awaited> = trigger.sequence().collect();
         let awaited = later.pop_front().expect("a trigger has an event");
-        let counter = Counter::new(injector, &awaited, None);
+        let counter = Counter::new(injector, &awaited, source);
         let observer = Observer::begin(injector, &awaited, counter.clone()).await?;
         let seen = VecDeque::new();
-        Some(Occurrences { injector, awaited, later, counter, faults, observer, seen })
+        Some(Occurrences { injector, awaited, later, counter, faults, step, observer, seen })
     }
 
     /// Waits for any `after` events that haven't happened yet, and then for the `nth` event or a
@@ -396,8 +432,11 @@ impl<'a> Occurrences<'a> {
     async fn next_awaited(&mut self) -> Option<Occurrence> {
         loop {
             while let Some(occurrence) = self.seen.pop_front() {
-                // A breakpoint counts the events in its condition, so do not count them again.
-                let is_counted = matches!(self.observer, Observer::Calls(_) | Observer::Replies(_));
+                // These observers only report an event once they have counted it.
+                let is_counted = matches!(
+                    self.observer,
+                    Observer::Calls(_) | Observer::Replies(_) | Observer::Bytes(_)
+                );
                 if is_counted || self.counter.is_reached(occurrence.record.node) {
                     return Some(occurrence);
                 }
@@ -424,9 +463,21 @@ impl<'a> Occurrences<'a> {
                 let found = matching_log_lines(self.injector, positions, pattern).await;
                 self.seen.extend(found);
             }
+            Observer::Bytes(totals) => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                for (node, total) in bytes_received(&self.injector.observing(&self.awaited)) {
+                    let new = total.saturating_sub(totals.insert(node, total).unwrap_or(total));
+                    if new > 0 && self.counter.is_reached_after(node, new) {
+                        let what =
+                            format!("had received {}", units::counted(self.counter.nth, "byte"));
+                        self.seen.push_back(Occurrence::new(node, what, clock));
+                    }
+                }
+            }
             Observer::Faults(observer) => {
                 let record = observer.events.recv().await?;
-                let found = observer.update(record, &self.awaited, self.faults, clock)?;
+                let found =
+                    observer.update(record, &self.awaited, self.faults, self.step, clock)?;
                 self.seen.extend(found);
             }
             Observer::Writes(clients) => {

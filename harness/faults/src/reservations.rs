@@ -22,7 +22,7 @@ use splitbrain_record::{FaultId, OnData};
 use splitbrain_testbed::{NodeChange, ProcessInfo, Testbed};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 
-use super::schedule::{PlannedFault, Start};
+use super::schedule::PlannedFault;
 use super::{ResolvedFault, Skip};
 
 /// The part of a node that a fault holds while it is active.
@@ -106,10 +106,7 @@ impl Claim {
         let needs = fault.fault.needs();
         let is_at_call =
             fault.start.trigger().is_some_and(|trigger| trigger.event.call().is_some());
-        let planned = match fault.start {
-            Start::At(start) => Some(PlannedPeriod { start, end: start.plus(fault.end.longest()) }),
-            Start::When { .. } => None,
-        };
+        let period = |start: Time| PlannedPeriod { start, end: start.plus(fault.end.longest()) };
         Claim {
             id: fault.id,
             resource: needs.resource(),
@@ -117,7 +114,7 @@ impl Claim {
             interrupts_call: is_at_call && (needs.kills || needs.fails_call),
             destroys_data: needs.data.is_some_and(OnData::is_destructive),
             is_drawn: fault.drawn,
-            planned,
+            planned: fault.fixed_start().map(period),
         }
     }
 

@@ -13,7 +13,7 @@ use serde_with::skip_serializing_none;
 use splitbrain_config::units::Time;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
-use splitbrain_record::FaultId;
+use splitbrain_record::{FaultId, StepId};
 use splitbrain_testbed::{FileCall, Instrument};
 
 use super::trigger::{During, Trigger};
@@ -25,7 +25,8 @@ use super::{AnyFault, Selector};
 #[serde(default)]
 pub struct Schedule {
     /// The start time, measured from when the load starts. With `every` it is the first start, and
-    /// with `when` or `trigger` the earliest; in these cases the default is 1s.
+    /// with `when` or `trigger` the earliest; in these cases the default is 1s. In a step, it
+    /// is measured from when the previous fault became active, and the default is 0s.
     pub at: Option<Time>,
     /// The interval at which the fault is repeated. It must be longer than the fault and its `jitter`
     /// together. With `trigger`, the fault starts on the first event in each interval, if there is one.
@@ -106,8 +107,8 @@ pub struct Condition {
     /// This node is the leader.
     #[serde(rename = "leader-is")]
     pub leader_is: Option<NodeId>,
-    /// At least this many writes were acknowledged: with `when` since the load started, with
-    /// `until` since the fault became active.
+    /// At least this many writes were acknowledged: with `when` since the load started or, in a step,
+    /// since the wait began. With `until`, since the fault became active.
     pub acknowledged: Option<u64>,
     /// Only in `until`: the victims acknowledged at least this many writes since the fault became
     /// active. Not allowed if the fault keeps clients from reaching the victims.
@@ -155,7 +156,7 @@ impl fmt::Display for Condition {
 
 /// One run's faults, with everything that the injector needs to execute them.
 pub struct FaultPlan {
-    /// The faults, ordered by their earliest start.
+    /// The faults, ordered by their earliest start. The faults in steps come last, in their order.
     pub faults: Vec<PlannedFault>,
     /// Whether a fault waits until all earlier faults have started or were skipped.
     pub in_order: bool,
@@ -180,6 +181,9 @@ pub struct PlannedFault {
     pub id: FaultId,
     /// The fault, with all plan-time random choices made.
     pub fault: AnyFault,
+    /// The step that the fault belongs to, if any. The times in `start` then count from the fault's
+    /// turn in that step.
+    pub step: Option<StepId>,
     /// When the fault starts.
     pub start: Start,
     /// When the fault is healed.
@@ -236,6 +240,14 @@ impl PlannedFault {
         self.fault.named(self.start_trigger())
     }
 
+    /// Returns when the fault starts, if that is a fixed time after the start of the load.
+    pub fn fixed_start(&self) -> Option<Time> {
+        match self.start {
+            Start::At(at) if self.step.is_none() => Some(at),
+            _ => None,
+        }
+    }
+
     fn start_trigger(&self) -> Option<&Trigger> {
         match &self.start {
             Start::When { condition, .. } => condition.trigger.as_ref(),
@@ -263,6 +275,7 @@ impl PlannedFault {
         PlannedFault {
             id,
             fault,
+            step: None,
             start: Start::At(at),
             end: End::After(lasts),
             before: None,

@@ -47,7 +47,7 @@ pub enum Selector {
     Majority,
     /// Every node.
     All,
-    /// The node where the fault's trigger fired.
+    /// The node where the fault's trigger fired. In a step without a trigger, the previous victim.
     Source,
     /// One node by name.
     Node(NodeId),
@@ -159,7 +159,9 @@ impl Selector {
             Selector::Majority => some_free(&view.nodes, view.nodes.len() / 2 + 1, view, rng),
             Selector::All => view.all_free(view.nodes.iter().copied()),
             Selector::Source => {
-                let source = view.source.ok_or(Skip::now("it has no trigger"))?;
+                let source = view
+                    .source
+                    .ok_or(Skip::now("no trigger or earlier fault has selected a node"))?;
                 view.all_free([source])
             }
             Selector::Node(node) => Ok(vec![view.free(*node)?]),

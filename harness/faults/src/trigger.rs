@@ -36,7 +36,7 @@ pub struct Trigger {
     /// event came before the wait. If that fault is skipped, the wait ends at once.
     pub label: Option<String>,
     /// Only events at this node count: `leader`, `follower`, or a name such as `n2` or `commands`.
-    /// With `after` it can be `source`, the previous event's node.
+    /// It can be `source`: with `after` the previous event's node, and in a step the previous victim.
     pub node: Option<Selector>,
     /// Which occurrence of the event fires the trigger, counted across all nodes. Default: 1.
     pub nth: Option<u32>,
@@ -98,6 +98,8 @@ pub enum EventKind {
     NewEpoch,
     /// A node, a service or one of your commands prints a line.
     LogLine,
+    /// A node has received a byte from another node. With `nth`, this measures how far a catch-up has got.
+    ByteReceived,
     /// Another fault has become active.
     FaultActive,
     /// Another fault has been healed.
@@ -172,11 +174,12 @@ impl Trigger {
         self.sequence().flat_map(|awaited| awaited.features())
     }
 
-    /// Validates the trigger for a cluster of `nodes` nodes.
-    pub fn problems(&self, nodes: u16) -> Vec<Problem> {
-        let mut problems = self.last().problems(nodes, !self.after.is_empty());
+    /// Validates the trigger for a cluster of `nodes` nodes. `has_source` is whether `source` means
+    /// something before the first event, as it does after another fault in the steps.
+    pub fn problems(&self, nodes: u16, has_source: bool) -> Vec<Problem> {
+        let mut problems = self.last().problems(nodes, has_source || !self.after.is_empty());
         for (index, awaited) in self.after.iter().enumerate() {
-            for mut problem in awaited.problems(nodes, index > 0) {
+            for mut problem in awaited.problems(nodes, has_source || index > 0) {
                 // Make the path relative to the trigger.
                 problem.path.0.splice(..0, [Step::Key("after".into()), Step::Index(index)]);
                 problems.push(problem);
@@ -239,7 +242,7 @@ impl Awaited {
     }
 
     /// Validates the event for a cluster with `nodes` nodes. `has_previous` is whether another
-    /// event comes before this one, so that `source` can refer to that event's node.
+    /// event or fault comes before this one, so that `source` can refer to its node.
     fn problems(&self, nodes: u16, has_previous: bool) -> Vec<Problem> {
         let event = self.event;
         let is_about_faults = matches!(event, EventKind::FaultActive | EventKind::FaultHealed);

@@ -15,7 +15,7 @@ use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::Instant;
 
 use super::Injector;
-use super::occurrences::{Occurrence, Occurrences, Progress};
+use super::occurrences::{Occurrence, Occurrences, Origin, Progress};
 use super::schedule::{Condition, PlannedFault};
 use super::trigger::Trigger;
 use crate::Skip;
@@ -54,6 +54,7 @@ pub(super) enum Blocked {
 pub(super) struct Scope {
     /// The group that the fault's roles refer to, if any.
     pub group: Option<GroupId>,
+    pub origin: Origin,
     /// The nodes that are hit. A sidecar counts as its node.
     pub victims: BTreeSet<NodeId>,
     /// The status just before the fault.
@@ -118,7 +119,8 @@ impl<'a> Wait<'a> {
         mut accept: impl FnMut(&Occurrence) -> Result<(), Skip>,
     ) -> Result<Option<Occurrence>, NoEvent> {
         let Some(trigger) = &self.condition.trigger else { return Ok(None) };
-        if let Some(occurrences) = Occurrences::begin(self.injector, trigger, self.faults).await {
+        let observing = Occurrences::begin(self.injector, trigger, self.faults, self.scope.origin);
+        if let Some(occurrences) = observing.await {
             self.stage = Stage::Event(Box::new(occurrences));
         }
 

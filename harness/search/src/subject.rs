@@ -31,6 +31,9 @@ use super::exception::Exception;
 use crate::Refusal;
 use crate::upgrade::Upgrade;
 
+/// The name under `skip` that keeps the standard suite from requiring progress.
+pub(crate) const PROGRESS: &str = "progress";
+
 /// What the user fixed, and a search must not vary.
 #[derive(Clone, Debug, Default)]
 pub struct Given {
@@ -312,6 +315,15 @@ fn needs_more_than(capabilities: &[Capability]) -> String {
 }
 
 impl Variant {
+    /// Returns why a majority need not accept writes although the store fails over, if the target
+    /// says so.
+    pub(crate) fn why_no_progress(&self) -> Option<&str> {
+        if self.description.admin.progress == Some(false) {
+            return Some("the target says `progress: false`");
+        }
+        self.guarantee.skip.get(PROGRESS).map(String::as_str)
+    }
+
     /// Checks that the target can run a workload, and that the workload can test this guarantee.
     pub(crate) fn check_workload(&self, workload: &WorkloadSpec) -> Result<(), Refusal> {
         let capabilities = self.description.capabilities();
@@ -399,6 +411,7 @@ fn without_schedule(plan: PlannedRun) -> PlannedRun {
         optional_faults: true,
         gates: Gates::default(),
         liveness: None,
+        progress: false,
         backup: None,
         any_of: None,
         stop: Stop::AfterFaults,

@@ -14,7 +14,10 @@ pub fn not_applicable(setup: &RunSetup) -> Vec<Check> {
     if setup.is_external {
         rule_out(CheckName::NoCrash, "Splitbrain did not start the nodes");
     }
-    if setup.is_external && setup.guarantees_progress && setup.liveness.is_none() {
+    if setup.is_external
+        && (setup.guarantees_progress || setup.expects_progress)
+        && setup.liveness.is_none()
+    {
         rule_out(CheckName::Progress, "Splitbrain did not start the nodes");
     }
 

@@ -21,6 +21,11 @@ use super::{FaultKind, GroupId, Interval, Link};
 #[serde(transparent)]
 pub struct FaultId(pub u32);
 
+/// A step's position in a test, starting at one. Each repetition counts as a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct StepId(pub u32);
+
 /// The record for one planned fault. Times are relative to the run's start, except `planned`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -75,6 +80,9 @@ pub struct FaultRecord {
     /// Whether the fault was drawn randomly from a `mix`, in which case it may be skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_mix: bool,
+    /// The step that the fault belongs to, if it is listed under `steps`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<StepId>,
     /// Whether the fault provides no evidence itself, and so only counts if clients noticed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_client_evidence: bool,
@@ -167,6 +175,7 @@ impl FaultRecord {
             on_data: None,
             may_restart: false,
             from_mix: false,
+            step: None,
             needs_client_evidence: false,
             planned: None,
             start_wait: None,

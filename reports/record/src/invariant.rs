@@ -21,12 +21,19 @@ pub enum Invariant {
     MonotonicEpoch,
     /// A running node's committed position never decreases.
     MonotonicCommit,
+    /// A node's epoch doesn't decrease across a restart either. This only holds if a node stores
+    /// its epoch before it reports it, so it is never checked by default.
+    DurableEpoch,
 }
 
 impl Invariant {
     /// Every invariant, the most serious first.
-    pub const ALL: [Invariant; 3] =
-        [Invariant::ElectionSafety, Invariant::MonotonicEpoch, Invariant::MonotonicCommit];
+    pub const ALL: [Invariant; 4] = [
+        Invariant::ElectionSafety,
+        Invariant::MonotonicEpoch,
+        Invariant::MonotonicCommit,
+        Invariant::DurableEpoch,
+    ];
 
     /// Returns the invariant's name in target files, which is also its gate's name.
     pub fn name(self) -> &'static str {
@@ -34,6 +41,7 @@ impl Invariant {
             Invariant::ElectionSafety => "election-safety",
             Invariant::MonotonicEpoch => "monotonic-epoch",
             Invariant::MonotonicCommit => "monotonic-commit",
+            Invariant::DurableEpoch => "durable-epoch",
         }
     }
 }
@@ -66,4 +74,7 @@ pub struct Decrease {
     pub to: u64,
     /// When the earlier poll was sent.
     pub since: Micros,
+    /// Whether the node failed to respond to a poll in between, so that it may have restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_silent: bool,
 }

@@ -22,6 +22,8 @@ leader: /leader
 epoch: /term
 applied: /applied
 committed: /committed
+# The library stores a term before it reports it.
+invariants: [election-safety, monotonic-epoch, monotonic-commit, durable-epoch]
 promote:
   command: >-
     sh -c 'for address in {others.client}...; do curl -s -m 0.3 -X POST http://$address/transfer/{node}; done; true'

@@ -7,13 +7,14 @@
 //!
 //! Each fault has its own task, so that no heal waits for another fault. Faults planned for the
 //! same time start in plan order. With `in_order`, as in a replay, a fault also waits until all
-//! earlier faults have started or were skipped. When the load ends, we skip pending faults and heal
+//! earlier faults have started or were skipped. The faults in [`steps`] wait for each other. When the load ends, we skip pending faults and heal
 //! active ones at once.
 
 use crate::NoEffect;
 
 mod shared;
 mod start;
+mod steps;
 #[cfg(test)]
 mod tests;
 
@@ -40,8 +41,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::shared::SharedState;
+use self::steps::{Place, Sequence};
 use super::acknowledgements::Acknowledgements;
-use super::occurrences::Held;
+use super::occurrences::{Held, Origin};
 use super::requests::Requests;
 use super::reservations::Reservation;
 use super::trigger::Awaited;
@@ -49,7 +51,7 @@ use super::wait::{Blocked, Scope, Wait, WriteCounts};
 use super::{
     Action, ActivePeriod, Evidence, FaultContext, ResolvedFault, Resource, Selector, catch_up,
 };
-use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault, Start};
+use crate::schedule::{End, FaultPlan, FollowRule, PlannedFault};
 
 /// Starts a run's faults.
 #[derive(Clone)]
@@ -138,12 +140,14 @@ impl Injector {
             error: None,
         };
         let mut previous = None;
+        let mut sequence = Sequence::default();
         for fault in plan.faults.iter().cloned() {
-            let mut turn = Turn::default();
+            let place = fault.step.map(|step| sequence.push(step));
+            let mut turn = Turn { place, ..Turn::default() };
             // Faults with a fixed time start in plan order: each waits until the previous one has
             // `passed` its turn. Conditional faults are left out, as their condition may never
             // hold.
-            if matches!(fault.start, Start::At(_)) {
+            if fault.fixed_start().is_some() {
                 turn.previous = previous.replace(turn.passed.subscribe());
             }
             let rng = plan.rng(fault.id);
@@ -233,7 +237,7 @@ struct FaultTask {
     rng: Stream,
     /// The group that roles such as `leader` refer to, once we know it.
     group: Option<GroupId>,
-    /// The node where the fault's trigger fired.
+    /// The node where the fault's trigger fired or, before that, the previous victim in the steps.
     source: Option<NodeId>,
     /// The client or the reply that triggered the fault. It waits until the fault is active.
     held: Option<Held>,
@@ -249,6 +253,8 @@ struct Turn {
     previous: Option<watch::Receiver<bool>>,
     /// Whether the plan's next fault may start.
     passed: watch::Sender<bool>,
+    /// The fault's place in the steps, until it has ended.
+    place: Option<Place>,
 }
 
 impl Turn {
@@ -342,7 +348,7 @@ impl FaultTask {
 
     /// Creates the fault's record, filled in with everything we know from the plan.
     fn initial_record(&self) -> FaultRecord {
-        let PlannedFault { id, fault, start, .. } = &self.fault;
+        let PlannedFault { id, fault, step, .. } = &self.fault;
         let Injector { testbed, status, .. } = &self.shared.injector;
         let task = fault.needs().task.and_then(|name| testbed.layout().tasks.get(&name).cloned());
         let is_sharded = status.borrow().owners().is_some();
@@ -360,10 +366,8 @@ impl FaultTask {
             may_restart: fault.needs().resource().includes_processes()
                 || fault.needs().resource() == Resource::Membership,
             needs_client_evidence: fault.needs().client_evidence,
-            planned: match start {
-                Start::At(at) => Some(micros(at.duration())),
-                Start::When { .. } => None,
-            },
+            step: *step,
+            planned: self.fault.fixed_start().map(|at| micros(at.duration())),
             ..FaultRecord::pending(*id, fault.kind())
         }
     }
@@ -424,6 +428,8 @@ impl FaultTask {
             fault = next;
         }
 
+        // The next step doesn't wait for the controls.
+        self.turn.place = None;
         self.check_evidence(injections, record).await;
         Ok(())
     }
@@ -543,6 +549,9 @@ impl FaultTask {
             record.in_force = Some(clock.now());
             self.report(FaultStep::InForce);
             activation.instant = Instant::now();
+            if let Some(place) = &self.turn.place {
+                place.activate(ctx.victims);
+            }
         }
 
         self.hold(action, &ctx, activation, record).await
@@ -682,9 +691,15 @@ impl FaultTask {
 
         let victims = self.shared.nodes_of(victims);
         let before = self.before.clone();
-        let scope =
-            Scope { group: self.group, victims, before, baseline: activation.baseline, blocked };
+        let baseline = activation.baseline;
+        let scope = Scope { victims, before, baseline, blocked, ..self.scope() };
         Some(Wait::new(&self.shared.injector, &self.shared.faults, condition, scope))
+    }
+
+    /// Returns what the fault's conditions refer to, before it has any victims.
+    fn scope(&self) -> Scope {
+        let origin = Origin { step: self.fault.step, source: self.source };
+        Scope { group: self.group, origin, ..Scope::default() }
     }
 
     /// Returns a future that completes at `deadline`, at `before`, or when the load ends.
@@ -698,8 +713,10 @@ impl FaultTask {
     async fn unless_load_ends<T>(&self, wait: impl Future<Output = T>) -> Result<T, SkipReason> {
         let mut over = self.over.clone();
         tokio::select! {
-            done = wait => Ok(done),
+            // At the end of the load, each skipped fault makes the next one in the steps due.
+            biased;
             _ = over.wait_for(|over| *over) => Err(SkipReason("the load had ended".to_string())),
+            done = wait => Ok(done),
         }
     }
 

@@ -17,7 +17,7 @@ use crate::Resource;
 use crate::occurrences::Occurrence;
 use crate::reservations::{Claim, Occupied};
 use crate::schedule::{Condition, PlannedFault, Start};
-use crate::wait::{NoEvent, Scope, Wait};
+use crate::wait::{NoEvent, Wait, WriteCounts};
 use crate::{ClusterView, MAX_WAIT, ResolvedFault, Skip};
 
 /// How often reservations are polled.
@@ -36,17 +36,30 @@ impl FaultTask {
         &mut self,
         record: &mut FaultRecord,
     ) -> Result<ResolvedFault, SkipReason> {
+        let earliest = self.await_place().await? + self.fault.start.earliest().duration();
+        self.unless_load_ends(tokio::time::sleep_until(earliest)).await?;
+
         match self.fault.start.clone() {
-            Start::At(at) => {
-                self.sleep_until(at.duration()).await?;
+            Start::At(_) => {
                 self.await_turn().await?;
                 self.resolve().await
             }
-            Start::When { condition, from, at_most } => {
-                self.sleep_until(from.duration()).await?;
+            Start::When { condition, at_most, .. } => {
                 self.resolve_when(&condition, at_most, record).await
             }
         }
+    }
+
+    /// Waits for the fault's turn in the steps, and returns the moment from which its times count.
+    /// Outside the steps, that is the start of the load.
+    async fn await_place(&mut self) -> Result<Instant, SkipReason> {
+        let Some(mut place) = self.turn.place.take() else {
+            return Ok(self.shared.instant_at(Duration::ZERO));
+        };
+
+        self.source = self.unless_load_ends(place.reached()).await?;
+        self.turn.place = Some(place);
+        Ok(Instant::now())
     }
 
     /// Waits for the fault's start condition, records how the wait ended, and chooses the victims.
@@ -58,7 +71,10 @@ impl FaultTask {
     ) -> Result<ResolvedFault, SkipReason> {
         self.choose_group();
         let shared = self.shared.clone();
-        let scope = Scope { group: self.group, ..Scope::default() };
+        let mut scope = self.scope();
+        if self.fault.step.is_some() {
+            scope.baseline = WriteCounts::read(&shared.injector, &scope.victims);
+        }
         let mut wait = Wait::new(&shared.injector, &shared.faults, condition, scope);
         let event = self.await_start(&mut wait, at_most).await;
 
@@ -229,12 +245,6 @@ impl FaultTask {
         self.shared.reservations.reserve(Claim::for_fault(planned), testbed, |occupied| {
             choose_victims(planned, view, occupied, rng)
         })
-    }
-
-    /// Sleeps until the plan time `at`, unless the load ends first.
-    async fn sleep_until(&mut self, at: Duration) -> Result<(), SkipReason> {
-        let instant = self.shared.instant_at(at);
-        self.unless_load_ends(tokio::time::sleep_until(instant)).await
     }
 }
 

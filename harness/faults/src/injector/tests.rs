@@ -18,6 +18,7 @@ use std::sync::LazyLock;
 
 use super::*;
 use crate::AnyFault;
+use crate::schedule::Start;
 
 /// A testbed with one task, whose step makes n2 the leader. After that step, the `observe` response
 /// changes once at n2, but keeps changing at n1.
@@ -154,6 +155,7 @@ fn plan_of_task() -> FaultPlan {
     let fault = PlannedFault {
         id: FaultId(1),
         fault: AnyFault::read("task", parameters).unwrap().unwrap(),
+        step: None,
         start: Start::At(Time::ZERO),
         end: End::After(Time::from_secs(60)),
         before: None,

@@ -79,6 +79,7 @@ pub struct Origin {
 }
 
 /// The context shared by all runs from one command.
+#[derive(Clone)]
 pub struct Batch<'a> {
     /// The pool that executes the runs.
     pub pool: &'a Pool,
@@ -139,6 +140,11 @@ impl Batch<'_> {
     /// Returns a limit on the runs that execute side by side. It learns from the runs that use it.
     pub fn parallelism(&self) -> Parallelism {
         Parallelism::new(self.jobs, self.pool.size())
+    }
+
+    /// Returns whether no other run may execute beside this one.
+    pub fn must_run_alone(&self, run: &PlannedRun) -> bool {
+        self.jobs == Some(1) || self.targets.must_run_alone(run)
     }
 
     /// Returns the record for a run whose job failed with an environment error.

@@ -27,6 +27,7 @@ pub struct OpenTarget {
 }
 
 /// A batch's targets. Each is only opened once.
+#[derive(Clone)]
 pub struct Targets {
     /// Keyed by the whole specification, because two targets can have the same name.
     opened: Vec<(TargetSpec, OpenTarget)>,

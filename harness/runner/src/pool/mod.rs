@@ -10,7 +10,8 @@
 //!
 //! ```text
 //! let mut queue = pool.queue();
-//! queue.start(job);
+//! let worker = queue.worker()?;
+//! queue.start(job, worker);
 //! while queue.wait(TICK)?.is_none() { ... }
 //! ```
 
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use splitbrain_history::Micros;
 use splitbrain_record::RunRecord;
 use splitbrain_results::directory::RunDirectory;
@@ -48,6 +50,8 @@ pub struct Aborted;
 pub struct Pool {
     runtime: Runtime,
     workers: Vec<Arc<Processes>>,
+    /// The workers that no queue is using.
+    idle: Arc<Mutex<Vec<Arc<Processes>>>>,
     /// The user's requests to stop early.
     pub signals: Signals,
 }
@@ -76,7 +80,8 @@ impl Pool {
             .map(|reaper| reaper.into_async().map(Arc::new))
             .collect::<Result<Vec<_>, _>>()
             .context("cannot connect to the process that supervises the nodes")?;
-        Ok(Pool { runtime, workers, signals })
+        let idle = Arc::new(Mutex::new(workers.clone()));
+        Ok(Pool { runtime, workers, idle, signals })
     }
 
     /// Kills all processes that the workers started, and waits until they are gone.
@@ -110,24 +115,30 @@ impl Pool {
         })
     }
 
-    /// Returns a queue that uses all workers. Only one queue may have running jobs at a time.
+    /// Returns an empty queue. All queues share the workers.
     pub fn queue(&self) -> Queue<'_> {
-        Queue {
-            pool: self,
-            idle: self.workers.clone(),
-            running: JoinSet::new(),
-            stop: watch::Sender::new(false),
-        }
+        Queue { pool: self, running: JoinSet::new(), stop: watch::Sender::new(false) }
     }
 }
 
 /// The jobs that are running on a pool.
 pub struct Queue<'a> {
     pool: &'a Pool,
-    idle: Vec<Arc<Processes>>,
-    running: JoinSet<(Arc<Processes>, FinishedJob)>,
+    running: JoinSet<FinishedJob>,
     /// Asks the running jobs to end early.
     stop: watch::Sender<bool>,
+}
+
+/// A worker that is reserved for one job. It returns to the pool when it is dropped.
+pub struct Worker {
+    processes: Arc<Processes>,
+    idle: Arc<Mutex<Vec<Arc<Processes>>>>,
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.idle.lock().push(self.processes.clone());
+    }
 }
 
 /// A job that has ended.
@@ -157,11 +168,7 @@ impl Queue<'_> {
         let joined =
             self.pool.block_on(async { tokio::time::timeout(limit, join).await.ok().flatten() })?;
 
-        let Some((worker, job)) = joined.transpose().context("a run crashed")? else {
-            return Ok(None);
-        };
-        self.idle.push(worker);
-        Ok(Some(job))
+        joined.transpose().context("a run crashed")
     }
 
     /// Asks all jobs to end early.
@@ -183,17 +190,29 @@ impl Queue<'_> {
         Ok(())
     }
 
-    /// Starts a job. Panics if no worker is idle.
-    pub fn start(&mut self, job: Job) {
-        let worker = self.idle.pop().expect("a worker is idle");
+    /// Takes an idle worker. If there is none, we wait for one, unless this queue has running jobs
+    /// to attend to.
+    pub fn worker(&self) -> Option<Worker> {
+        loop {
+            let idle = self.pool.idle.lock().pop();
+            if idle.is_some() || !self.running.is_empty() {
+                return idle.map(|processes| Worker { processes, idle: self.pool.idle.clone() });
+            }
+            std::thread::sleep(TICK);
+        }
+    }
+
+    /// Starts a job.
+    pub fn start(&mut self, job: Job, worker: Worker) {
         let stop = self.stop.subscribe();
 
         let task = async move {
             let plan = job.plan.clone();
             let directory = job.directory.clone();
             let began = Instant::now();
-            let record = job.execute(worker.clone(), stop).await;
-            (worker, FinishedJob { plan, directory, record, took: micros(began.elapsed()) })
+            let record = job.execute(worker.processes.clone(), stop).await;
+            drop(worker);
+            FinishedJob { plan, directory, record, took: micros(began.elapsed()) }
         };
         self.running.spawn_on(task, self.pool.runtime.handle());
     }

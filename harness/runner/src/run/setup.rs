@@ -61,6 +61,7 @@ fn described_setup(plan: &PlannedRun, description: &Description, record: TargetR
         leaders: description.general.leaders,
         reads_locally: description.capabilities().contains(&Capability::LocalRead),
         guarantees_progress: description.admin.progress == Some(true),
+        expects_progress: plan.progress,
         invariants: Vec::new(),
         workload: plan.workload.clone(),
         alongside: plan.alongside.iter().map(subdirectory).collect(),

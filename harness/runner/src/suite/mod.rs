@@ -30,6 +30,7 @@ pub mod regions;
 pub mod scenarios;
 pub mod schema;
 pub mod settings;
+pub mod steps;
 pub mod stop;
 pub mod template;
 #[doc(hidden)]
@@ -210,6 +211,9 @@ pub struct Run {
     /// The faults to inject, each with its schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpec>,
+    /// Groups of faults that follow one another. Each step begins when the previous one has ended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<steps::Step>,
     /// Additional faults, drawn at random.
     pub mix: Option<Mix>,
     /// Whether a fault waits until all faults with an earlier time have begun or were skipped; `false`
@@ -245,6 +249,10 @@ pub struct Run {
     /// least 5s and at most `timeouts.settle`. With `leaders: many` it is 3s, or twice the `timeout`
     /// if that is longer.
     pub liveness: Option<Time>,
+    /// Whether a connected majority must accept writes within `timeouts.settle`, even if the target
+    /// doesn't guarantee that. The standard suite sets this once it has seen a failover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub progress: bool,
     /// When to back up the store, counted from when the load starts. A restored copy is compared
     /// with the history.
     pub backup: Option<Time>,
@@ -336,14 +344,15 @@ impl Run {
             .find(|workload| !workload.is_commands())
     }
 
-    /// Returns whether the run has neither faults nor a mix.
+    /// Returns whether the run has no faults, steps or mix.
     pub fn is_fault_free(&self) -> bool {
-        self.faults.is_empty() && self.mix.is_none()
+        self.faults.is_empty() && self.steps.is_empty() && self.mix.is_none()
     }
 
-    /// Returns the scheduled faults, followed by the mix's faults.
+    /// Returns the scheduled faults, followed by the faults in the steps and in the mix.
     pub fn possible_faults(&self) -> impl Iterator<Item = &FaultSpec> {
-        self.faults.iter().chain(self.mix.iter().flat_map(|mix| &mix.faults))
+        let in_steps = self.steps.iter().flat_map(|step| &step.faults);
+        self.faults.iter().chain(in_steps).chain(self.mix.iter().flat_map(|mix| &mix.faults))
     }
 }
 
@@ -417,7 +426,9 @@ fn is_certain(suite: &Node, path: &[Step]) -> bool {
     let run = suite.follow(&path[..2]);
     let subject = match rest {
         [Step::Key(faults), Step::Index(_), ..] if faults == "faults" => suite.follow(&path[..4]),
-        [Step::Key(_), ..] if is_whole(run, "faults") => suite.follow(&path[..3]),
+        [Step::Key(_), ..] if is_whole(run, "faults") && is_whole(run, "steps") => {
+            suite.follow(&path[..3])
+        }
         _ => run,
     };
 

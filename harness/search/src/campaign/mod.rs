@@ -28,7 +28,7 @@ use splitbrain_runner::batch::Batch;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::pool::parallelism::Parallelism;
-use splitbrain_runner::pool::{FinishedJob, Queue, TICK};
+use splitbrain_runner::pool::{FinishedJob, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::log_tail;
 
@@ -172,9 +172,10 @@ impl<'a> Campaign<'a> {
         let mut queue = self.batch.pool.queue();
         loop {
             while self.may_start(budget)
+                && let Some(worker) = queue.worker()
                 && let Some(proposal) = strategy.propose(self)
             {
-                self.start(&mut queue, proposal, strategy);
+                queue.start(self.job(proposal, strategy), worker);
             }
             if self.running.is_empty() {
                 return Ok(());
@@ -256,15 +257,16 @@ impl<'a> Campaign<'a> {
             && self.parallelism.allows_another(self.running.len())
     }
 
-    fn start(&mut self, queue: &mut Queue<'_>, proposal: Proposal, strategy: &mut dyn Strategy) {
+    /// Counts a proposal as running, and returns its job.
+    fn job(&mut self, proposal: Proposal, strategy: &mut dyn Strategy) -> Job {
         let plan = &proposal.plan;
         let name =
             if strategy.replaces_runs() { plan.name.clone() } else { self.unused_name(&plan.name) };
 
         let mut job = self.batch.job(PlannedRun { name: name.clone(), ..plan.clone() }, &self.runs);
         strategy.starting(&mut job);
-        queue.start(job);
         self.running.push(StartedRun { name, proposal });
+        job
     }
 
     fn unused_name(&self, plan: &str) -> String {

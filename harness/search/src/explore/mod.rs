@@ -97,14 +97,21 @@ pub struct Options {
     pub budget: Duration,
     /// Whether to stop at the first finding.
     pub first: bool,
-    /// If set, the search makes one short recording, and then tests its images for this long.
+    /// If set, the search makes one short recording, and then tests its images for this long. If
+    /// it has tested only a few by then, it goes on for up to twice as long.
     pub time_for_images: Option<Duration>,
 }
+
+/// How many images we want to test before `time_for_images` ends a search. A busy machine gets
+/// through fewer than two idle cores do.
+const IMAGES_MIN: usize = 30;
 
 /// A search that is ready to start or to resume.
 pub struct Explorer<'a> {
     planner: Planner,
     images: ImageSearch,
+    /// When `time_for_images` runs out, once there is a recording.
+    images_due: Option<Duration>,
     options: Options,
     progress: &'a dyn Fn(&ExploreStep<'_>),
     /// How many plans in this session count towards the limit.
@@ -141,7 +148,18 @@ impl<'a> Explorer<'a> {
         let repeatable = unrepeated_plans(&log, &space)?;
         let images = ImageSearch::new(&space, &log, options.posix);
         let planner = Planner::new(space, &log, &options.shapes, options.election)?;
-        Ok((Explorer { planner, images, options, progress, started: 0, repeatable }, log))
+        Ok((
+            Explorer {
+                images_due: None,
+                planner,
+                images,
+                options,
+                progress,
+                started: 0,
+                repeatable,
+            },
+            log,
+        ))
     }
 
     /// Returns a plan for each target that the search may start.
@@ -371,8 +389,14 @@ impl Strategy for Explorer<'_> {
         if let Some(recording) = &trial.recording {
             self.planner.space.file_operations.extend(recording.operations.clone());
             if let Some(time) = self.options.time_for_images {
-                self.options.budget = self.options.budget.min(campaign.elapsed() + time);
+                self.options.budget = self.options.budget.min(campaign.elapsed() + 2 * time);
+                self.images_due.get_or_insert(campaign.elapsed() + time);
             }
+        }
+        if self.images_due.is_some_and(|due| campaign.elapsed() >= due)
+            && campaign.log.images().count() >= IMAGES_MIN
+        {
+            self.options.budget = self.options.budget.min(campaign.elapsed());
         }
         if !trial.is_repetition() && trial.cut.is_none() {
             self.planner.coverage.finish(trial);

@@ -89,7 +89,7 @@ fn without_passwords(text: &str) -> String {
     generated.map_or_else(|| text.clone(), |password| text.replace(password, "PASSWORD"))
 }
 
-/// Writes a plan as a suite with one line per key and per fault. `serde_yaml` has no flow style, but JSON is YAML too.
+/// Writes a plan as a suite with one line per key, fault and step. `serde_yaml` has no flow style, but JSON is YAML too.
 fn compact_suite(plan: &PlannedRun) -> String {
     let run =
         serde_json::to_value(&plan.to_suite(&plan.name).tests[0]).expect("a run is plain data");
@@ -97,9 +97,9 @@ fn compact_suite(plan: &PlannedRun) -> String {
     for (key, value) in run.as_object().into_iter().flatten() {
         match (key.as_str(), value) {
             ("name", _) => {}
-            ("faults", Json::Array(faults)) if !faults.is_empty() => {
-                lines.push("  faults:".to_string());
-                lines.extend(faults.iter().map(|fault| format!("  - {fault}")));
+            ("faults" | "steps", Json::Array(items)) if !items.is_empty() => {
+                lines.push(format!("  {key}:"));
+                lines.extend(items.iter().map(|item| format!("  - {item}")));
             }
             _ => lines.push(format!("  {key}: {value}")),
         }

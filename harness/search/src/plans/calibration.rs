@@ -130,6 +130,8 @@ pub(crate) struct Calibration {
     /// `None` until we have measured it. Until then, we assume that every kind of failover is
     /// possible.
     pub failover: Option<Failover>,
+    /// Whether the store has shown that it goes on without any one of its nodes.
+    pub survives_a_loss: bool,
     /// The longest time that the replicas took to converge, if we know it.
     pub convergence: Option<Time>,
     pub latency: Micros,
@@ -145,6 +147,7 @@ impl Calibration {
     /// The calibration that we assume before the first run.
     pub(crate) const ASSUMED: Calibration = Calibration {
         failover: None,
+        survives_a_loss: true,
         convergence: None,
         latency: LATENCY_ASSUMED,
         rate_limit: None,
@@ -162,6 +165,14 @@ impl Calibration {
         latencies.sort_unstable();
         Calibration {
             failover,
+            survives_a_loss: !matches!(
+                failover,
+                Some(
+                    Failover::Missing
+                        | Failover::NotMeasurable
+                        | Failover::Measured(Cause::Promotion, _)
+                )
+            ),
             latency: latencies.get(latencies.len() / 10).copied().unwrap_or(LATENCY_ASSUMED),
             ..Calibration::ASSUMED
         }

@@ -15,6 +15,7 @@ use splitbrain_config::usage::usage;
 pub(crate) use splitbrain_record::Dimension;
 use splitbrain_record::{Diagnostic, Leaders, Use};
 use splitbrain_results::input;
+use splitbrain_targets::description::FileRole;
 
 use super::calibration::{Calibration, Cause};
 use super::template::Choices;
@@ -42,10 +43,22 @@ pub(crate) enum Need {
     Failover,
     /// Another node takes over when the leader is cut off from its peers.
     FailoverByCut,
+    /// No node takes over when the leader is cut off from its peers.
+    NoFailoverByCut,
     /// Another node takes over only when it is promoted.
     ManualFailover,
     /// The cluster has several nodes.
     Peers,
+    /// The cluster can lose a node and keep a majority.
+    Minority,
+    /// The nodes don't only exchange datagrams.
+    Connections,
+    /// The nodes depend on no service, such as a coordinator.
+    NoServices,
+    /// The target says which files are snapshots.
+    SnapshotFiles,
+    /// The target has a way to promote a node.
+    Promote,
     /// The user named a previous version.
     Upgrade,
     /// The user also asked for a rollback to that version.
@@ -94,8 +107,19 @@ pub(crate) struct Part {
     parts: Vec<Dimension>,
     pub choose: Choices,
     pub faults: Vec<Json>,
-    /// Lists of faults that follow one another.
-    pub steps: Vec<Vec<Json>>,
+    pub steps: Vec<StepTemplate>,
+}
+
+/// One of a test's `steps`, in `parts.yaml` notation.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct StepTemplate {
+    /// What a store must have, or we leave the step out.
+    pub needs: Vec<Need>,
+    pub repeat: Option<u16>,
+    pub faults: Vec<Json>,
+    /// How often the majority changes in a walk that follows the `faults`.
+    pub walk: Option<usize>,
 }
 
 impl Part {
@@ -313,6 +337,18 @@ pub(crate) fn check_need(
             "the workers don't talk to each other",
         ),
         Need::Peers => (variant.base.target.nodes > 1, "there is only one node"),
+        Need::Minority => (variant.base.target.nodes > 2, "there are fewer than three nodes"),
+        Need::Connections => {
+            (calibration.resources.connections != Use::Unused, "the nodes only exchanged datagrams")
+        }
+        Need::NoServices => (variant.services().is_empty(), "the target has services"),
+        Need::SnapshotFiles => (
+            variant.description.launch.on_disk.contains_key(&FileRole::Snapshot),
+            "the target has no `on-disk.snapshot`",
+        ),
+        Need::Promote => {
+            (variant.description.admin.promote.is_some(), "the target has no `promote`")
+        }
         _ if !has_leader => (false, "the target reports no leader"),
         Need::KnownLeader => return Ok(()),
         Need::Failover => {
@@ -320,6 +356,9 @@ pub(crate) fn check_need(
         }
         Need::FailoverByCut => {
             (calibration.fails_over_by(Cause::Cut), "no node took over after a partition")
+        }
+        Need::NoFailoverByCut => {
+            (!calibration.fails_over_by(Cause::Cut), "a node took over after a partition")
         }
         Need::ManualFailover => {
             (calibration.fails_over_by(Cause::Promotion), "no failover needed `promote`")

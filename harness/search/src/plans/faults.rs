@@ -12,17 +12,19 @@ use splitbrain_record::{Crash, Resources, Restart, Use};
 use splitbrain_runner::suite::fault::FaultSpec;
 use splitbrain_runner::suite::mix::Mix;
 use splitbrain_runner::suite::plan::PlannedRun;
+use splitbrain_runner::suite::steps::{self, Step};
 use splitbrain_runner::suite::template;
 use splitbrain_testbed::machine::KernelFeature;
 use splitbrain_tracer::Skew;
 use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::{Calibration, Cause};
-use super::catalog::{CRASH_POINT, MAIN_FAULT, Need, Part, check_need};
+use super::catalog::{CRASH_POINT, MAIN_FAULT, Need, Part, StepTemplate, check_need};
+use super::chores::{self, Chore};
 use super::random;
-use super::steps::{self, Step};
 use super::template::{Draw, draw_list, read, value};
 use super::variables::max_drift;
+use super::walk::{self, Walk};
 use crate::subject::Variant;
 use crate::{Refusal, exception};
 
@@ -35,6 +37,13 @@ const TRIGGERS_FROM: Time = Time::from_millis(200);
 /// A trigger is overdue after this many failover times for each event, plus the time for a restart.
 const ELECTIONS_PER_EVENT: u32 = 4;
 const RESTART: Time = Time::from_secs(4);
+
+/// A plan's faults, apart from its mix.
+#[derive(Clone, Default)]
+pub(super) struct Schedules {
+    pub faults: Vec<FaultSpec>,
+    pub steps: Vec<Step>,
+}
 
 /// The facts that decide whether a plan can include a fault.
 pub(super) struct FaultContext<'a> {
@@ -65,8 +74,9 @@ impl<'a> FaultContext<'a> {
         parts: &[&Part],
         calibration: Calibration,
         draw: &mut Draw<'_>,
-    ) -> Result<Vec<FaultSpec>, Refusal> {
-        let mut faults = draw_steps(&parts[0].steps, draw)?;
+    ) -> Result<Schedules, Refusal> {
+        let steps = self.draw_steps(&parts[0].steps, calibration, draw)?;
+        let mut faults = Vec::new();
         for part in parts {
             faults.extend(draw_list(draw, &json!(part.faults))?);
         }
@@ -77,55 +87,99 @@ impl<'a> FaultContext<'a> {
         if self.variant.upgrade.is_some() && value(draw, "begins-old")? {
             faults.extend(draw_list(draw, &json!(["$upgrade"]))?);
         }
-        self.complete(&mut faults)?;
+        let mut drawn = Schedules { faults, steps };
+        self.complete(&mut drawn)?;
 
         let description = &self.variant.description;
         if parts[0].name == CRASH_POINT {
             self.check_images()?;
             let has_outages = value(draw, "outages")? && self.nodes > 1;
             // The user's writer may run only once. Its recoveries are recorded on crash images instead.
-            let is_embedded = self.variant.base.target.runs_commands();
-            let steps = if is_embedded {
-                Vec::new()
-            } else {
-                steps::walk(description, has_outages, draw.rng)
-            };
-            self.add_steps(&mut faults, &steps, json!({ "at": "2s" }), "1E + 500ms..1500ms", draw)?;
+            if !self.variant.base.target.runs_commands() {
+                let tour = chores::tour(description, has_outages, draw.rng);
+                let start = json!({ "at": "2s" });
+                self.add_chores(&mut drawn, &tour, start, "1E + 500ms..1500ms", draw)?;
+            }
         }
         if value(draw, "follow-up")? {
             let can_lead = self.nodes == 3
                 && check_need(Need::FailoverByCut, self.variant, calibration).is_ok();
+            let follow_up = chores::follow_up(description, can_lead);
             let pause = "0.5E + 300ms";
-            let start = after_heal(MAIN_FAULT, pause);
-            self.add_steps(
-                &mut faults,
-                &steps::follow_up(description, can_lead),
-                start,
-                pause,
-                draw,
-            )?;
+            let healed = json!({ "event": "fault-healed", "label": MAIN_FAULT, "delay": pause });
+            self.add_chores(&mut drawn, &follow_up, json!({ "trigger": healed }), pause, draw)?;
         }
-        Ok(faults)
+        Ok(drawn)
     }
 
-    /// Appends each step that the store allows. The first step gets the schedule keys in `start`,
-    /// and each later step follows after a `pause`.
-    pub(super) fn add_steps(
+    /// Fills in the steps that suit the store. Unless a step's first fault has its own `at`, it
+    /// follows the warm-up or a rest.
+    fn draw_steps(
         &self,
-        faults: &mut Vec<FaultSpec>,
-        steps: &[Step<'_>],
+        templates: &[StepTemplate],
+        calibration: Calibration,
+        draw: &mut Draw<'_>,
+    ) -> Result<Vec<Step>, Refusal> {
+        let mut steps = Vec::new();
+        for template in templates {
+            if template
+                .needs
+                .iter()
+                .any(|need| check_need(*need, self.variant, calibration).is_err())
+            {
+                continue;
+            }
+
+            let mut templates = template.faults.clone();
+            if let Some(changes) = template.walk {
+                templates.extend(self.walk(calibration, draw).draw(changes, draw.rng));
+            }
+            let mut faults: Vec<FaultSpec> = draw_list(draw, &json!(templates))?;
+            let Some(first) = faults.first_mut() else { continue };
+
+            let pause = value(draw, if steps.is_empty() { "warm-up" } else { "rest" })?;
+            first.schedule.at.get_or_insert(pause);
+            steps.push(Step { repeat: template.repeat, faults });
+        }
+        Ok(steps)
+    }
+
+    /// Returns the kind of walk that the store allows.
+    fn walk(&self, calibration: Calibration, draw: &mut Draw<'_>) -> Walk {
+        let mut crashes = walk::Crash::ALL.to_vec();
+        crashes.retain(|crash| {
+            let example: Result<Vec<FaultSpec>, _> = draw_list(draw, &json!(crash.example()));
+            let is_allowed = example
+                .is_ok_and(|faults| faults.iter().all(|spec| self.check_repeatable(spec).is_ok()));
+            is_allowed && (*crash == walk::Crash::Kill || self.resources.disks != Use::Unused)
+        });
+
+        let has_history = !self.variant.base.workload.is_commands();
+        Walk {
+            nodes: self.nodes,
+            crashes,
+            awaits_writes: has_history && calibration.survives_a_loss,
+        }
+    }
+
+    /// Appends a step for each chore that the store allows. The first one gets the schedule keys in
+    /// `start`, and each later one follows after a `pause`.
+    pub(super) fn add_chores(
+        &self,
+        drawn: &mut Schedules,
+        chores: &[Chore<'_>],
         mut start: Json,
         pause: &str,
         draw: &mut Draw<'_>,
     ) -> Result<(), Refusal> {
-        for (number, step) in (1..).zip(steps) {
-            let label = format!("step-{number}");
-            let mut extended = faults.clone();
-            extended.extend(read::<Vec<FaultSpec>>(&draw.fill(&step.faults(&label, &start))?)?);
+        for chore in chores {
+            let faults = read(&draw.fill(&chore.faults(&start))?)?;
+            let mut extended = drawn.clone();
+            extended.steps.push(Step { repeat: None, faults });
 
             if self.complete(&mut extended).is_ok() {
-                *faults = extended;
-                start = after_heal(&label, pause);
+                *drawn = extended;
+                start = json!({ "at": pause });
             }
         }
         Ok(())
@@ -203,10 +257,17 @@ impl<'a> FaultContext<'a> {
     }
 
     /// Fills in the template defaults for the faults, and checks them.
-    fn complete(&self, faults: &mut [FaultSpec]) -> Result<(), Refusal> {
-        for FaultSpec { schedule, .. } in faults.iter_mut() {
+    fn complete(&self, Schedules { faults, steps }: &mut Schedules) -> Result<(), Refusal> {
+        for FaultSpec { fault, schedule } in faults.iter_mut() {
+            if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+                return Err(Refusal::unsupported("no event singles out a node"));
+            }
             let start = if schedule.trigger.is_some() { TRIGGERS_FROM } else { START };
             schedule.at.get_or_insert(start);
+        }
+
+        let in_steps = steps.iter_mut().flat_map(|step| &mut step.faults);
+        for FaultSpec { schedule, .. } in in_steps.chain(faults.iter_mut()) {
             if schedule.until.is_some() || schedule.when.is_some() || schedule.trigger.is_some() {
                 schedule.at_most = schedule.at_most.or(Some(self.patience(schedule)));
             }
@@ -214,10 +275,11 @@ impl<'a> FaultContext<'a> {
             schedule.drawn = true;
         }
 
-        faults.iter().try_for_each(|spec| self.check_target(spec))?;
-        let unscheduled: Vec<&AnyFault> = faults.iter().map(|spec| &spec.fault).collect();
+        let all: Vec<&FaultSpec> = faults.iter().chain(steps::unrolled(steps).flatten()).collect();
+        all.iter().try_for_each(|spec| self.check_target(spec))?;
+        let unscheduled: Vec<&AnyFault> = all.iter().map(|spec| &spec.fault).collect();
         exception::check(&self.variant.exceptions, &unscheduled, self.nodes)?;
-        faults.iter().try_for_each(|spec| self.check_machine(spec))
+        all.iter().try_for_each(|spec| self.check_machine(spec))
     }
 
     /// Returns the plan's fault mix, if it has one. We only keep the faults that can be injected
@@ -295,9 +357,6 @@ impl<'a> FaultContext<'a> {
         if nodes == 1 && schedule.needs_leader() {
             return Err(Refusal::unsupported("a single-node cluster has no other leader"));
         }
-        if fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
-            return Err(Refusal::unsupported("no event singles out a node"));
-        }
 
         self.check_clocks(fault)
     }
@@ -348,43 +407,6 @@ impl<'a> FaultContext<'a> {
         }
         fault.needs().check_machine(&self.variant.description).map_err(Refusal::Machine)
     }
-}
-
-/// Returns the schedule keys for a fault that starts `delay` after the fault with this label is
-/// healed.
-fn after_heal(label: &str, delay: &str) -> Json {
-    json!({ "trigger": { "event": "fault-healed", "label": label, "delay": delay } })
-}
-
-/// Returns the faults in a shape's `steps`, each with a trigger that puts it in its place.
-fn draw_steps(steps: &[Vec<Json>], draw: &mut Draw<'_>) -> Result<Vec<FaultSpec>, Refusal> {
-    let mut faults = Vec::new();
-    let mut previous: Option<String> = None;
-
-    for (number, step) in (1..).zip(steps) {
-        let label = format!("step-{number}");
-        let mut own: Vec<FaultSpec> = draw_list(draw, &json!(step))?;
-        let Some((first, others)) = own.split_first_mut() else { continue };
-
-        first.schedule.label = Some(label.clone());
-        match &previous {
-            None => first.schedule.at = Some(value(draw, "warm-up")?),
-            Some(previous) => {
-                let start = draw.fill(&after_heal(previous, "$rest"))?;
-                first.schedule.trigger = Some(read(&start["trigger"])?);
-            }
-        }
-
-        for other in others.iter_mut().filter(|other| other.schedule.trigger.is_none()) {
-            let delay = other.schedule.at.take();
-            let trigger = json!({ "event": "fault-active", "label": label, "delay": delay });
-            other.schedule.trigger = Some(read(&draw.fill(&trigger)?)?);
-        }
-
-        faults.extend(own);
-        previous = Some(label);
-    }
-    Ok(faults)
 }
 
 pub(super) fn relies_on_leases(workload: &WorkloadSpec) -> bool {

@@ -10,9 +10,10 @@
 
 pub(crate) mod calibration;
 pub(crate) mod catalog;
+mod chores;
 mod faults;
 pub(crate) mod random;
 pub(crate) mod space;
-mod steps;
 pub(crate) mod template;
-mod variables;
+pub(crate) mod variables;
+mod walk;

@@ -8,7 +8,8 @@
 #   only        the parts in other dimensions that it combines with
 #   needs       properties that the store must have; see `Need` in catalog.rs
 #   reaches     what must happen in a run for the plan to count; see `Goal` in catalog.rs
-#   steps       lists of faults that follow one another; see ../standard/tests.yaml
+#   steps       for a shape, steps as in a suite. A step can also have `needs`, and `walk: N` adds the faults that
+#               change a bare majority N times; see walk.rs.
 #   choose      variables, each with a list of options. A plan picks one option. If two parts define the same
 #               variable, the part from the earlier dimension wins.
 #
@@ -22,7 +23,8 @@
 #   1E..3E      a random time; 1..9 is a random number
 #   $a + 50ms   a sum of times
 #
-# `at` defaults to 600ms, or to 200ms with a trigger. A trigger without a label waits up to 4E per event, plus 4s.
+# `at` defaults to 600ms, or to 200ms with a trigger. For a step's first fault, it defaults to $warm-up or $rest.
+# A trigger without a label waits up to 4E per event, plus 4s.
 #
 # These variables depend on the target:
 #
@@ -33,6 +35,10 @@
 #   $replica            a follower, or any node if no leader is known
 #   $lag                how long a follower must be away before it needs a snapshot
 #   $drop-old-entries   $restart-others, if the leader sends a snapshot only after a restart
+#   $snapshot-files     the pattern in `on-disk.snapshot`
+#   $hold               a cut after which TCP resumes at once, if the network can do that
+#   $serving            the condition that the store accepts writes again
+#   $patience           how long a majority may take to accept a write
 #   $slow-clock         the keys for a `clock-drift` that stays within `max-drift`
 #   $old, $new          with --upgrade-from, the settings of the two versions
 #   $file-operation     a trigger for one of the recorded file operations
@@ -50,6 +56,8 @@ choose:
   alongside: [[]]
   # Lists of further workloads. A plan gets each one that the store supports, unless it would see an earlier one's keys.
   if-possible: [[]]
+  # The most workloads that run together.
+  workloads: [20]
   registers:
     - - &with-swaps { register: { keys: 3, reads: 50, compare-and-sets: 20 } }
       - &without-swaps { register: { keys: 3, reads: 50, compare-and-sets: 0 } }
@@ -69,7 +77,7 @@ choose:
       - idempotent-retry: {}
       - sessions: { consistency: session }
   with-leases: [[lock: {}]]
-  # Whether the victim is put to work after the fault; see steps.rs.
+  # Whether the victim is put to work after the fault; see chores.rs.
   follow-up: [false]
   # Whether to use the target's `snapshots` settings.
   snapshots: [true, true, true, false]

@@ -24,7 +24,7 @@ parts:
       parts: *all
       only: { state: [lagging-follower], fault: [crash], aftermath: [victim-leads] }
 
-    # A run that we record, to cut crash images from it. Its faults are a random walk; see steps.rs.
+    # A run that we record, to cut crash images from it. Its faults are a random tour; see chores.rs.
     - name: crash-point
       weight: 0
       only: { workload: [deletes, registers, set, append, log, siblings, queue], size: [usual-size, 1-node] }
@@ -89,15 +89,17 @@ parts:
       weight: 14
       choose: { large-values: [false, true] }
 
-    # Two leaders are cut off in turn, so the first may lead again while its old messages still arrive.
-    - name: two-failovers
-      weight: 20
-      needs: [failover-by-cut]
-      only: { size: [cluster] }
-      choose: { action: [drop, drop, stall], timeout: [1s] }
-      faults:
-        - partition: { isolate: leader, action: $action, until: { other-leader: true }, at-most: 6E + 4s }
-        - partition: { isolate: source, action: $action, trigger: { event: became-leader, delay: 500ms..2s }, until: { other-leader: true } }
+    # Only a bare majority is ever connected, and it keeps changing; see walk.rs.
+    - name: walk
+      weight: 40
+      needs: [minority]
+      only: { size: [3-nodes, 5-nodes, usual-size] }
+      choose:
+        clients: [24, 48]
+        timeout: [1E + 200ms]
+        duration: [150E + 120s]
+        links: [null, { delay: { node: all, by: 10ms..60ms, until: { trigger: { event: fault-healed, label: last-cut } } } }]
+      steps: [{ faults: [$links], walk: 40 }]
 
     # The leader's messages are delayed and then lost, so its successor knows less than it does.
     - name: successor-knows-less
@@ -256,9 +258,9 @@ parts:
       faults:
         - partition: { isolate: follower, action: stall, at: 400ms, for: 2E + 1s }
         - disk-slow: { node: leader, by: 400ms, at: 400ms, for: 2E + 1s }
-        - kill: { node: follower, for: 1ms }
-        - kill: { node: source, trigger: { event: fault-healed, match: kill, delay: 100ms..250ms }, for: 1ms }
-        - kill: { node: source, trigger: { event: fault-healed, match: kill, nth: 2, delay: 100ms..250ms }, for: 1ms }
+      steps:
+        - faults: [kill: { node: follower, at: 600ms, for: 1ms }]
+        - { repeat: 2, faults: [kill: { node: source, at: 100ms..250ms, for: 1ms }] }
 
     # An isolated leader's clock is slow, so its lease outlasts the election of its successor. Followers that
     # lose their connection may campaign as early as they can.

@@ -24,8 +24,8 @@ use splitbrain_workloads::WorkloadSpec;
 
 use super::calibration::Calibration;
 use super::catalog::{Catalog, Part, check_need};
-use super::faults::{FaultContext, relies_on_leases};
-use super::steps;
+use super::chores;
+use super::faults::{FaultContext, Schedules, relies_on_leases};
 use super::template::{Draw, draw_list, literal, read, value};
 use super::variables::variables_of;
 use crate::Refusal;
@@ -150,7 +150,7 @@ impl Space {
         // We draw each value when it is first used, so reordering the steps below changes which
         // plan a seed gives.
         let limit = calibration.rate_limit.unwrap_or(u32::MAX);
-        let room = (limit / RATE_PER_WORKLOAD).max(1) as usize;
+        let room = (limit / RATE_PER_WORKLOAD).clamp(1, value(draw, "workloads")?) as usize;
         let (workload, alongside) = self.draw_workloads(variant, room, draw)?;
 
         // Large values already reach the store's usual size limits, and might not fit under the
@@ -196,7 +196,7 @@ impl Space {
             election: calibration.units().election,
             resources: calibration.resources,
         };
-        let faults = context.draw_faults(parts, calibration, draw)?;
+        let Schedules { faults, steps } = context.draw_faults(parts, calibration, draw)?;
         let mix = context.draw_mix(draw)?;
 
         let timeout = draw_timeout(draw, calibration, duration)?;
@@ -211,6 +211,7 @@ impl Space {
             workload,
             alongside,
             faults,
+            steps,
             mix,
             ..variant.base.to_suite(&variant.base.name).tests.remove(0)
         })
@@ -310,16 +311,13 @@ impl Space {
         let rng = &mut recorded.seed.stream("tasks");
         let draw = &mut Draw::new(Vec::new(), Calibration::ASSUMED.units(), rng);
 
-        let mut faults = Vec::new();
-        let steps = steps::tasks(&variant.description, &node);
-        FaultContext::for_plan(recorded, variant).add_steps(
-            &mut faults,
-            &steps,
-            json!({ "at": "0s" }),
-            "0s",
-            draw,
-        )?;
-        self.plan(Run { faults, ..recorded.to_suite(&recorded.name).tests.remove(0) })
+        let mut drawn = Schedules::default();
+        let tasks = chores::tasks(&variant.description, &node);
+        let context = FaultContext::for_plan(recorded, variant);
+        context.add_chores(&mut drawn, &tasks, json!({ "at": "0s" }), "0s", draw)?;
+
+        let Schedules { faults, steps } = drawn;
+        self.plan(Run { faults, steps, ..recorded.to_suite(&recorded.name).tests.remove(0) })
     }
 
     /// Returns a trigger for each recorded file operation. Until there is a recording, any write will do.

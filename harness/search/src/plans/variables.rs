@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use splitbrain_config::units::Time;
-use splitbrain_targets::description::Description;
+use splitbrain_targets::description::{Description, FileRole};
 
 use super::calibration::Calibration;
 use super::template::{Choices, literal};
@@ -12,6 +12,9 @@ use crate::subject::Variant;
 /// The range for how long a lagging follower misses writes.
 const LAG_MIN: Time = Time::from_millis(1500);
 const LAG_MAX: Time = Time::from_secs(12);
+
+/// The longest limit for the `progress` gate that fits into a plan, in seconds.
+const PROGRESS_LIMIT_MAX: u64 = 80;
 
 /// Returns the template variables that depend on the target description, each with the options that
 /// we draw its value from. The comment at the top of `parts.yaml` explains them.
@@ -36,6 +39,11 @@ pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibrati
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };
     let replica = if description.reports_leader() && nodes > 1 { "follower" } else { "random" };
 
+    let snapshot_files = description.launch.on_disk.get(&FileRole::Snapshot);
+    // We can't count the writes that the user's commands make.
+    let has_history = !variant.base.workload.is_commands();
+    let serving = if has_history { json!({ "acknowledged": 5 }) } else { Json::Null };
+
     let upgrades = || variant.upgrade.iter();
     let variables = [
         ("old", upgrades().map(|upgrade| literal(json!(upgrade.old))).collect()),
@@ -48,9 +56,23 @@ pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibrati
         ("lag", vec![json!(lag(description, calibration))]),
         ("drop-old-entries", vec![drop_old_entries]),
         ("replica", vec![json!(replica)]),
+        ("snapshot-files", snapshot_files.map(|files| literal(json!(files))).into_iter().collect()),
+        ("hold", vec![json!(if description.has_pods() { "drop" } else { "stall" })]),
+        ("serving", vec![serving]),
+        ("patience", vec![patience(description, description.admin.progress == Some(true))]),
         ("slow-clock", slow_clocks(description)),
     ];
     variables.into_iter().map(|(name, options)| (name.to_string(), options)).collect()
+}
+
+/// Returns how long we wait for a majority to accept a write. If it `must_serve`, we wait until the
+/// `progress` gate is broken. Otherwise we only allow for a few elections.
+pub(crate) fn patience(description: &Description, must_serve: bool) -> Json {
+    if !must_serve {
+        return json!("4E + 3s");
+    }
+    let limit = description.timeouts().settle.as_secs().min(PROGRESS_LIMIT_MAX);
+    json!(format!("{}s", limit + 5))
 }
 
 /// Returns how long a follower must be away to miss as many writes as the target's `snapshots` key

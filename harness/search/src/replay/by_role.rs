@@ -5,7 +5,8 @@
 //! kill n2 at 3.2 s. If there is no leader at that moment, we kill the recorded victim, n1.
 //!
 //! A fault doesn't wait for a leader again, because elections would make the two runs drift apart.
-//! A fault with a `when` condition still waits for that condition.
+//! A fault with a `when` condition still waits for that condition, and steps still follow one
+//! another.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
     // Each fault, with its start time.
     let mut timed = Vec::new();
     let mut notes = Vec::new();
-    for fault in &plan.faults {
+    for fault in plan.faults.iter().filter(|fault| fault.step.is_none()) {
         let skipped = format!("fault {} was not injected in the recorded run", fault.id.0);
         match timings.get(&fault.id) {
             Some(FaultTiming { requested: Some(began), victims, .. }) => {
@@ -52,9 +53,12 @@ pub(super) fn rewrite(plan: &PlannedRun, timings: &BTreeMap<FaultId, FaultTiming
     // Sort by the exact time, so that two faults within one millisecond keep their order.
     timed.sort_by_key(|(began, _)| *began);
 
+    let in_steps = plan.faults.iter().filter(|fault| fault.step.is_some()).cloned();
+    let ordered = timed.into_iter().map(|(_, fault)| fault).chain(in_steps);
+
     let mut faults = Vec::new();
     let mut recorded_ids = Vec::new();
-    for (number, (_, fault)) in (1..).zip(timed) {
+    for (number, fault) in (1..).zip(ordered) {
         recorded_ids.push(fault.id);
         faults.push(PlannedFault { id: FaultId(number), ..fault });
     }

@@ -20,7 +20,7 @@ pub use recorded::RecordedRun;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::batch::selection::numbered_names;
 use splitbrain_runner::evaluate::{read_events, read_history};
-use splitbrain_runner::suite::plan::{PlannedRun, Start};
+use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::stop::Stop;
 
 /// A plan that repeats a recorded run.
@@ -76,7 +76,7 @@ impl ReplayPlan {
         let pairs = faults.map(|(fault, recorded_id)| ReplayedFault {
             id: fault.id,
             kind: fault.fault.kind(),
-            on_condition: !matches!(fault.start, Start::At(_)),
+            on_condition: fault.fixed_start().is_none(),
             then: recorded.faults.get(recorded_id).cloned().unwrap_or_default(),
             now: timings.get(&fault.id).cloned().unwrap_or_default(),
         });

@@ -380,7 +380,9 @@ impl Shrinker<'_, '_> {
 fn with_faults(plan: &PlannedRun, kept: &[FaultId]) -> PlannedRun {
     let mut plan = plan.clone();
     plan.faults.retain(|fault| kept.contains(&fault.id));
-    plan.faults.sort_by_key(|fault| fault.start.earliest());
+    // The faults in steps come last, and keep their order.
+    let scheduled = plan.faults.partition_point(|fault| fault.step.is_none());
+    plan.faults[..scheduled].sort_by_key(|fault| fault.start.earliest());
     for (number, fault) in (1..).zip(&mut plan.faults) {
         fault.id = FaultId(number);
     }

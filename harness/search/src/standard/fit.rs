@@ -12,15 +12,22 @@ use splitbrain_history::seed::Seed;
 use splitbrain_record::{Obstacle, Use};
 use splitbrain_runner::suite::Run;
 
-use super::list::{Instance, Step, Test};
+use super::list::{Instance, Test};
 use crate::Refusal;
 use crate::application::Victim;
 use crate::plans::calibration::Calibration;
 use crate::plans::catalog::Need;
-use crate::plans::catalog::{Part, check_need, size_name};
+use crate::plans::catalog::{Part, StepTemplate, check_need, size_name};
 use crate::plans::space::Space;
 use crate::plans::template::Choices;
+use crate::plans::variables::patience;
 use crate::subject::Variant;
+
+/// The byte counts for `$every-size`. Each is about a quarter larger than the one before.
+const SIZES: [u32; 16] = [
+    2_000, 2_500, 3_200, 4_000, 5_000, 6_300, 8_000, 10_000, 12_500, 16_000, 20_000, 25_000,
+    32_000, 40_000, 50_000, 63_000,
+];
 
 /// A store under one guarantee, and what we have measured so far.
 pub(super) struct Store<'a> {
@@ -54,15 +61,16 @@ impl Store<'_> {
         }
 
         let mut shape = Part::shape(&test.name, test.choose.clone());
-        shape.choose.extend(self.variables());
+        shape.faults.clone_from(&test.faults);
+        shape.choose.extend(self.variables(test));
         for (name, value) in instance.victim.iter().flat_map(Victim::variables) {
             shape.choose.insert(name.to_string(), vec![value]);
         }
 
-        let mut steps: Vec<Vec<Json>> =
+        let mut steps: Vec<StepTemplate> =
             test.steps.iter().flat_map(|step| self.expand(step)).collect();
         if test.steps.is_empty() {
-            steps.push(Vec::new());
+            steps.push(StepTemplate::default());
         }
 
         let mut run = None;
@@ -85,7 +93,7 @@ impl Store<'_> {
         if run.is_none()
             && let Some(milder) = &test.otherwise
         {
-            shape.steps.push(milder.clone());
+            shape.steps.push(StepTemplate { faults: milder.clone(), ..StepTemplate::default() });
             run = self.draft(test, &shape).ok();
         }
 
@@ -112,34 +120,47 @@ impl Store<'_> {
     }
 
     /// Returns a copy of a step for each process that it hits in turn.
-    fn expand(&self, step: &Step) -> Vec<Vec<Json>> {
+    fn expand(&self, step: &StepTemplate) -> Vec<StepTemplate> {
         if !self.meets(&step.needs) {
             return Vec::new();
         }
 
         let size = self.variant.base.target.nodes;
-        let nodes: Vec<String> = NodeId::first(size).map(|node| node.to_string()).collect();
-        let leader = ["leader".to_string()];
+        let nodes: Vec<Json> = NodeId::first(size).map(|node| json!(node)).collect();
+        let leader = [json!("leader")];
         let possible_leaders =
             if self.variant.description.reports_leader() { &leader[..] } else { &nodes };
 
         let faults = copy_for_each(&step.faults, "$every-node", &nodes);
-        copy_for_each(&[faults], "$each", possible_leaders)
+        let faults = copy_for_each(&faults, "$every-size", &SIZES.map(Json::from));
+        let copies = copy_for_each(&[faults], "$each", possible_leaders);
+        copies.into_iter().map(|faults| StepTemplate { faults, ..step.clone() }).collect()
+    }
+
+    /// Returns whether a test requires progress, because the store has shown a failover.
+    fn infers_progress(&self, test: &Test) -> bool {
+        self.calibration.survives_a_loss
+            && self.variant.why_no_progress().is_none()
+            && test.progress.as_ref().is_some_and(|needs| self.meets(needs))
     }
 
     /// Returns the variables that only the standard tests use.
-    fn variables(&self) -> Choices {
+    fn variables(&self, test: &Test) -> Choices {
         let Variant { description, base, .. } = self.variant;
         let has_leader = description.reports_leader();
+
+        let must_serve = self.infers_progress(test) || description.admin.progress == Some(true);
+        let patience = patience(description, must_serve);
+        let limit = |otherwise: &str| if must_serve { patience.clone() } else { json!(otherwise) };
 
         let until_failover = if base.target.nodes == 1 {
             json!({ "for": "1s" })
         } else if has_leader {
-            json!({ "until": { "other-leader": true }, "at-most": "20s" })
+            json!({ "until": { "other-leader": true }, "at-most": limit("20s") })
         } else if base.workload.is_commands() || !description.general.leaders.is_one() {
             json!({ "for": "2E + 2s" })
         } else {
-            json!({ "until": { "acknowledged": 25 }, "at-most": "8s" })
+            json!({ "until": { "acknowledged": 25 }, "at-most": limit("8s") })
         };
         let talks_to_peers = self.calibration.resources.peer_links != Use::Unused;
 
@@ -148,7 +169,7 @@ impl Store<'_> {
             ("follower", json!(if has_leader { "follower" } else { "n2" })),
             ("until-failover", until_failover),
             ("peers", json!(if talks_to_peers { "peers" } else { "$widest-scope" })),
-            ("hold", json!(if description.has_pods() { "drop" } else { "stall" })),
+            ("patience", patience),
         ];
         variables.into_iter().map(|(name, value)| (name.to_string(), vec![value])).collect()
     }
@@ -158,10 +179,11 @@ impl Store<'_> {
         let names = [self.variant.name.clone(), size_name(self.variant.base.target.nodes)];
         let parts = [vec![shape], self.space.catalog.named(&names)].concat();
 
-        // The standard tests make no random choices, so any seed will do.
+        // A fixed seed gives every run the same walk, so that a result can be compared with the last one.
         let drafted = self.space.draft(&parts, self.calibration, &mut Seed(0).stream("standard"));
         let mut run = drafted.map_err(|refusal| obstacle(refusal, test))?;
         run.seed = None;
+        run.progress = self.infers_progress(test);
         require_faults(&mut run, test);
 
         self.space.plan(run.clone()).map_err(|refusal| obstacle(refusal, test))?;
@@ -178,7 +200,7 @@ fn obstacle(refusal: Refusal, test: &Test) -> Obstacle {
 }
 
 /// Replaces each template that mentions `variable` with one copy for each value.
-fn copy_for_each<T>(templates: &[T], variable: &str, values: &[String]) -> Vec<T>
+fn copy_for_each<T>(templates: &[T], variable: &str, values: &[Json]) -> Vec<T>
 where
     T: Clone + Serialize + DeserializeOwned,
 {
@@ -191,8 +213,8 @@ where
             continue;
         }
         for value in values {
-            let copy = text.replace(&variable, &json!(value).to_string());
-            copies.push(serde_json::from_str(&copy).expect("only a string has changed"));
+            let copy = text.replace(&variable, &value.to_string());
+            copies.push(serde_json::from_str(&copy).expect("only a value has changed"));
         }
     }
     copies
@@ -200,7 +222,8 @@ where
 
 /// A search's plan may miss some of its faults, but a standard test must do what its name says.
 fn require_faults(run: &mut Run, test: &Test) {
-    for spec in &mut run.faults {
+    let in_steps = run.steps.iter_mut().flat_map(|step| &mut step.faults);
+    for spec in in_steps.chain(&mut run.faults) {
         // It's up to the store whether it fails over, or is back in time for a repetition.
         spec.schedule.drawn = spec.schedule.until.is_some() || spec.schedule.every.is_some();
     }

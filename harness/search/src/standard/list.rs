@@ -10,7 +10,7 @@ use splitbrain_record::{FaultKind, Resources, Use};
 
 use crate::application::{Role, Victim};
 use crate::plans::calibration::Cause;
-use crate::plans::catalog::Need;
+use crate::plans::catalog::{Need, StepTemplate};
 use crate::plans::template::Choices;
 use crate::subject::Variant;
 
@@ -46,7 +46,9 @@ pub(crate) struct Test {
     #[schemars(with = "Option<String>")]
     pub(super) any_of: Option<FaultKind>,
     pub(super) choose: Choices,
-    pub(super) steps: Vec<Step>,
+    pub(super) progress: Option<Vec<Need>>,
+    pub(super) faults: Vec<Json>,
+    pub(super) steps: Vec<StepTemplate>,
     pub(super) needs_first_step: bool,
     pub(super) images: Option<Time>,
     pub(super) otherwise: Option<Vec<Json>>,
@@ -67,6 +69,14 @@ impl Test {
         victims.into_iter().map(|victim| Instance { template: self, victim }).collect()
     }
 
+    /// Returns whether we need this test's measurement in order to plan or to judge `other`.
+    pub(super) fn prepares(&self, other: &Test) -> bool {
+        // A partition without a failover only matters if a kill has one.
+        let is_kill_for_cut = self.measures == Some(Measurement::Failover(Cause::Kill))
+            && other.measures == Some(Measurement::Failover(Cause::Cut));
+        is_kill_for_cut || (self.measures.is_some() && self.stage() < other.stage())
+    }
+
     /// Returns the test's stage. A test is planned once all earlier stages have ended.
     pub(super) fn stage(&self) -> u8 {
         match self.measures {
@@ -74,6 +84,8 @@ impl Test {
             Some(Measurement::Failover(Cause::Cut | Cause::Kill)) => 1,
             // A store that fails over automatically may reject a promotion.
             Some(Measurement::Failover(Cause::Promotion)) => 2,
+            // Crash images don't depend on the failover time.
+            None if self.images.is_some() => 1,
             None => 3,
         }
     }
@@ -103,14 +115,6 @@ impl Instance {
 /// Returns all standard tests that a store may have, in order.
 pub(super) fn instances(variant: &Variant) -> impl Iterator<Item = Instance> {
     TESTS.iter().flat_map(|test| test.instances(variant))
-}
-
-/// Faults that overlap.
-#[derive(Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub(super) struct Step {
-    pub needs: Vec<Need>,
-    pub faults: Vec<Json>,
 }
 
 /// What the later tests learn from a test.

@@ -30,7 +30,7 @@ use self::list::{Instance, Measurement, TESTS, instances};
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
 use super::plans::space::Space;
-use super::subject::Subject;
+use super::subject::{PROGRESS, Subject};
 
 /// The failover time that we assume in order to print the suite without running it.
 pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
@@ -141,12 +141,11 @@ impl StandardSuite {
 
         let mut plans = Vec::new();
         for (variant, survey) in subject.variants.iter().zip(self.surveys(&outcomes, None)) {
-            let selected = instances(variant)
-                .filter(|test| self.only.matches(&test_name(subject, variant, test)));
-            let last_selected = selected.last().map(|test| test.template);
+            let selected: Vec<Instance> = instances(variant)
+                .filter(|test| self.only.matches(&test_name(subject, variant, test)))
+                .collect();
             for test in survey.tests.iter().filter(|test| !outcomes.contains_key(&test.run.name)) {
-                let is_needed =
-                    last_selected.is_some_and(|last| test.template.stage() < last.stage());
+                let is_needed = selected.iter().any(|other| test.template.prepares(other.template));
                 let is_selected =
                     self.only.matches(&test.run.name) && self.is_in_part(&test.run.name);
                 if is_needed || is_selected {
@@ -158,7 +157,7 @@ impl StandardSuite {
         plans
     }
 
-    /// Returns the tests of crash images, which follow once nothing else is due.
+    /// Returns the tests of crash images, which are due once the baseline has passed.
     pub(crate) fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
         let subject = &self.space.subject;
         let mut tests = Vec::new();
@@ -302,7 +301,8 @@ impl ReadyTest {
 pub(crate) fn check_skips(space: &Space) -> anyhow::Result<()> {
     let tests: Vec<Instance> = space.subject.variants.iter().flat_map(instances).collect();
     let is_known = |name: &String| {
-        space.catalog.find(name).is_some()
+        name == PROGRESS
+            || space.catalog.find(name).is_some()
             || TESTS[1..].iter().any(|test| test.name == *name)
             || tests[1..].iter().any(|test| test.victim.is_some() && test.name() == *name)
     };

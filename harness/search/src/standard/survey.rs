@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
-use splitbrain_record::{Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use};
+use splitbrain_history::operation::Capability;
+use splitbrain_record::{
+    Obstacle, Resources, RunRecord, RunResult, StandardScope, Untested, Use, WaitResult,
+};
 use splitbrain_runner::suite::Run;
 use splitbrain_runner::suite::plan::Observation;
 use splitbrain_workloads::WorkloadSpec;
@@ -17,7 +20,7 @@ use crate::plans::calibration::{
     Calibration, Cause, Failover, convergence_time, failover_time, rate_limit,
 };
 use crate::plans::space::Space;
-use crate::subject::{Subject, Variant};
+use crate::subject::{PROGRESS, Subject, Variant};
 
 /// What the later tests need to know about a finished test.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,6 +29,9 @@ pub struct Outcome {
     pub(crate) latency: Option<Micros>,
     pub(crate) rate_limit: Option<u32>,
     pub(crate) failover: Option<Time>,
+    /// Whether the store went on during every fault that waited for it to do so.
+    #[serde(default)]
+    pub(crate) went_on: bool,
     pub(crate) convergence: Option<Time>,
     pub(crate) resources: Resources,
     /// Whether the last quarter of the faults still found a new kind of request, so that there may be more.
@@ -38,8 +44,11 @@ impl Outcome {
         let late =
             record.faults.iter().filter(|fault| fault.id.0 as usize * 4 > record.faults.len() * 3);
         let mut late_triggers = late.filter_map(|fault| fault.trigger.as_ref());
+        let waits: Vec<_> =
+            record.faults.iter().filter_map(|fault| fault.end_wait.as_ref()).collect();
         Outcome {
             result: record.result,
+            went_on: !waits.is_empty() && waits.iter().all(|wait| **wait == WaitResult::Met),
             latency: record.latency.p50,
             rate_limit: rate_limit(record),
             failover: failover_time(record, subject.variants[0].description.reports_leader()),
@@ -56,6 +65,7 @@ impl Outcome {
             latency: None,
             rate_limit: None,
             failover: None,
+            went_on: true,
             convergence: None,
             resources: Resources::default(),
             had_more_requests: false,
@@ -71,6 +81,14 @@ pub(crate) struct ReadyTest {
     pub template: &'static Test,
     pub run: Run,
     pub observes: Option<Observation>,
+}
+
+impl ReadyTest {
+    /// Returns whether one of the faults lasts until another node takes over.
+    fn awaits_new_leader(&self) -> bool {
+        let mut ends = self.run.possible_faults().filter_map(|spec| spec.schedule.until.as_ref());
+        ends.any(|until| until.other_leader)
+    }
 }
 
 /// The standard suite for one guarantee, as far as we can plan it yet.
@@ -104,7 +122,9 @@ impl Survey {
         };
         let mut survey = Survey { tests: Vec::new(), failover: None, scope, images: None };
 
-        for stage in TESTS.chunk_by(|test, next| test.stage() == next.stage()) {
+        let mut by_stage: Vec<&Test> = TESTS.iter().collect();
+        by_stage.sort_by_key(|test| test.stage());
+        for stage in by_stage.chunk_by(|test, next| test.stage() == next.stage()) {
             let Some(measured) = survey.measurements(outcomes) else { break };
             survey.scope.resources = resources(&measured);
             let baseline = measured.first().map(|(_, baseline)| baseline);
@@ -130,6 +150,9 @@ impl Survey {
             let convergence = measured.iter().filter_map(|(_, test)| test.convergence).max();
             let calibration = Calibration {
                 convergence,
+                survives_a_loss: measured.iter().any(|(measurement, outcome)| {
+                    *measurement == Measurement::Failover(Cause::Kill) && outcome.went_on
+                }),
                 rate_limit,
                 resources: survey.scope.resources,
                 ..Calibration::new(survey.failover, latency)
@@ -141,6 +164,7 @@ impl Survey {
         }
 
         survey.list_workloads(space, variant);
+        survey.list_unchecked(variant);
         survey
     }
 
@@ -153,24 +177,38 @@ impl Survey {
 
     /// Returns whether some planned fault lasts until another node takes over.
     fn awaits_new_leader(&self) -> bool {
-        let faults = self.tests.iter().flat_map(|test| &test.run.faults);
-        faults.filter_map(|spec| spec.schedule.until.as_ref()).any(|until| until.other_leader)
+        self.tests.iter().any(ReadyTest::awaits_new_leader)
     }
 
     fn set_failover(&mut self, failover: Failover, variant: &Variant) {
         self.failover = Some(failover);
         self.scope.failover = (failover != Failover::NotMeasurable).then(|| failover.describe());
 
-        // A store with a fixed leader has no use for epochs.
-        if failover == Failover::Missing && variant.description.status.epoch.is_some() {
-            let why = "no node took over, although the status has an epoch; check that the other nodes can vote";
-            let obstacle = Obstacle::Failover(why.to_string());
-            self.scope.untested.push(Untested {
-                name: "failover".to_string(),
-                is_partial: false,
-                obstacle,
-            });
-        }
+        // A leader that still reaches its coordinator may rightly stay in office.
+        let must_yield = variant.description.reports_leader()
+            && variant.services().is_empty()
+            && variant.why_no_progress().is_none();
+        let has_cut = self.tests.iter().any(|test| {
+            test.template.measures == Some(Measurement::Failover(Cause::Cut))
+                && test.awaits_new_leader()
+        });
+
+        let (name, is_partial, why) = match failover {
+            // A store with a fixed leader has no use for epochs.
+            Failover::Missing if variant.description.status.epoch.is_some() => (
+                "failover",
+                false,
+                "no node took over, although the status has an epoch; check that the other nodes can vote",
+            ),
+            Failover::Measured(Cause::Kill, _) if must_yield && has_cut => (
+                "partition",
+                true,
+                "no node took over from a leader that was cut off, although one did after a kill",
+            ),
+            _ => return,
+        };
+        let obstacle = Obstacle::Failover(why.to_string());
+        self.scope.untested.push(Untested { name: name.to_string(), is_partial, obstacle });
     }
 
     fn add(&mut self, test: &Instance, store: &Store<'_>, outcomes: &Outcomes) {
@@ -195,6 +233,31 @@ impl Survey {
         let observes = template.measures.map(|measurement| observation(measurement, store));
         self.scope.tests.push(name.clone());
         self.tests.push(ReadyTest { template, run: Run { name, ..run }, observes });
+    }
+
+    /// Lists the checks that the target rules out in every test.
+    fn list_unchecked(&mut self, variant: &Variant) {
+        let mut unchecked = Vec::new();
+        if let Some(why) = variant.why_no_progress() {
+            unchecked.push((PROGRESS, why));
+        }
+
+        let has_replicas = variant.base.target.nodes > 1 && !variant.base.workload.is_commands();
+        if has_replicas && !variant.description.capabilities().contains(&Capability::LocalRead) {
+            unchecked.push((
+                "replicas",
+                "they were not compared, because the target has no local reads",
+            ));
+        }
+
+        for (name, why) in unchecked {
+            let obstacle = Obstacle::Target(why.to_string());
+            self.scope.untested.push(Untested {
+                name: name.to_string(),
+                is_partial: false,
+                obstacle,
+            });
+        }
     }
 
     /// Names the workloads that the tests run, and those that the target could run but they don't.

@@ -33,7 +33,7 @@ fn passed(resources: Resources) -> Outcome {
 
 fn faults(survey: &Survey, test: &str) -> String {
     let test = survey.tests.iter().find(|other| other.run.name == test).unwrap();
-    suite::write(&test.run.faults, &[])
+    suite::write(&test.run.steps, &[])
 }
 
 fn not_applicable(survey: &Survey) -> Vec<&str> {
@@ -48,7 +48,8 @@ fn tests_wait_for_the_measurements_and_follow_the_failover_time() {
     let survey = |ended| after(small("nodes: 3"), &outcomes[..ended]);
 
     assert_eq!(survey(0).scope.tests, ["nothing-breaks"]);
-    assert_eq!(survey(2).scope.tests, ["nothing-breaks", "kill", "partition"]);
+    let planned: Vec<String> = survey(2).tests.into_iter().map(|test| test.run.name).collect();
+    assert_eq!(planned, ["nothing-breaks", "kill", "partition"]);
     assert!(faults(&survey(3), "pause").contains("for: 5s"));
 }
 
@@ -86,7 +87,7 @@ fn nothing_follows_a_baseline_that_did_not_pass() {
 fn an_unused_resource_never_exempts_a_store_from_kills_partitions_or_power_failures() {
     let survey = after(small("nodes: 3"), &[passed(UNUSED); 3]);
 
-    assert_eq!(not_applicable(&survey), ["broken-links", "disk-errors", "clock-skew"]);
+    assert_eq!(not_applicable(&survey), ["interrupted-catch-up", "clock-skew", "disk-errors"]);
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn a_clock_is_tested_if_a_failover_read_it_or_we_could_not_tell() {
         let failover = passed(Resources { wall_clock, ..UNUSED });
         let survey = after(small("nodes: 3"), &[passed(UNUSED), passed(UNUSED), failover]);
 
-        assert_eq!(not_applicable(&survey), ["broken-links", "disk-errors"]);
+        assert_eq!(not_applicable(&survey), ["interrupted-catch-up", "disk-errors"]);
     }
 }
 
@@ -121,6 +122,34 @@ fn each_node_is_hit_if_the_leader_is_unknown() {
     let partitions = faults(&after(target, &[Outcome::assumed()]), "partition");
 
     assert!(["n1", "n2", "n3"].iter().all(|node| partitions.contains(node)), "{partitions}");
+}
+
+#[test]
+fn a_store_that_fails_over_after_a_kill_must_do_so_after_a_partition() {
+    let survey = |keys| {
+        let used = Resources::default();
+        after(small(keys), &[passed(used), passed(used), Outcome::assumed()])
+    };
+    let is_demanding = |survey: &Survey| {
+        let test = survey.tests.iter().find(|test| test.run.name == "long-partition").unwrap();
+        let mut obstacles = survey.scope.untested.iter().map(|test| &test.obstacle);
+        (test.run.progress, obstacles.any(|obstacle| obstacle.waiver() == Some(Waiver::Failover)))
+    };
+
+    let usual = survey("nodes: 3");
+    assert!(faults(&usual, "long-partition").contains("other-leader"));
+    assert_eq!(is_demanding(&usual), (true, true));
+
+    let opted_out = survey("explore: { guarantees: [{ skip: { progress: it waits } }] }");
+    assert_eq!(is_demanding(&opted_out), (false, false));
+}
+
+#[test]
+fn the_walk_leaves_out_the_crashes_that_a_store_does_not_survive() {
+    let walk = |keys| faults(&after(small(keys), &[passed(Resources::default()); 3]), "walk");
+
+    assert!(walk("nodes: 3").contains("kill"));
+    assert!(!walk("survives: nothing").contains("kill"));
 }
 
 #[test]

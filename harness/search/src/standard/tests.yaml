@@ -1,15 +1,17 @@
-# The standard suite, most important test first. ../plans/parts.yaml explains the notation; for example, 2E is twice
-# the measured failover time or, for a store without a failover, twice the time that its replicas take to converge.
+# The standard suite. After the measurements, the longest tests come first, so that none is left to run alone at the end.
+# ../plans/parts.yaml explains the notation. For example, 2E is twice the measured failover time or, for a store without
+# a failover, twice the time that its replicas take to converge.
 #
-# A test is a list of steps. Each step starts shortly after the previous step's first fault is healed. Within a step,
-# `at` counts from that step's first fault. We leave out the steps that the target doesn't support or guarantee.
+# A test has `steps` as in a suite, with the additions in parts.yaml. We leave out the steps that the target doesn't
+# support or guarantee.
 #
 #   is          the search's names for the test's faults. A guarantee's `skip` accepts them too.
 #   measures    what the later tests learn from this one
 #   uses        a resource without which the faults can't affect a store
 #   any-of      a kind of fault that only has to take effect once, because it may find nothing to act on
+#   progress    what a store that has shown a failover must also have, for the test to require progress
 #   otherwise   the faults to use if the guarantee excepts every step, as it may for the leader
-#   images      how long to test crash images, instead of running any steps
+#   images      how long to test crash images at least, instead of running any steps
 #   needs       what the store must have for a test or a step to make sense
 #   for-each    a kind of process; see ../application.rs. Each one gets a copy of the test, such as `db-outage`.
 #   needs-first-step    whether the rest of the test is pointless without its first step
@@ -20,7 +22,7 @@
 #   $every-node           the fault is copied for each node, so that each copy has its own evidence
 #   $until-failover       until another node leads or, if the store reports no leader, until writes go on
 #   $peers                the links between nodes, or the links to services if the nodes use no others
-#   $hold                 a cut after which TCP resumes at once, if the network can do that
+#   $every-size           the fault is copied for sizes from 2 kB to 63 kB
 
 choose:
   workload: [null]
@@ -57,7 +59,7 @@ tests:
       - needs: [known-leader]
         faults:
           - partition: { isolate: leader, scope: $peers, ...: $until-failover }
-          - partition: { isolate: source, scope: $peers, at: $warm-up, trigger: { event: became-leader, delay: 1500ms }, ...: $until-failover }
+          - partition: { isolate: source, scope: $peers, trigger: { event: became-leader, delay: 1500ms }, ...: $until-failover }
       - needs: [no-known-leader]
         faults: [partition: { isolate: $each, scope: $widest-scope, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $peers, for: 3s }]
@@ -131,6 +133,15 @@ tests:
       - faults: [kill: $leader-dies, promote: { node: $its-follower, at: 6s, for: 5s }]
     otherwise: [kill: $leader-dies]
 
+  # The leader hangs, and its connections stay silent for good, as if it had never come back.
+  - name: hang
+    for-each: replicated-service
+    any-of: pause
+    steps:
+      - faults:
+          - pause: { node: $its-leader, for: 10s }
+          - half-open: { node: source, scope: clients, at: 9500ms, for: 1s }
+
   # Each fault hits a kind of request that no earlier one has hit. An application that starts over after each error
   # takes a while to reach its last kind.
   - name: lost-reply
@@ -138,21 +149,18 @@ tests:
     choose:
       duration: [35s]
       request: &request [{ node: source, scope: clients, trigger: { event: request, node: $server } }]
-    steps:
-      - faults: [reset: { ...: $request, every: 500ms, for: 10ms }]
+    faults: [reset: { ...: $request, at: 1s, every: 500ms, for: 10ms }]
 
   - name: late-reply
     for-each: server
     choose: { duration: [22s], request: *request }
-    steps:
-      - faults: [delay: { ...: $request, by: 2s, direction: outbound, every: 3s, for: 2500ms }]
+    faults: [delay: { ...: $request, at: 1s, by: 2s, direction: outbound, every: 3s, for: 2500ms }]
 
   # The connection dies without a sound, so only a timeout or a keepalive can end the wait.
   - name: silence
     for-each: server
     choose: { duration: [15s], request: *request }
-    steps:
-      - faults: [half-open: { ...: $request, every: 2s, for: 100ms }]
+    faults: [half-open: { ...: $request, at: 1s, every: 2s, for: 100ms }]
 
   - name: kill
     for-each: worker
@@ -170,58 +178,132 @@ tests:
     steps:
       - faults: [pause: { node: $it, for: 12s }]
 
+  # The heart of the suite; see ../plans/walk.rs. Slow links leave messages in flight at each change. Progress can only
+  # be required on fast links, and a coordinator may accept fewer majorities than a quorum would.
+  - name: walk
+    needs: [store, minority]
+    progress: [no-services]
+    any-of: partition
+    choose:
+      workloads: [2]
+      clients: [24]
+      timeout: [0.5E + 300ms]
+      duration: [90E + 90s]
+      snapshots: [true]
+      rest: [0.3E]
+    steps:
+      - faults: [delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: last-cut } } }]
+        walk: 16
+      - walk: 3
+      # Even a write that every node has acknowledged may still be in a buffer.
+      - needs: [history]
+        faults: [kill: { node: all, trigger: { event: acknowledged-write, nth: 5 }, at-most: $patience, for: 10ms }]
+
+  # The leader is cut off with entries that only it has. Its successor is cut off when it is elected, or when it
+  # acknowledges its first write. The voter restarts, and the first leader returns. Snapshots are off, because they would
+  # replace a diverged log.
+  - name: short-reign
+    needs: [store, minority, failover-by-cut]
+    any-of: partition
+    choose:
+      workloads: [2]
+      clients: [24]
+      timeout: [0.5E + 300ms]
+      duration: [60E + 90s]
+      rest: [0.3E]
+      slow: [{ delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: successor } } } }]
+      depose:
+        - - partition: { isolate: leader, scope: $peers, action: reject, when: $serving, at-most: $patience, for: 0.6E }
+          - kill: { node: source, at: 0.4E, until: { trigger: { event: fault-active, label: voter } } }
+      successor: [{ isolate: source, scope: $peers, action: reject, label: successor, until: { other-leader: true }, at-most: 6E + 3s }]
+      voter: [{ kill: { node: other-follower, label: voter, for: 10ms } }]
+    steps:
+      - repeat: 3
+        faults: [$slow, $depose, partition: { ...: $successor, trigger: { event: became-leader } }, $voter]
+      - repeat: 3
+        needs: [history]
+        faults:
+          - $slow
+          - $depose
+          - partition: { ...: $successor, trigger: { after: [{ event: became-leader }], event: acknowledged-write, node: leader } }
+          - $voter
+
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition
   # outlasts two waits of 5 s, because a read that was sent when it began may legitimately return the old value. The
   # rate is low, so that the requests lost in the failover don't block all the clients on the majority side.
   - name: long-partition
     needs: [store]
+    progress: []
     choose: { clients: [48], rate: [0.3R], timeout: [1E + 8s] }
     steps:
       - faults: [partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 1E + 11s }]
+      # A store that fails over after a kill must also replace a leader that can reach nobody.
+      - needs: [failover, no-failover-by-cut]
+        faults: [partition: { isolate: leader, scope: $widest-scope, action: $hold, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $widest-scope, action: $hold, for: 1E + 11s }]
 
-  # The leader first can't receive, and later can't send.
-  - name: one-way-partition
-    needs: [store]
-    choose: { timeout: [3E] }
+  # One follower is cut off, so only the other confirms writes. That one crashes in the middle of a write, the leader
+  # dies, and the two followers must elect one of themselves.
+  - name: sole-witness
+    needs: [store, minority, failover]
+    any-of: kill
+    choose:
+      workloads: [2]
+      clients: [24]
+      timeout: [0.5E + 300ms]
+      duration: [60E + 90s]
+      snapshots: [true]
+      rest: [0.3E]
+      lagging:
+        - partition: { isolate: follower, scope: $peers, action: reject, when: $serving, until: { trigger: { event: fault-active, label: leader } } }
+      mid-write: [{ node: source, at: 0.5E + 200ms, trigger: { event: file-write, node: follower, delay: 100ms }, at-most: 1E + 1s }]
+      leader-dies: [{ kill: { node: leader, label: leader, at: 60ms, until: { other-leader: true }, at-most: 6E + 3s } }]
+      until-restarted: [{ until: { trigger: { event: fault-active, label: last, delay: 800ms } } }]
     steps:
-      - faults: [partition: { isolate: $leader, scope: $peers, direction: inbound, action: $hold, for: 2E + 1s }]
-      - faults: [partition: { isolate: $leader, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
-    otherwise: [partition: { isolate: $follower, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
+      - { repeat: 3, faults: [$lagging, kill: { ...: $mid-write, for: 0.4E }, $leader-dies] }
+      - { repeat: 2, faults: [$lagging, power-failure: { ...: $mid-write, for: 10ms, down: 100ms }, $leader-dies] }
+      # The witness restarts again and again, while the requests that it has forwarded wait for the leader's disk.
+      - faults:
+          - partition: { isolate: follower, scope: $peers, action: $hold, when: $serving, ...: $until-restarted }
+          - disk-slow: { node: leader, by: 400ms, ...: $until-restarted }
+          - kill: { node: follower, at: 200ms, for: 1ms }
+          - kill: { node: source, at: 400ms, for: 1ms }
+          - kill: { node: source, at: 500ms, for: 1ms }
+          - kill: { node: source, at: 600ms, for: 1ms }
+          - kill: { node: source, at: 700ms, for: 1ms, label: last }
 
-  # One node still reaches both sides. If it happens to be the leader, there may be no traffic to cut.
-  - name: partial-partition
-    needs: [store]
-    any-of: partition
+  # A follower catches up over a slow link. It is stopped midway, and the next time it loses its leader. The third time,
+  # its connections are reset after more and more bytes, while slow commits keep writes in flight. It then restarts
+  # while the load is held, before new writes can cover a gap.
+  - name: interrupted-catch-up
+    needs: [store, peers]
+    uses: connections
+    any-of: reset
+    choose:
+      workloads: [1]
+      clients: [36]
+      rate: [2R]
+      timeout: [1E + 1s]
+      duration: [30E + 120s]
+      until-done: [{ until: { trigger: { event: fault-active, label: done } } }]
+      returns:
+        - - partition: { isolate: $follower, scope: $peers, action: reject, for: 1500ms }
+          - bandwidth: { node: source, direction: inbound, limit: 150kB, at: 1400ms, ...: $until-done }
+      midway: [{ label: done, trigger: { event: byte-received, node: source, nth: 6000 }, at-most: 2E + 2s }]
+      rest: [500ms]
     steps:
-      - faults: [partition: { bridge: $follower, action: reject, for: 3E + 1s }]
-      - needs: [no-known-leader]
-        faults: [partition: { bridge: n1, action: reject, for: 3E + 1s }]
-
-  - name: power-failure
-    choose: { warm-up: [2s] }
-    steps:
-      - faults: [power-failure: { node: all, for: 500ms }]
-      - faults: [power-failure: { node: $leader, for: 500ms }]
-    otherwise: [power-failure: { node: $follower, for: 500ms }]
-
-  # A power failure can only tear a record that spans several sectors, and a single failure seldom hits one.
-  - name: torn-writes
-    is: [disk-torn]
-    any-of: disk-torn
-    choose: { clients: [36], duration: [7E + 7s] }
-    steps:
-      - faults: [disk-torn: { node: all, every: 2E + 1500ms, for: 300ms, down: 50ms }]
-    otherwise: [disk-torn: { node: $follower, for: 300ms }]
-
-  # Requests wait in the paused leader's sockets, and it serves them when it resumes.
-  - name: pause
-    needs: [store]
-    choose: { clients: [36], timeout: [1E + 1s], if-possible: *locks-first }
-    steps:
-      - faults: [pause: { node: $leader, for: 0.5E + 200ms }]
-      - faults: [pause: { node: $each, for: 2E + 1s }]
-    otherwise: [pause: { node: $follower, for: 2E + 1s }]
+      - faults: [$returns, stop: { node: source, ...: $midway, for: 10ms }]
+      - needs: [failover]
+        faults: [$returns, kill: { node: leader, ...: $midway, for: 1E }]
+      - faults:
+          - partition: { isolate: $follower, scope: $peers, action: reject, for: $lag + 1s }
+          - bandwidth: { node: source, direction: inbound, limit: 150kB, at: $lag + 500ms, ...: $until-done }
+          - delay: { node: all, scope: $peers, by: 40ms, ...: $until-done }
+          # The follower may take a while to be let back in.
+          - reset: { node: source, trigger: { event: byte-received, node: source, nth: 1500 }, at-most: 4E + 20s, for: 10ms }
+          - reset: { node: source, trigger: { event: byte-received, node: source, nth: $every-size }, at-most: 1E + 800ms, for: 10ms }
+          - partition: { isolate: all, scope: clients, action: reject, label: done, until: { trigger: { event: fault-healed, label: restart } } }
+          - stop: { node: source, label: restart, at: 1E + 500ms, for: 10ms }
 
   # A follower misses writes and deletes. Clients may only see what it got wrong once it leads, so the last step
   # leaves it as the only possible successor.
@@ -240,73 +322,30 @@ tests:
           - partition: { isolate: other-follower, scope: $peers, action: $hold, for: 600ms }
           - kill: { node: leader, at: 400ms, for: 1.5E + 500ms }
 
-  # The leader dies while one follower is behind, and later while all of them are.
-  - name: lagging-failover
-    needs: [store]
-    steps:
-      - faults:
-          - partition: { isolate: $follower, scope: $peers, action: $hold, for: 1E + 1200ms }
-          - kill: { node: $leader, at: 1E + 1s, for: 1E + 500ms }
-      - faults:
-          - partition: { isolate: $leader, scope: $peers, action: $hold, for: 2E + 1500ms }
-          - kill: { node: source, at: 1E + 1s, for: 1.5E + 1s }
-
-  # Once the leader is gone too, the cluster depends on the new member.
+  # Once the leader is gone too, the cluster depends on the new member. The load is held from the removal until the
+  # restart, so that no later snapshot covers the change.
   - name: replace-member
     is: [membership]
     needs: [peers, history]
     needs-first-step: true
-    choose: { spare: [true], snapshots: [true], warm-up: [2s] }
+    any-of: membership
+    choose: { workloads: [3], spare: [true], snapshots: [true], warm-up: [2s] }
     steps:
       - faults: [membership: { change: replace, node: $follower, for: 4E + 20s }]
       - needs: [failover]
         faults: [kill: { node: leader, for: 1.5E + 500ms }]
-
-  - name: restore
-    needs: [history]
-    choose: { if-possible: [[$without-leases]], warm-up: [2s] }
-    steps:
-      - faults: [restore: { node: $leader }]
-
-  - name: slow-links
-    needs: [store]
-    is: [delay, packet]
-    choose: { clients: [36] }
-    steps:
-      - faults: [delay: { node: all, scope: $peers, by: 40ms, spread: 40ms, for: 1E + 2500ms }]
-      - faults: [packet: { node: all, loss: 10%, duplicate: 10%, for: 1E + 1500ms }]
-    otherwise: [delay: { node: $follower, scope: $peers, by: 40ms, spread: 40ms, for: 1E + 2500ms }]
-
-  # Bytes are in flight on slow links when their connections break, again and again.
-  - name: broken-links
-    needs: [store]
-    is: [reset]
-    uses: connections
-    steps:
-      - faults:
-          - delay: { node: all, scope: $peers, by: 30ms, spread: 20ms, for: 4s }
-          - reset: { node: $leader, scope: $widest-scope, again: 300ms, for: 4s }
-    otherwise: [reset: { node: $follower, scope: $peers, again: 300ms, for: 4s }]
-
-  # A store that opens its log with O_DSYNC never syncs, and one that maps its log never calls write(2).
-  - name: disk-errors
-    is: [disk-error]
-    uses: disks
-    any-of: disk-error
-    steps:
-      - faults: [disk-error: { node: $leader, on: syncs, for: 1s }]
-      - faults: [disk-error: { node: $leader, on: writes, for: 1s }]
-      # The user's commands may write only now and then.
-      - needs: [commands]
-        faults: [disk-error: { node: $leader, on: writes, for: 6s }]
-    otherwise: [disk-error: { node: $follower, on: writes, for: 1s }]
+      - needs: [known-leader, minority]
+        faults:
+          - partition: { isolate: all, scope: clients, action: reject, until: { trigger: { event: fault-healed, label: restart } } }
+          - membership: { change: remove, node: follower, label: removal, at: 200ms, for: 4E + 20s }
+          - kill: { node: leader, label: restart, trigger: { event: fault-healed, label: removal, delay: 500ms }, for: 200ms }
 
   # A node may only read its clock when it starts or takes over, so those happen under wrong clocks too.
   - name: clock-skew
     is: [clock-jump]
     uses: wall-clock
     any-of: clock-jump
-    choose: { if-possible: [[$without-leases]] }
+    choose: { if-possible: [[$without-leases]], workloads: [4] }
     steps:
       - needs: [store, peers]
         faults:
@@ -318,7 +357,130 @@ tests:
           - clock-jump: { node: $every-node, by: 3E + 10s, to: back, for: 2E + 2s }
           - kill: { node: $leader, at: 200ms, for: 1.5E }
 
-  # One short run is recorded, and the store then recovers from its crash images for this long.
+  # A power failure can only tear a record that spans several sectors, and a single failure seldom hits one.
+  - name: torn-writes
+    is: [disk-torn]
+    any-of: disk-torn
+    choose: { workloads: [3], clients: [36], snapshots: [true], warm-up: [500ms] }
+    steps:
+      - repeat: 4
+        faults: [disk-torn: { node: all, when: $serving, for: 300ms, down: 50ms }]
+    otherwise: [disk-torn: { node: $follower, for: 300ms }]
+
+  # Bytes are in flight on slow links when their connections break, again and again.
+  - name: broken-links
+    needs: [store]
+    is: [delay, reset, packet]
+    choose: { clients: [36] }
+    steps:
+      - needs: [connections]
+        faults:
+          - delay: { node: all, scope: $peers, by: 40ms, spread: 40ms, for: 5s }
+          - reset: { node: $leader, scope: $widest-scope, again: 300ms, at: 1s, for: 4s }
+      - faults:
+          - delay: { node: all, scope: $peers, by: 20ms, spread: 20ms, for: 1E + 1500ms }
+          - packet: { node: all, loss: 10%, duplicate: 10%, for: 1E + 1500ms }
+    otherwise: [reset: { node: $follower, scope: $peers, again: 300ms, for: 4s }]
+
+  # A store that opens its log with O_DSYNC never syncs, and one that maps its log never calls write(2).
+  - name: disk-errors
+    is: [disk-error]
+    uses: disks
+    any-of: disk-error
+    choose: { workloads: [3], snapshots: [true] }
+    steps:
+      - needs: [peers]
+        faults: [disk-error: { node: $follower, on: writes, for: 500ms }]
+      - faults: [disk-error: { node: $leader, on: syncs, for: 1s }]
+      - faults: [disk-error: { node: $leader, on: writes, for: 1s }]
+      # The user's commands may write only now and then.
+      - needs: [commands]
+        faults: [disk-error: { node: $leader, on: writes, for: 6s }]
+    otherwise: [disk-error: { node: $follower, on: writes, for: 1s }]
+
+  # The followers' responses take longer and longer to reach the leader. Then its own messages are lost, but the old
+  # responses keep arriving after the others have elected a new leader.
+  - name: late-responses
+    needs: [store, minority, failover-by-cut]
+    choose: { workloads: [1], clients: [60], rate: [20/E], timeout: [2.5E] }
+    steps:
+      - faults:
+          - delay: { node: leader, scope: $peers, direction: inbound, by: 2E + 3s, ramp: 2E + 2s, for: 5E + 6s }
+          - partition: { isolate: source, scope: $peers, direction: outbound, action: $hold, at: 3E + 3s, for: 2E + 3s }
+
+  # The leader first can't receive, and later can't send.
+  - name: one-way-partition
+    needs: [store]
+    choose: { timeout: [3E] }
+    steps:
+      - faults: [partition: { isolate: $leader, scope: $peers, direction: inbound, action: $hold, for: 2E + 1s }]
+      - faults: [partition: { isolate: $leader, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
+    otherwise: [partition: { isolate: $follower, scope: $peers, direction: outbound, action: $hold, for: 2E + 1s }]
+
+  - name: power-failure
+    choose: { warm-up: [2s], snapshots: [true] }
+    steps:
+      - faults: [power-failure: { node: all, for: 500ms }]
+      - faults: [power-failure: { node: $leader, for: 500ms }]
+    otherwise: [power-failure: { node: $follower, for: 500ms }]
+
+  # Requests wait in the paused leader's sockets, and it serves them when it resumes.
+  - name: pause
+    needs: [store]
+    choose: { clients: [36], timeout: [1E + 1s], if-possible: *locks-first }
+    steps:
+      - faults: [pause: { node: $leader, for: 0.5E + 200ms }]
+      - faults: [pause: { node: $each, for: 2E + 1s }]
+    otherwise: [pause: { node: $follower, for: 2E + 1s }]
+
+  # One node still reaches both sides. If it happens to be the leader, there may be no traffic to cut.
+  - name: partial-partition
+    needs: [store]
+    any-of: partition
+    choose: { workloads: [3] }
+    steps:
+      - faults: [partition: { bridge: $follower, action: reject, for: 3E + 1s }]
+      - needs: [no-known-leader]
+        faults: [partition: { bridge: n1, action: reject, for: 3E + 1s }]
+
+  # The node restarts before a later snapshot can replace the damaged one.
+  - name: snapshot-errors
+    is: [io-error]
+    needs: [snapshot-files]
+    uses: disks
+    any-of: syscall
+    choose:
+      workloads: [2]
+      clients: [24]
+      timeout: [0.5E + 300ms]
+      duration: [60E + 90s]
+      snapshots: [true]
+      rest: [0.3E]
+      rate: [2R]
+      restart: [{ kill: { node: source, at: 300ms, for: 10ms } }]
+    steps:
+      - faults: [syscall: { error: EIO, trigger: { event: file-write, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
+      - faults: [syscall: { error: EIO, trigger: { event: file-sync, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
+
+  # Nothing restarts afterwards, because that would cure a leader that is stuck in the transfer.
+  - name: failed-transfer
+    is: [promote]
+    needs: [store, minority, promote, failover]
+    any-of: partition
+    choose: { workloads: [2] }
+    steps:
+      - faults:
+          - partition: { isolate: follower, scope: $peers, action: $hold, for: 2E + 1s }
+          - promote: { node: source, at: 300ms, for: 2E }
+
+  - name: restore
+    needs: [history]
+    choose: { if-possible: [[$without-leases]], warm-up: [2s] }
+    steps:
+      - faults: [restore: { node: $leader }]
+
+  # One short run is recorded, and the store then recovers from its crash images for this long, or for up
+  # to twice as long while the other tests keep the machine busy.
   - name: crash-images
     is: [crash-point]
     images: 20s

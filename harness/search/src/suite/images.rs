@@ -5,11 +5,11 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use splitbrain_config::units::Time;
+use splitbrain_history::Micros;
 use splitbrain_record::{Goal, Obstacle, RunRecord, SuiteRecord, Untested};
 use splitbrain_reports::text::ExploreReport;
-use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
+use splitbrain_runner::batch::{Batch, Origin, Targets};
 
-use super::SuiteRun;
 use crate::campaign::Campaign;
 use crate::explore::{CRASH_POINT, Explorer, Options};
 use crate::standard::ImageTest;
@@ -17,14 +17,19 @@ use crate::standard::ImageTest;
 /// The time limit for the whole search. It only matters if the recording hangs.
 const BUDGET: Duration = Duration::from_secs(15 * 60);
 
-/// Runs the test, and adds its result to `suite`. If the store gave us no image to test, returns why
-/// instead.
-pub(super) fn run(
-    ImageTest { name, subject, time }: ImageTest,
-    suite: &mut SuiteRun<'_>,
-    progress: &dyn Progress,
-) -> anyhow::Result<Option<Untested>> {
-    let outer = &suite.campaign.batch;
+/// What a test of crash images found.
+pub(super) enum ImageResult {
+    /// The run that stands for the test, and how long the search took.
+    Run(Box<RunRecord>, Micros),
+    /// The store gave us no image to test.
+    NoImages(Untested),
+    /// The search ended before any run had a result.
+    Unfinished(Goal),
+}
+
+/// Runs a test. `outer` is the suite's batch, whose directory receives the run that stands for it.
+pub(super) fn run(test: ImageTest, outer: &Batch<'_>) -> anyhow::Result<ImageResult> {
+    let ImageTest { name, subject, time } = test;
     let options = Options {
         shapes: vec![CRASH_POINT.to_string()],
         budget: BUDGET,
@@ -47,23 +52,23 @@ pub(super) fn run(
     let (report, _) = explorer.run(&mut Campaign::new(batch, log)?)?;
     let search = directory.read_summary()?;
 
-    let mut untested = None;
-    if let Some(worst) = worst_run(&search, &report) {
+    let result = if let Some(worst) = worst_run(&search, &report) {
         fs::rename(directory.run(&worst.name).path(), outer.directory.run(&name).path())?;
         let record = RunRecord { crash_images: report.crash_images, ..renamed(worst, &name) };
-        progress.run_ends(&record, search.took);
-        suite.goals.add_goal(Goal::test(&name));
-        suite.campaign.records.push(record);
+        ImageResult::Run(Box::new(record), search.took)
     } else if report.crash_images.is_some_and(|images| images.images == 0) {
         let obstacle = Obstacle::Target(search.exit_reason);
-        untested = Some(Untested { name, is_partial: false, obstacle });
+        ImageResult::NoImages(Untested { name, is_partial: false, obstacle })
     } else {
-        let why_untested = Some(search.exit_reason);
-        suite.goals.add_goal(Goal { name, runs: Vec::new(), why_untested });
-    }
+        ImageResult::Unfinished(Goal {
+            name,
+            runs: Vec::new(),
+            why_untested: Some(search.exit_reason),
+        })
+    };
 
     directory.remove()?;
-    Ok(untested)
+    Ok(result)
 }
 
 /// Returns a run that has the search's result. Among runs that passed, the last one that was kept is

@@ -40,11 +40,7 @@ impl<'a> TestList<'a> {
 impl Strategy for TestList<'_> {
     fn propose(&mut self, campaign: &Campaign<'_>) -> Option<Proposal> {
         let untried = || self.tests.iter().filter(|test| campaign.is_untried(&test.name));
-        let runs_alone = |test: &PlannedRun| {
-            campaign.batch.jobs == Some(1) || campaign.batch.targets.must_run_alone(test)
-        };
-
-        let mut next = untried().find(|test| !runs_alone(test));
+        let mut next = untried().find(|test| !campaign.batch.must_run_alone(test));
         if next.is_none() && campaign.running().next().is_none() {
             let overloaded = || self.tests.iter().find(|test| needs_repetition(test, campaign));
             next = untried().next().or_else(overloaded);

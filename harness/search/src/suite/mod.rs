@@ -11,16 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, FileHashes, Goal, SuitePlan, SuiteRecord, Waiver};
+use splitbrain_record::{Cause, FileHashes, Goal, SuitePlan, SuiteRecord, Untested, Waiver};
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::batch::{Batch, Progress, inputs};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_targets::loading::TargetSpec;
 
+use self::images::ImageResult;
 use self::list::TestList;
 use crate::campaign::Campaign;
 use crate::campaign::log::{Header, Kind, Log};
-use crate::standard::StandardSuite;
+use crate::standard::{ImageTest, StandardSuite};
 use crate::{fingerprint, to_yaml};
 
 /// A suite in progress.
@@ -68,24 +69,73 @@ impl<'a> SuiteRun<'a> {
         // The summary must not pass if this process is killed between two stages.
         self.goals.add_gap(Cause::Interrupted, "the standard suite has not finished");
 
-        loop {
-            if self.campaign.batch.pool.signals.is_interrupted() {
-                return Ok(());
-            }
-            let due = standard.due(&self.campaign.records, self.campaign.batch.origin.seed);
-            if due.is_empty() {
-                break;
-            }
-            self.run(&due, progress.clone())?;
+        // Crash images only need the baseline, and leave the CPUs mostly idle. So we test them on
+        // another thread, beside the later stages.
+        let baselines = self.run_stage(standard, progress)?;
+        let mut image_tests = standard.image_tests(&self.campaign.records);
+        let is_beside = |test: &PlannedRun| !self.campaign.batch.must_run_alone(test);
+        let early_tests = if baselines.iter().all(is_beside) {
+            std::mem::take(&mut image_tests)
+        } else {
+            Vec::new()
+        };
+
+        let batch = self.campaign.batch.clone();
+        let test_images = |tests: Vec<ImageTest>| -> anyhow::Result<Vec<ImageResult>> {
+            let tests = tests.into_iter().take_while(|_| !batch.pool.signals.is_interrupted());
+            tests.map(|test| images::run(test, &batch)).collect()
+        };
+        let mut results = std::thread::scope(|scope| {
+            let early = scope.spawn(|| test_images(early_tests));
+            while !self.run_stage(standard, progress)?.is_empty() {}
+            early.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })?;
+        results.extend(test_images(image_tests)?);
+
+        let untested = self.add_image_results(results, &**progress);
+        if !batch.pool.signals.is_interrupted() {
+            self.goals.gaps.clear();
+            standard.conclude(&self.campaign.records, &untested, waived, &mut self.goals);
+        }
+        Ok(())
+    }
+
+    /// Executes the standard tests that are due, and returns them. There are none after a signal.
+    fn run_stage(
+        &mut self,
+        standard: &StandardSuite,
+        progress: &Arc<dyn Progress>,
+    ) -> anyhow::Result<Vec<PlannedRun>> {
+        if self.campaign.batch.pool.signals.is_interrupted() {
+            return Ok(Vec::new());
         }
 
-        let mut untested = Vec::new();
-        for test in standard.image_tests(&self.campaign.records) {
-            untested.extend(images::run(test, self, &**progress)?);
+        let due = standard.due(&self.campaign.records, self.campaign.batch.origin.seed);
+        if !due.is_empty() {
+            self.run(&due, progress.clone())?;
         }
-        self.goals.gaps.clear();
-        standard.conclude(&self.campaign.records, &untested, waived, &mut self.goals);
-        Ok(())
+        Ok(due)
+    }
+
+    /// Adds the tests of crash images to the suite. Returns those that found nothing to test.
+    fn add_image_results(
+        &mut self,
+        results: Vec<ImageResult>,
+        progress: &dyn Progress,
+    ) -> Vec<Untested> {
+        let mut untested = Vec::new();
+        for result in results {
+            match result {
+                ImageResult::Run(record, took) => {
+                    progress.run_ends(&record, took);
+                    self.goals.add_goal(Goal::test(&record.name));
+                    self.campaign.records.push(*record);
+                }
+                ImageResult::NoImages(test) => untested.push(test),
+                ImageResult::Unfinished(goal) => self.goals.add_goal(goal),
+            }
+        }
+        untested
     }
 
     /// Saves and returns the final summary.

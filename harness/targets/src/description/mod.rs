@@ -373,6 +373,8 @@ impl Description {
             // If one field serves as both, it is just the end of the node's log, which a new leader
             // may truncate.
             Invariant::MonotonicCommit => committed.is_some() && committed != applied,
+            // The fields don't tell us whether a node stores its epoch before it reports it.
+            Invariant::DurableEpoch => false,
         }
     }
 
@@ -507,7 +509,7 @@ mod tests {
             Description::parse(text).unwrap().with(&BTreeMap::new()).unwrap().checked_invariants()
         };
         let raft = "role: /r\nepoch: /e\napplied: /a\ncommitted: /c\n";
-        assert_eq!(checked(raft), Invariant::ALL);
+        assert_eq!(checked(raft), Invariant::ALL[..3]);
         assert!(checked(&format!("{raft}invariants: []")).is_empty());
         assert!(checked("role: /r\napplied: /offset\ncommitted: /offset").is_empty());
     }

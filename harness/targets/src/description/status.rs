@@ -45,7 +45,7 @@ pub struct Status {
     /// A pointer into the status: the replication delay in seconds, for the report.
     pub seconds_behind: Option<String>,
     /// The invariants that `epoch` and `committed` satisfy; by default all that the status has fields
-    /// for. A store without consensus needs `[]`.
+    /// for, except `durable-epoch`. A store without consensus needs `[]`.
     pub invariants: Option<Vec<Invariant>>,
     /// The request that lists the members; by default `status`.
     pub members: Option<Request>,

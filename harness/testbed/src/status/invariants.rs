@@ -17,11 +17,12 @@ use splitbrain_targets::{GroupId, NodeStatus, Replica};
 /// Compares each response from one node with its previous response.
 pub(super) struct InvariantTracker {
     node: NodeId,
-    /// When the previous poll was sent.
+    /// When the poll for `previous` was sent.
     asked: Micros,
-    /// The response to the previous poll. Empty if there was none, because the node may have
-    /// restarted since.
+    /// The node's last response.
     previous: Vec<Replica>,
+    /// Whether a poll has gone unanswered since then.
+    is_silent: bool,
     /// The groups that the node led, according to its last response.
     claims: BTreeMap<GroupId, Claim>,
 }
@@ -64,28 +65,36 @@ impl Claim {
 
 impl InvariantTracker {
     pub(super) fn new(node: NodeId) -> InvariantTracker {
-        InvariantTracker { node, asked: Micros(0), previous: Vec::new(), claims: BTreeMap::new() }
+        InvariantTracker {
+            node,
+            asked: Micros(0),
+            previous: Vec::new(),
+            is_silent: true,
+            claims: BTreeMap::new(),
+        }
     }
 
     /// Returns the events for the response to a poll that was sent at `asked`.
     pub(super) fn observe(&mut self, answer: Option<&NodeStatus>, asked: Micros) -> Vec<Event> {
-        let replicas = answer.map(|answer| answer.replicas.clone()).unwrap_or_default();
+        // If a node isn't responding, its claims stay in place until it responds again.
+        let Some(NodeStatus { replicas, .. }) = answer else {
+            self.is_silent = true;
+            return Vec::new();
+        };
 
         let mut events = Vec::new();
         let mut claims = BTreeMap::new();
-        for replica in &replicas {
+        for replica in replicas {
             self.report_decreases(replica, &mut events);
             if let Some(claim) = self.next_claim(replica, asked, &mut events) {
                 claims.insert(replica.group, claim);
             }
         }
 
-        // If a node isn't responding, its claims stay in place until it responds again.
-        if answer.is_some() {
-            self.claims = claims;
-        }
+        self.claims = claims;
         self.asked = asked;
-        self.previous = replicas;
+        self.previous.clone_from(replicas);
+        self.is_silent = false;
         events
     }
 
@@ -99,7 +108,10 @@ impl InvariantTracker {
         if let Some(decrease) = self.decrease(group, before.epoch, replica.epoch) {
             events.push(Event::EpochFell(decrease));
         }
-        if let Some(decrease) = self.decrease(group, before.committed, replica.committed) {
+        // A restart usually resets the commit index.
+        if let Some(decrease) = self.decrease(group, before.committed, replica.committed)
+            && !decrease.was_silent
+        {
             events.push(Event::CommitFell(decrease));
         }
     }
@@ -107,7 +119,14 @@ impl InvariantTracker {
     /// Returns how a number decreased, if both responses include it and it went down.
     fn decrease(&self, group: GroupId, from: Option<u64>, to: Option<u64>) -> Option<Decrease> {
         let (from, to) = from.zip(to)?;
-        (to < from).then_some(Decrease { node: self.node, group, from, to, since: self.asked })
+        (to < from).then_some(Decrease {
+            node: self.node,
+            group,
+            from,
+            to,
+            since: self.asked,
+            was_silent: self.is_silent,
+        })
     }
 
     /// Updates a replica's claim to lead an epoch, given its response to the poll sent at `asked`.
@@ -131,10 +150,8 @@ impl InvariantTracker {
         let state = match self.claims.get(&group) {
             Some(claim) if claim.epoch == epoch => {
                 // The same claim again. This confirms a `New` claim immediately. A `Raised` claim
-                // is confirmed after a delay, which restarts if a poll gets no response (leaving
-                // `previous` empty).
-                let follows_silence = self.previous.is_empty();
-                let state = claim.repeated(asked, follows_silence);
+                // is confirmed after a delay, which restarts if a poll gets no response.
+                let state = claim.repeated(asked, self.is_silent);
                 let is_newly_confirmed =
                     state == ClaimState::Recorded && claim.state != ClaimState::Recorded;
                 if is_newly_confirmed {
@@ -154,8 +171,7 @@ impl InvariantTracker {
     /// Returns whether the last response made a new claim to lead. If so, we should poll again
     /// right away, because a fault may be waiting for that leader.
     pub(super) fn awaits_confirmation(&self) -> bool {
-        !self.previous.is_empty()
-            && self.claims.values().any(|claim| claim.state == ClaimState::New)
+        !self.is_silent && self.claims.values().any(|claim| claim.state == ClaimState::New)
     }
 }
 
@@ -196,10 +212,10 @@ mod tests {
     }
 
     #[test]
-    fn only_numbers_in_consecutive_answers_are_compared() {
+    fn only_the_epoch_is_compared_across_a_silence() {
         let (high, low) = ((Follower, 3, Some(9)), (Follower, 2, Some(7)));
         assert_eq!(observed(&[high, low]), ["epoch 3 2", "commit 9 7"]);
-        assert!(observed(&[high, (Silent, 0, None), low]).is_empty());
+        assert_eq!(observed(&[high, (Silent, 0, None), low]), ["epoch 3 2"]);
         assert!(observed(&[high, (Follower, 3, None)]).is_empty());
     }
 

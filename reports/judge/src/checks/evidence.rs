@@ -14,7 +14,7 @@ use splitbrain_history::operation::{self, NodeId, OpKind, Reason};
 use splitbrain_history::{History, Micros, Operation};
 use splitbrain_record::{
     Backup, Cause, Check, CheckName, Event, EventRecord, FaultRecord, Outcome, RegionsRecord, Role,
-    units,
+    StepId, units,
 };
 
 use super::schedule;
@@ -276,21 +276,38 @@ fn is_nearly_all(refused: usize, all: usize) -> bool {
 
 /// Requires that a client ran into each fault while it was active.
 fn traffic(history: &History, faults: &[FaultRecord]) -> Option<Check> {
-    let mut counts = Vec::new();
-    for fault in faults {
-        for (node, count) in coverage::operations_during(history, fault) {
-            // A kill can end a fault before the next request is due. Clients see both as a single
-            // outage, so it's enough that a request ran into the kill.
-            if !is_ended_by_kill(fault, node, faults) {
-                counts.push((count, node, fault.id.0));
-            }
-        }
-    }
-    let (count, node, fault) = counts.into_iter().min()?;
+    let least_reached_victim = |fault: &FaultRecord| {
+        // A kill can end a fault before the next request is due. Clients see both as a single
+        // outage, so it's enough that a request ran into the kill.
+        let victims = coverage::operations_during(history, fault).into_iter();
+        let victims = victims.filter(|(node, _)| !is_ended_by_kill(fault, *node, faults));
+        victims.map(|(node, count)| (count, node, fault.id.0)).min()
+    };
+    let (count, node, fault) = best_of_each_step(faults, least_reached_victim).into_iter().min()?;
+
     let rule = format!("in-flight operations at each victim >= {INTO_EACH_FAULT}");
     let observed = format!("lowest: {count} at {node} in fault {fault}");
     let outcome = Outcome::evidence(count >= INTO_EACH_FAULT, Cause::TooLittleLoad, observed);
     Some(Check::new(CheckName::TrafficIntoFaults, rule, outcome))
+}
+
+/// Returns the highest `measure` in each step, and the measure of every fault outside the steps. A
+/// step's faults follow each other too closely for clients to tell them apart.
+fn best_of_each_step<'f, T: Ord>(
+    faults: impl IntoIterator<Item = &'f FaultRecord>,
+    measure: impl Fn(&FaultRecord) -> Option<T>,
+) -> Vec<T> {
+    let mut measures = Vec::new();
+    let mut by_step: BTreeMap<StepId, Vec<T>> = BTreeMap::new();
+    for fault in faults {
+        match fault.step {
+            Some(step) => by_step.entry(step).or_default().extend(measure(fault)),
+            None => measures.extend(measure(fault)),
+        }
+    }
+
+    measures.extend(by_step.into_values().filter_map(|step| step.into_iter().max()));
+    measures
 }
 
 /// Returns whether one of `faults` ended `fault` by killing `node`, and became active itself.
@@ -306,9 +323,9 @@ fn served(run: &Facts<'_>) -> Option<Check> {
     let count = |fault: &FaultRecord| {
         Some((coverage::succeeded_in(run.history, window_around(fault, run)?), fault.id))
     };
-    let listed = run.faults.iter().filter(|fault| !fault.from_mix).filter_map(count);
+    let listed = best_of_each_step(run.faults.iter().filter(|fault| !fault.from_mix), count);
     let best_of_mix = run.faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
-    let (lowest, fault) = listed.chain(best_of_mix).min()?;
+    let (lowest, fault) = listed.into_iter().chain(best_of_mix).min()?;
 
     let rule = format!("successes just before or during each fault >= {AROUND_EACH_FAULT}");
     let observed = format!("lowest: {lowest} for fault {}", fault.0);
@@ -401,6 +418,22 @@ mod tests {
         assert_eq!(lowest(&[pause(&[1]), kill_until(2_000)]), "lowest: 0 at n1 in fault 2");
         assert_eq!(lowest(&[pause(&[1, 2]), kill_until(5_000)]), "lowest: 0 at n2 in fault 1");
         assert_eq!(lowest(&[pause(&[1]), failed_kill]), "lowest: 0 at n1 in fault 1");
+    }
+
+    #[test]
+    fn clients_must_run_into_each_step_but_not_into_each_of_its_faults() {
+        let mut builder = HistoryBuilder::new("register", 3);
+        builder.write_unknown(1, 1, "r0", 1, 3_000, 4_000, "timeout");
+        let history = builder.history();
+        let is_enough = |steps: [u32; 2]| {
+            let [first, second] = steps.map(|step| Some(StepId(step)));
+            let missed = FaultRecord { step: first, ..fault(1, "kill", &[1], 1_000, 1_100) };
+            let reached = FaultRecord { step: second, ..fault(2, "kill", &[1], 2_000, 5_000) };
+            !traffic(&history, &[missed, reached]).unwrap().outcome.is_unknown()
+        };
+
+        assert!(is_enough([1, 1]));
+        assert!(!is_enough([1, 2]));
     }
 
     #[test]

@@ -68,6 +68,7 @@ fn rule(invariant: Invariant) -> &'static str {
         Invariant::ElectionSafety => "no epoch has two leaders",
         Invariant::MonotonicEpoch => "epochs never decrease",
         Invariant::MonotonicCommit => "a running node's committed position never decreases",
+        Invariant::DurableEpoch => "a node keeps its epoch across a restart",
     }
 }
 
@@ -83,7 +84,9 @@ fn find_violations(
             violations.extend(old_epochs(events));
             violations
         }
-        Invariant::MonotonicCommit => decreases(events, faults, invariant),
+        Invariant::MonotonicCommit | Invariant::DurableEpoch => {
+            decreases(events, faults, invariant)
+        }
     }
 }
 
@@ -135,8 +138,9 @@ fn two_leaders(events: &[EventRecord]) -> Vec<Violation> {
     violations
 }
 
-/// Finds epochs or commit positions that decreased while a process kept running. A restart may
-/// lower both: the commit index is volatile, and a node can report an epoch before storing it.
+/// Finds epochs or commit positions that decreased. In general a restart may lower both: the commit
+/// index is volatile, and a node can report an epoch before storing it. So only `durable-epoch` is
+/// about the decreases across a restart, and the other invariants are about the rest.
 fn decreases(
     events: &[EventRecord],
     faults: &[FaultRecord],
@@ -145,12 +149,16 @@ fn decreases(
     let mut violations = Vec::new();
     for record in events {
         let (number, decrease) = match (&record.event, invariant) {
-            (Event::EpochFell(fell), Invariant::MonotonicEpoch) => ("epoch", *fell),
+            (Event::EpochFell(fell), Invariant::MonotonicEpoch | Invariant::DurableEpoch) => {
+                ("epoch", *fell)
+            }
             (Event::CommitFell(fell), Invariant::MonotonicCommit) => ("committed position", *fell),
             _ => continue,
         };
-        let Decrease { node, group, from, to, since } = decrease;
-        if may_have_restarted(node, since, record.us, events, faults) {
+        let Decrease { node, group, from, to, since, was_silent } = decrease;
+        let spans_restart =
+            was_silent || may_have_restarted(node, since, record.us, events, faults);
+        if spans_restart != (invariant == Invariant::DurableEpoch) {
             continue;
         }
 

@@ -5,7 +5,7 @@
 //! acknowledge a write within 5 s, even though n1 is still down.
 //!
 //! [`progress`] defines when a majority must serve. The gate applies if the target guarantees
-//! progress or the suite sets `liveness`.
+//! progress, or the test sets `progress` or `liveness`.
 
 use splitbrain_history::Micros;
 use splitbrain_history::operation::NodeId;
@@ -32,7 +32,7 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
     }
 
     let setup = run.setup;
-    let bound = setup.liveness.or_else(|| setup.guarantees_progress.then(|| default_bound(run)))?;
+    let bound = setup.liveness.or_else(|| default_bound(run))?;
     let condition = match setup.leaders {
         _ if run.groups.is_sharded() => "while a majority of its group is up",
         Leaders::Many => "at any running node, even if it is cut off",
@@ -50,12 +50,19 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
     })
 }
 
-fn default_bound(run: &Facts<'_>) -> Micros {
-    if run.setup.leaders == Leaders::Many {
-        return BOUND_OF_EACH.max(run.setup.timeout + run.setup.timeout);
+/// Returns the limit for a test without `liveness`, or `None` if the gate doesn't apply.
+fn default_bound(run: &Facts<'_>) -> Option<Micros> {
+    let setup = run.setup;
+    if !setup.guarantees_progress {
+        // The target has promised nothing, so it gets as long as for any other recovery.
+        return setup.expects_progress.then_some(setup.settle_bound);
     }
+    if setup.leaders == Leaders::Many {
+        return Some(BOUND_OF_EACH.max(setup.timeout + setup.timeout));
+    }
+
     // Use at most half the load's duration, so that even a short run can break the gate.
-    Micros(run.planned_load().length().0 / 2).max(BOUND_MIN).min(run.setup.settle_bound)
+    Some(Micros(run.planned_load().length().0 / 2).max(BOUND_MIN).min(setup.settle_bound))
 }
 
 /// Returns the longest wait for an acknowledgement, or `None` if the run never tested the limit.

@@ -329,6 +329,15 @@ fn a_restart_may_lower_the_commit_index_but_must_not_bring_back_an_epoch() {
 }
 
 #[test]
+fn an_epoch_must_survive_a_restart_if_the_target_says_so() {
+    let durable = (r#""monotonic-commit""#, r#""durable-epoch""#);
+    let fell = r#"{"epoch-fell":{"node":"n2","from":9,"to":8,"since":RECENTLY,"was_silent":true}}"#;
+
+    assert!(broken_invariants(&[INVARIANTS], &[fell]).is_empty());
+    assert_eq!(broken_invariants(&[INVARIANTS, durable], &[fell]), ["durable-epoch"]);
+}
+
+#[test]
 fn a_check_holds_with_exit_code_0_and_fails_with_any_other() {
     use RunResult::{Fail, Pass, Undecided};
     let planned = (r#""has_backup""#, r#""checks":["mine"],"has_backup""#);

@@ -7,6 +7,7 @@
 //! `run`, `report` and `finding.md` all print this one description.
 
 use splitbrain_history::Micros;
+use splitbrain_history::verdict::AnomalyKind;
 use splitbrain_judge::measure::END;
 use splitbrain_judge::measure::main_anomaly::main_anomaly;
 use splitbrain_judge::violation;
@@ -25,6 +26,9 @@ const EVENTS_MAX: usize = 9;
 
 /// How many faults take priority over leader changes and restarts.
 const FAULTS_KEPT: usize = 5;
+
+/// How many of those may come after the first lost write.
+const FAULTS_AFTER_LOSS: usize = 3;
 
 /// Adds the title, the events and the symptoms.
 pub(crate) fn told(
@@ -90,16 +94,16 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
 
     let nearest =
         violation::nearest_fault(run, &detail.history, &detail.events).map(|fault| fault.id);
-    let earlier = events.iter().rev().filter(|event| event.at <= focus).map(|event| event.subject);
-    let faults = earlier.filter(|subject| matches!(subject, Subject::Fault(_)));
-    let recent_faults: Vec<_> = faults.take(FAULTS_KEPT).collect();
+    // A lost write appears when it was sent, so the faults that destroyed it come later.
+    let is_loss = run.main_kind() == Some(AnomalyKind::LostWrite);
+    let close_faults = faults_around(events, focus, if is_loss { FAULTS_AFTER_LOSS } else { 0 });
 
     events.sort_by_key(|event| {
         let rank = match event.subject {
             Subject::Symptom if symptoms.contains(&event.at) => 0,
             Subject::Fault(id) if Some(id) == nearest => 0,
             Subject::FinalRestart => 0,
-            subject if recent_faults.contains(&subject) => 1,
+            subject if close_faults.contains(&subject) => 1,
             Subject::Heal(id) if Some(id) != nearest => 3,
             _ => 2,
         };
@@ -107,6 +111,16 @@ fn sort_by_importance(events: &mut [Milestone], run: &RunRecord, detail: &RunDet
         let weight = if event.at > focus { 3 } else { 1 };
         (rank, weight * event.at.0.abs_diff(focus.0))
     });
+}
+
+/// Returns the [`FAULTS_KEPT`] faults closest to `focus`, of which at most `later_max` come after it.
+fn faults_around(events: &[Milestone], focus: Micros, later_max: usize) -> Vec<Subject> {
+    let faults = events.iter().filter(|event| matches!(event.subject, Subject::Fault(_)));
+    let (earlier, later): (Vec<&Milestone>, Vec<&Milestone>) =
+        faults.partition(|event| event.at <= focus);
+
+    let closest_first = later.into_iter().take(later_max).chain(earlier.into_iter().rev());
+    closest_first.take(FAULTS_KEPT).map(|event| event.subject).collect()
 }
 
 /// Returns when the load ended or, if the failure only showed up in the audit, when it showed up.

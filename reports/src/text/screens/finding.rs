@@ -170,6 +170,7 @@ fn phrase(symptom: &Symptom) -> String {
             Invariant::ElectionSafety => "two leaders in one epoch",
             Invariant::MonotonicEpoch => "an epoch that decreases",
             Invariant::MonotonicCommit => "a committed position that decreases",
+            Invariant::DurableEpoch => "an epoch that a restart loses",
         },
         Symptom::Check(CheckName::Command(name)) => return format!("a failure of {name}"),
         Symptom::Anything => "a failure",

@@ -7,10 +7,11 @@ tests:
   - name: add-a-shard
     workload: { register: { keys: 32 } }
     stop: after-faults
-    faults:
-      - membership: { change: add, must-succeed: true, at: 1s, label: master }
-      - membership: { change: add, must-succeed: true, label: replica, trigger: { event: fault-healed, label: master } }
-      - task: { name: rebalance, node: n1, for: 100s, label: move, trigger: { event: fault-healed, label: replica } }
-      - kill: { node: n8, for: 500ms, trigger: { event: fault-active, label: move, delay: 1s } }
-      - pause: { node: n7, for: 1s, trigger: { event: fault-active, label: move, delay: 2s } }
-      - partition: { isolate: n2, action: stall, for: 1s, trigger: { event: fault-active, label: move, delay: 4s } }
+    steps:
+      - faults: [membership: { change: add, must-succeed: true, at: 1s }]
+      - faults: [membership: { change: add, must-succeed: true }]
+      - faults:
+          - task: { name: rebalance, node: n1, for: 100s }
+          - kill: { node: n8, at: 1s, for: 500ms }
+          - pause: { node: n7, at: 1s, for: 1s }
+          - partition: { isolate: n2, action: stall, at: 2s, for: 1s }

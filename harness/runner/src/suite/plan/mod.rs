@@ -25,7 +25,8 @@ use splitbrain_history::level::Level;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::seed::{Seed, Stream};
 use splitbrain_record::{
-    CrashImage, Diagnostic, Examination, Expect, FaultId, FaultKind, KnownBug, Purpose, Symptom,
+    CrashImage, Diagnostic, Examination, Expect, FaultId, FaultKind, KnownBug, Purpose, StepId,
+    Symptom,
 };
 use splitbrain_targets::KnownTargets;
 use splitbrain_targets::Membership;
@@ -44,6 +45,7 @@ use super::checks::Checks;
 use super::fault::FaultSpec;
 use super::gates::Gates;
 use super::regions::Regions;
+use super::steps::{self, Step};
 use super::stop::Stop;
 use super::{Defaults, FORMAT_VERSION, Run, Suite, limits};
 use splitbrain_faults::AnyFault;
@@ -81,7 +83,7 @@ pub struct PlannedRun {
     pub timeout: Time,
     /// The seed for all randomness in the run. A control uses its canary's seed.
     pub seed: Seed,
-    /// The faults, numbered by earliest start time.
+    /// The faults, numbered by earliest start time. The faults in steps come last, in their order.
     pub faults: Vec<PlannedFault>,
     /// Whether each fault waits until all earlier faults have started or been skipped.
     pub in_order: bool,
@@ -101,6 +103,8 @@ pub struct PlannedRun {
     pub checks: Checks,
     /// The longest that a connected majority may take to respond to writes.
     pub liveness: Option<Time>,
+    /// Whether a connected majority must accept writes even if the target doesn't guarantee it.
+    pub progress: bool,
     /// When to take a backup, whose restored copy is compared with the history.
     pub backup: Option<Time>,
     /// The assertions that must hold in at least one of the suite's runs. A saved plan leaves them
@@ -312,6 +316,7 @@ fn plan_control(canary: &PlannedRun, protected: &TargetSpec) -> PlannedRun {
         target: protected.clone(),
         gates: Gates::default(),
         liveness: None,
+        progress: false,
         known: Vec::new(),
         // A control proves something only if it passes the whole run.
         stop: Stop::AtEnd,
@@ -397,6 +402,7 @@ fn plan(
         gates: run.gates.clone(),
         checks,
         liveness: run.liveness,
+        progress: run.progress,
         backup: run.backup,
         any_of: run.any_of,
         required_assertions: suite.require_assertions.clone(),
@@ -408,7 +414,7 @@ fn plan(
     }
 }
 
-/// Returns a run's scheduled and mix faults, numbered by start time.
+/// Returns a run's scheduled and mix faults, numbered by start time, followed by its steps' faults.
 fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
     let mut faults = Vec::new();
     for FaultSpec { fault, schedule } in &run.faults {
@@ -435,8 +441,24 @@ fn plan_faults(run: &Run, nodes: u16, duration: Time, rng: &mut Stream) -> Vec<P
 
     // The sort is stable, so faults with the same start keep their order from the suite.
     faults.sort_by_key(|fault| earliest(fault, &labeled));
+    faults.extend(plan_steps(&run.steps, nodes, duration, rng));
     for (number, fault) in (1..).zip(&mut faults) {
         fault.id = FaultId(number);
+    }
+    faults
+}
+
+/// Returns the faults in `steps`, with every repetition written out.
+fn plan_steps(steps: &[Step], nodes: u16, duration: Time, rng: &mut Stream) -> Vec<PlannedFault> {
+    let mut faults = Vec::new();
+    for (number, step) in (1..).zip(steps::unrolled(steps)) {
+        for FaultSpec { fault, schedule } in step {
+            let schedule = Schedule { at: schedule.at.or(Some(Time::ZERO)), ..schedule.clone() };
+            for start in starts(&schedule, duration, rng) {
+                let planned = plan_fault(fault.randomized(nodes, rng), start, &schedule);
+                faults.push(PlannedFault { step: Some(StepId(number)), ..planned });
+            }
+        }
     }
     faults
 }
@@ -526,6 +548,10 @@ impl PlannedRun {
     /// defaults into the run, `conflicts` into `consistency`, and the faults drawn from `mix` into
     /// `faults`.
     pub fn to_suite(&self, suite: &str) -> Suite {
+        let (in_steps, scheduled): (Vec<&PlannedFault>, Vec<&PlannedFault>) =
+            self.faults.iter().partition(|fault| fault.step.is_some());
+        let steps = in_steps.chunk_by(|fault, next| fault.step == next.step).map(step_spec);
+
         Suite {
             version: FORMAT_VERSION,
             suite: suite.to_string(),
@@ -552,7 +578,8 @@ impl PlannedRun {
                 duration: Some(self.duration),
                 timeout: Some(self.timeout),
                 seed: Some(self.seed),
-                faults: self.faults.iter().map(fault_spec).collect(),
+                faults: scheduled.into_iter().map(fault_spec).collect(),
+                steps: steps.collect(),
                 mix: None,
                 in_order: self.in_order,
                 optional_faults: self.optional_faults,
@@ -560,6 +587,7 @@ impl PlannedRun {
                 gates: self.gates.clone(),
                 checks: self.checks.clone(),
                 liveness: self.liveness,
+                progress: self.progress,
                 backup: self.backup,
                 any_of: self.any_of,
                 known: self.known.clone(),
@@ -588,6 +616,7 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
     PlannedFault {
         id: FaultId(0),
         fault,
+        step: None,
         start,
         end: end(schedule),
         before,
@@ -598,6 +627,11 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
         drawn: drawn || (schedule.every.is_some() && schedule.trigger.is_some()),
         label: schedule.label.clone(),
     }
+}
+
+/// Converts one step's faults back to their suite form.
+fn step_spec(faults: &[&PlannedFault]) -> Step {
+    Step { repeat: None, faults: faults.iter().copied().map(fault_spec).collect() }
 }
 
 /// Converts the fault back to its suite form. A suite has a single time limit, `at_most`, for both

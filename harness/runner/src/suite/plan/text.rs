@@ -105,13 +105,22 @@ fn write_faults(f: &mut fmt::Formatter<'_>, faults: &[PlannedFault]) -> fmt::Res
     if faults.is_empty() {
         return writeln!(f, "  faults    none");
     }
-    writeln!(f, "  faults")?;
+    if faults[0].step.is_none() {
+        writeln!(f, "  faults")?;
+    }
 
     let starts: Vec<String> = faults.iter().map(|fault| fault.start.to_string()).collect();
+    let mut current_step = None;
     // Times are aligned in a column; a condition is too long for that.
     let width = starts.iter().map(String::len).filter(|len| *len <= 12).max().unwrap_or(0);
 
     for (fault, start) in faults.iter().zip(starts) {
+        if let Some(step) = fault.step
+            && current_step.replace(step) != Some(step)
+        {
+            writeln!(f, "  step {}", step.0)?;
+        }
+
         let id = fault.id.0;
         let what = format!("{} {}", fault.fault.kind(), fault.describe());
         if start.len() <= width {

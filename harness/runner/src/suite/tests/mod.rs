@@ -3,6 +3,7 @@
 mod errors;
 mod faults;
 mod plans;
+mod steps;
 
 use std::collections::BTreeMap;
 

@@ -37,14 +37,14 @@ pub(super) fn check(
     for (index, spec) in mix.faults.iter().enumerate() {
         let path = path.key("faults").index(index).key(spec.fault.kind().name());
         let nodes = clusters.hit_by(spec).spec.nodes;
-        schedule::check_parameters(problems, &path, spec, nodes);
+        schedule::check_parameters(problems, &path, spec, nodes, false);
         check_unscheduled(problems, &path, spec);
         let message = "`weight` is out of range";
         problems.range(path.key("weight"), message, weight(spec), 1..=limits::WEIGHT_MAX);
 
         schedule::check_end(problems, &path, spec, duration);
         schedule::check_length(problems, &path, spec, nodes);
-        schedule::check_conditions(problems, &path, spec, nodes);
+        schedule::check_conditions(problems, &path, spec, nodes, false);
         check_fit(problems, &path, mix, plan::longest(&spec.schedule), duration);
     }
     check_quiet(problems, &path, mix, run);
@@ -105,13 +105,13 @@ fn check_quiet(problems: &mut Problems, path: &Path, mix: &Mix, run: &Run) {
             .help("for example, write `quiet: { every: 10s, for: 3s }`");
     }
 
-    if !run.faults.is_empty() {
+    if !run.faults.is_empty() || !run.steps.is_empty() {
         problems
             .add(
                 path.name("quiet"),
                 "`quiet` works only if all of the test's faults are in the `mix`",
             )
-            .label("the test has faults of its own under `faults`, with their own times")
+            .label("the test has faults of its own under `faults` or `steps`, with their own times")
             .help("move them into the `mix`, or remove `quiet`");
     }
 }

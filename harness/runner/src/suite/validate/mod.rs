@@ -11,6 +11,7 @@ mod names;
 mod overlap;
 mod regions;
 mod schedule;
+mod steps;
 mod target;
 pub(super) mod unused;
 mod workload;
@@ -209,6 +210,7 @@ fn check_run_on_target(
 
     regions::check(problems, path, suite, run, spec, description);
     schedule::check(problems, path, run, spec, description, &clusters, duration);
+    steps::check(problems, path, run, &clusters, duration);
     mix::check(problems, path, run, &clusters, duration);
 
     check_liveness(problems, path, run, duration);

@@ -126,11 +126,17 @@ impl Configured {
     }
 }
 
-/// Returns every fault in a run along with its path, including the mix's faults.
+/// Returns every fault in a run along with its path, including those in its steps and its mix.
 pub(super) fn all_faults<'r>(path: &Path, run: &'r Run) -> Vec<(Path, &'r FaultSpec)> {
     let mut all = Vec::new();
     for (index, spec) in run.faults.iter().enumerate() {
         all.push((path.key("faults").index(index).key(spec.fault.kind().name()), spec));
+    }
+    for (number, step) in run.steps.iter().enumerate() {
+        let faults = path.key("steps").index(number).key("faults");
+        for (index, spec) in step.faults.iter().enumerate() {
+            all.push((faults.index(index).key(spec.fault.kind().name()), spec));
+        }
     }
     for (index, spec) in run.mix.iter().flat_map(|mix| &mix.faults).enumerate() {
         all.push((path.key("mix").key("faults").index(index).key(spec.fault.kind().name()), spec));

@@ -30,31 +30,45 @@ pub(super) fn check(
     clusters: &Clusters,
     duration: Time,
 ) {
+    let visible: Vec<&FaultSpec> = run.faults.iter().collect();
     for (index, spec) in run.faults.iter().enumerate() {
-        let Configured { spec: target, description } = clusters.hit_by(spec);
         let path = run_path.key("faults").index(index).key(spec.fault.kind().name());
-        // Some faults may also name a sidecar or a service, which are numbered after the nodes.
-        check_parameters(problems, &path, spec, last_selectable(spec, target));
-        check_settings(problems, &path, spec, description);
-        check_before(problems, &path, spec);
-        check_labels(problems, &path, spec, run);
-        if spec.schedule.weight.is_some() {
-            problems
-                .add(path.name("weight"), "`weight` has no meaning here")
-                .label("expected only in the faults of a `mix`")
-                .help("remove it, or move the fault into the `mix`");
-        }
-
+        check_listed(problems, &path, spec, clusters, duration, false);
+        check_labels(problems, &path, spec, &visible);
         check_start(problems, &path, spec, duration);
         check_repetition(problems, &path, spec, duration);
-        check_end(problems, &path, spec, duration);
-        check_length(problems, &path, spec, target.nodes);
-        check_conditions(problems, &path, spec, target.nodes);
     }
 
     let sidecars = description.numbered_sidecars(target.nodes + target.spares());
     super::overlap::check(problems, run_path, run, &sidecars);
     check_count(problems, run_path, run, duration);
+}
+
+/// Checks what the faults in `faults` and in `steps` have in common. `has_source` is whether an
+/// earlier fault in the steps gives `source` a meaning.
+pub(super) fn check_listed(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    clusters: &Clusters,
+    duration: Time,
+    has_source: bool,
+) {
+    let Configured { spec: target, description } = clusters.hit_by(spec);
+    // Some faults may also name a sidecar or a service, which are numbered after the nodes.
+    check_parameters(problems, path, spec, last_selectable(spec, target), has_source);
+    check_settings(problems, path, spec, description);
+    check_before(problems, path, spec);
+    if spec.schedule.weight.is_some() {
+        problems
+            .add(path.name("weight"), "`weight` has no meaning here")
+            .label("expected only in the faults of a `mix`")
+            .help("remove it, or move the fault into the `mix`");
+    }
+
+    check_end(problems, path, spec, duration);
+    check_length(problems, path, spec, target.nodes);
+    check_conditions(problems, path, spec, target.nodes, has_source);
 }
 
 /// Checks that the target has the settings that a `restart` changes.
@@ -93,7 +107,8 @@ fn last_selectable(spec: &FaultSpec, target: &TargetSpec) -> u16 {
 pub(super) fn count_faults(run: &Run, duration: Time) -> usize {
     let repetitions = run.faults.iter().map(|spec| plan::repetitions(&spec.schedule, duration));
     let scheduled = repetitions.fold(0, usize::saturating_add);
-    scheduled + run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most))
+    let in_steps: usize = run.steps.iter().map(|step| step.times() * step.faults.len()).sum();
+    scheduled + in_steps + run.mix.as_ref().map_or(0, |mix| usize::from(mix.at_most))
 }
 
 fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Time) {
@@ -102,13 +117,19 @@ fn check_count(problems: &mut Problems, run_path: &Path, run: &Run, duration: Ti
         problems
             .add(run_path.key("faults"), format!("{planned} faults are planned"))
             .label(format!("expected at most {} faults in one test", limits::FAULTS_MAX))
-            .help("make `every` longer");
+            .help("make `every` longer, or lower `repeat`");
     }
 }
 
-pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
-    check_needed_trigger(problems, path, spec);
-    check_trigger(problems, path, spec, nodes);
+pub(super) fn check_parameters(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    nodes: u16,
+    has_source: bool,
+) {
+    check_needed_trigger(problems, path, spec, has_source);
+    check_trigger(problems, path, spec, nodes, has_source);
     check_follow(problems, path, spec);
     check_keep(problems, path, spec, nodes);
     check_otherwise(problems, path, spec, nodes);
@@ -116,7 +137,7 @@ pub(super) fn check_parameters(problems: &mut Problems, path: &Path, spec: &Faul
 }
 
 /// Checks that a fault has a trigger, if it depends on one.
-fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) {
+fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, has_source: bool) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
 
@@ -127,7 +148,10 @@ fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) 
             .add(path.clone(), format!("this {kind} does not specify which system call it hits"))
             .label("expected `trigger` with an event that starts with `file-`")
             .help("for example `trigger: { event: file-sync, nth: 10 }`");
-    } else if spec.fault.role() == Some(Selector::Source) && schedule.trigger.is_none() {
+    } else if spec.fault.role() == Some(Selector::Source)
+        && schedule.trigger.is_none()
+        && !has_source
+    {
         problems
             .add(path.clone(), format!("this {kind} selects `source`, but has no trigger"))
             .label("`source` is the node at which the event of its `trigger` happened")
@@ -136,11 +160,17 @@ fn check_needed_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec) 
 }
 
 /// Checks `trigger`, and the keys that go with it.
-fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+fn check_trigger(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    nodes: u16,
+    has_source: bool,
+) {
     let kind = spec.fault.kind();
     let schedule = &spec.schedule;
     let Some(trigger) = &schedule.trigger else { return };
-    problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+    problems.add_under(&path.key("trigger"), trigger.problems(nodes, has_source));
 
     let is_plain = spec.fault.selector() == Some(Selector::Source)
         && schedule.at.is_none_or(Time::is_zero)
@@ -162,18 +192,24 @@ fn check_trigger(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: 
     }
 }
 
-/// Checks that each label that the fault refers to identifies exactly one injection.
-fn check_labels(problems: &mut Problems, path: &Path, spec: &FaultSpec, run: &Run) {
+/// Checks that each label that the fault refers to identifies exactly one injection among the
+/// `visible` faults.
+pub(super) fn check_labels(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    visible: &[&FaultSpec],
+) {
     let awaited = spec.schedule.triggers().flat_map(|trigger| trigger.sequence());
     for label in awaited.filter_map(|awaited| awaited.label) {
-        let schedules = run.faults.iter().map(|other| &other.schedule);
+        let schedules = visible.iter().map(|other| &other.schedule);
         let named: Vec<_> =
             schedules.filter(|other| other.label.as_ref() == Some(&label)).collect();
 
         if !matches!(named[..], [only] if only.every.is_none()) {
             problems
                 .add(path.clone(), format!("the label `{label}` does not name one fault"))
-                .label("a trigger of this fault refers to it")
+                .label("a trigger of this fault refers to it; a label in a step is only visible in that step")
                 .help(format!("write `label: {label}` in exactly one fault, which has no `every`"));
         }
     }
@@ -428,10 +464,16 @@ fn check_time_limit(problems: &mut Problems, path: &Path, schedule: &Schedule) {
 }
 
 /// Checks the conditions that start (`when`) and end (`until`) a fault.
-pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &FaultSpec, nodes: u16) {
+pub(super) fn check_conditions(
+    problems: &mut Problems,
+    path: &Path,
+    spec: &FaultSpec,
+    nodes: u16,
+    has_source: bool,
+) {
     if let Some(when) = &spec.schedule.when {
         let path = path.key("when");
-        check_condition(problems, &path, when, nodes);
+        check_condition(problems, &path, when, nodes, has_source);
 
         // These refer to the fault's victims or to the time since it started. A `trigger` that
         // starts a fault goes next to `when`, as a key on the fault itself.
@@ -450,7 +492,7 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
 
     if let Some(until) = &spec.schedule.until {
         let path = path.key("until");
-        check_condition(problems, &path, until, nodes);
+        check_condition(problems, &path, until, nodes, has_source);
 
         if until.acknowledged_by_victim.is_some() && spec.fault.needs().blocks_clients {
             let kind = spec.fault.kind();
@@ -464,7 +506,13 @@ pub(super) fn check_conditions(problems: &mut Problems, path: &Path, spec: &Faul
 }
 
 /// Checks one `when` or `until` condition, for a cluster of `nodes` nodes.
-fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, nodes: u16) {
+fn check_condition(
+    problems: &mut Problems,
+    path: &Path,
+    condition: &Condition,
+    nodes: u16,
+    has_source: bool,
+) {
     if condition.is_empty() {
         problems
             .add(path.clone(), "the condition is empty")
@@ -474,7 +522,7 @@ fn check_condition(problems: &mut Problems, path: &Path, condition: &Condition, 
 
     // Only `until` may have a trigger. The caller reports a trigger in `when`.
     if let Some(trigger) = &condition.trigger {
-        problems.add_under(&path.key("trigger"), trigger.problems(nodes));
+        problems.add_under(&path.key("trigger"), trigger.problems(nodes, has_source));
         // An event such as `file-sync` stands for a system call, and can only start a fault.
         if trigger.event.call().is_some() {
             problems

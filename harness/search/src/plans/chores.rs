@@ -1,0 +1,131 @@
+//! Everyday events in a cluster's life, such as restarts and maintenance, as steps for a plan.
+//!
+//! A *follow-up* puts a healed victim to work, because much damage stays hidden until then. For
+//! example, a leftover file may only be read by the next compaction, and a follower's bad log only
+//! reaches clients once that node leads. So after a power failure on n2, we run each maintenance
+//! task on n2, restart it, and make it the leader.
+//!
+//! A *tour* takes a cluster through all of these events in random order, so that its recording contains
+//! shutdowns, recoveries, elections, snapshot transfers and maintenance.
+
+use rand::seq::SliceRandom as _;
+use serde_json::{Value as Json, json};
+use splitbrain_history::seed::Stream;
+use splitbrain_targets::description::Description;
+
+use super::template::literal;
+
+/// The fewest writes that a node misses in an outage.
+const MISSED_MIN: u32 = 50;
+
+/// One event. A plan leaves out any chore that the store doesn't support or guarantee. Nodes are
+/// named by selectors.
+pub(super) enum Chore<'a> {
+    Task {
+        name: &'a str,
+        node: &'a str,
+    },
+    Kill(&'a str),
+    Stop(&'a str),
+    /// All syncs are slow for a while.
+    SlowDisks,
+    /// A node stays down until it has missed so many `writes` that it needs a snapshot. Some stores
+    /// only send one if the other nodes then restart, which `others_restart` asks for.
+    Outage {
+        node: &'a str,
+        writes: u32,
+        others_restart: bool,
+    },
+    /// The victim becomes the leader. This needs three nodes and automatic failover, and must come last.
+    Lead,
+}
+
+/// Returns the chores in a follow-up.
+pub(super) fn follow_up(description: &Description, can_lead: bool) -> Vec<Chore<'_>> {
+    let mut chores = tasks(description, "source");
+    chores.push(Chore::Kill("source"));
+    chores.extend(can_lead.then_some(Chore::Lead));
+    chores
+}
+
+/// Returns the chores in a random tour. Outages need several nodes, and take the most time.
+pub(super) fn tour<'a>(
+    description: &'a Description,
+    has_outages: bool,
+    rng: &mut Stream,
+) -> Vec<Chore<'a>> {
+    let mut chores = tasks(description, "random");
+    chores.extend([
+        Chore::Stop("random"),
+        Chore::Kill("random"),
+        Chore::Kill("all"),
+        Chore::SlowDisks,
+    ]);
+
+    if has_outages {
+        let snapshots = description.launch.snapshots.as_ref();
+        let others_restart = snapshots.is_some_and(|snapshots| snapshots.restart_others);
+        let writes = snapshots.map_or(0, |snapshots| snapshots.behind()).max(MISSED_MIN);
+        let absent: &[&str] =
+            if description.reports_leader() { &["leader", "follower"] } else { &["random"] };
+        chores.extend(absent.iter().map(|node| Chore::Outage { node, writes, others_restart }));
+    }
+
+    chores.shuffle(rng);
+    chores
+}
+
+/// Returns a chore for each of the target's tasks.
+pub(super) fn tasks<'a>(description: &'a Description, node: &'a str) -> Vec<Chore<'a>> {
+    description.admin.tasks.keys().map(|name| Chore::Task { name, node }).collect()
+}
+
+impl Chore<'_> {
+    /// Returns this chore's faults in `parts.yaml` notation. The first fault gets the schedule keys in
+    /// `start`.
+    pub(super) fn faults(&self, start: &Json) -> Json {
+        // Without a failover, no write succeeds until the leader is back.
+        let patience = |writes: u32| format!("4E + {}s", (writes / 10).min(60));
+
+        match self {
+            Chore::Task { name, node } => json!([
+                { "task": { "name": literal(*name), "node": node, "...": start, "for": "6E + 8s" } },
+            ]),
+            Chore::Kill(node) => json!([{ "kill": { "node": node, "...": start, "for": "50ms" } }]),
+            Chore::Stop(node) => json!([{ "stop": { "node": node, "...": start, "for": "50ms" } }]),
+
+            Chore::SlowDisks => json!([
+                { "disk-slow": { "node": "all", "by": "120ms", "...": start, "for": "1500ms" } },
+            ]),
+
+            Chore::Outage { node, writes, others_restart: false } => json!([
+                { "kill": {
+                    "node": node, "...": start,
+                    "until": { "acknowledged": writes }, "at-most": patience(*writes),
+                } },
+            ]),
+            Chore::Outage { node, writes, others_restart: true } => json!([
+                { "kill": {
+                    "node": node, "...": start,
+                    "until": { "trigger": { "event": "fault-healed", "label": "others", "delay": "3E" } },
+                } },
+                { "kill": {
+                    "node": "majority", "label": "others", "for": "50ms",
+                    "when": { "acknowledged": writes }, "at-most": patience(*writes),
+                } },
+            ]),
+
+            // The other follower misses some writes, so only the victim can succeed the leader.
+            Chore::Lead => json!([
+                { "partition": {
+                    "isolate": "other-follower", "action": "stall", "...": start,
+                    "until": { "trigger": { "event": "fault-active", "label": "leader" } },
+                } },
+                { "partition": {
+                    "isolate": "leader", "scope": "peers+clients", "action": "stall", "label": "leader",
+                    "at": "200ms", "for": "2.5E",
+                } },
+            ]),
+        }
+    }
+}

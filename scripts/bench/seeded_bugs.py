@@ -1,0 +1,67 @@
+"""Runs the standard suite once on each seeded bug of the built-in store, and prints which test catches it.
+
+The suite is stopped at its first failure. Only a failure counts as caught; an undecided suite is a miss.
+"""
+
+import argparse
+import fnmatch
+import json
+import signal
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from bugs import BUGS, SPLITBRAIN, Seeded, findings
+
+EXIT_CODES = {0: "missed", 3: "missed (undecided)"}
+
+
+def first_failure(out):
+    """Returns the first failed run in a suite that may still be running."""
+    summary = out / "latest/summary.json"
+    runs = json.loads(summary.read_text())["runs"] if summary.exists() else []
+    return next((run for run in runs if run["result"] == "fail"), None)
+
+
+def run_suite(bug, out):
+    """Runs the suite until it ends or a test fails. Returns its exit code."""
+    command = [SPLITBRAIN, "run", *bug.subject.split(), "--standard", "--quiet", "--out", out]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as suite:
+        while suite.poll() is None and not first_failure(out):
+            time.sleep(0.5)
+        suite.send_signal(signal.SIGINT)
+    return suite.returncode
+
+
+def describe(run):
+    symptoms = set().union(*map(findings, [run, *run.get("alongside", [])]))
+    return f"`{run['name']}`: {', '.join(sorted(symptoms))}"
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="seeded-bugs.sh", description=__doc__)
+    parser.add_argument("patterns", nargs="*", default=["*"], help="the bugs to run, such as 'vote-*'")
+    parser.add_argument("--out", type=Path, help="where to keep the runs; by default they are deleted")
+    options = parser.parse_args()
+
+    bugs = [bug for bug in BUGS if isinstance(bug, Seeded) and bug.target == "store"]
+    bugs = [bug for bug in bugs if any(fnmatch.fnmatch(bug.switch, pattern) for pattern in options.patterns)]
+
+    caught = 0
+    print("| bug | first failure | time |\n|---|---|---:|")
+    for bug in bugs:
+        with tempfile.TemporaryDirectory() as scratch:
+            out = (options.out or Path(scratch)) / bug.switch
+            began = time.monotonic()
+            code = run_suite(bug, out)
+            failure = first_failure(out)
+
+        caught += failure is not None
+        result = describe(failure) if failure else EXIT_CODES.get(code, f"could not run (exit code {code})")
+        print(f"| `{bug.switch}` | {result} | {time.monotonic() - began:.0f} s |", flush=True)
+    print(f"\n{caught} of {len(bugs)} caught")
+
+
+if __name__ == "__main__":
+    main()
