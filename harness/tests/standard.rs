@@ -30,6 +30,6 @@ fn a_catch_up_is_interrupted_after_a_number_of_bytes() {
     let directory = tempfile::tempdir().unwrap();
     ends(directory.path(), "run store --standard --only interrupted-catch-up", PASS, &[]);
 
-    let report = "report runs/latest/interrupted-catch-up";
+    let report = "report runs/latest/interrupted-catch-up --verbose";
     ends(directory.path(), report, PASS, &["had received 1,500 bytes"]);
 }

@@ -136,11 +136,10 @@ fn steps_follow_one_another_and_go_on_after_a_wait_that_reaches_its_limit() {
     let steps = "steps: [ \
         { faults: [{ kill: { node: n1, trigger: { event: log-line, match: never }, at-most: 200ms, for: 1s } }] }, \
         { repeat: 2, faults: [ \
-            { pause: { node: n1, when: { acknowledged: 5 }, at-most: 20s, \
-                       until: { trigger: { event: fault-active, label: crash } } } }, \
-            { kill: { node: source, label: crash, at: 300ms, for: 100ms } } ] } ]";
+            { pause: { node: n1, when: { acknowledged: 5 }, at-most: 20s, for: 20s } }, \
+            { kill: { node: source, at: 300ms, for: 100ms } } ] } ]";
     let toy = Toy::new().flaw("data-directory").workload("set");
     let toy = toy.run("duration: 60s").run("stop: after-faults").run(steps);
 
-    toy.ends(UNDECIDED, &["fault 1 (kill) never began", "4 faults"]);
+    toy.ends(UNDECIDED, &["fault 1 (kill) never began", "4 of 5 faults took effect"]);
 }
