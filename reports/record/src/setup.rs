@@ -43,7 +43,7 @@ pub struct RunSetup {
     pub reads_locally: bool,
     /// Whether the target guarantees to serve while a majority is up and connected.
     pub guarantees_progress: bool,
-    /// Whether the test expects that of the store, even without a guarantee.
+    /// Whether the test requires progress, even if the target doesn't guarantee it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expects_progress: bool,
     /// The invariants that the target's status must satisfy.
