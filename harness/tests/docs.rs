@@ -259,7 +259,8 @@ fn the_release_gate_prints_one_screen_as_the_readme_shows_it() {
     let (shown, _) = section.split("```text\n").nth(1).unwrap().split_once("```").unwrap();
     let letters = |text: &str| text.replace(|c: char| !c.is_alphabetic(), "");
     for line in shown.lines() {
-        let stable = line.split([',', '(']).next().unwrap().split(" in ").next().unwrap();
+        // Figures vary between runs, and so do their units, so we compare a line up to its first.
+        let stable = line.split(|c: char| c.is_ascii_digit()).next().unwrap();
         assert!(letters(&screen).contains(&letters(stable)), "the README shows\n{line}");
     }
 }

@@ -161,7 +161,8 @@ fn every_seeded_bug_is_caught_where_the_docs_say() {
     let page = fs::read_to_string(root.join("docs/internals/seeded-bugs.md")).unwrap();
     let read = |name: &str| fs::read_to_string(suites().join(name)).unwrap();
     let (bugs, disk) = (read("seeded-bugs.yaml"), read("disk.yaml"));
-    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `")).collect();
+    let (_, table) = page.split_once("## The bugs, and what finds each").unwrap();
+    let rows: Vec<&str> = table.lines().filter(|line| line.starts_with("| `")).collect();
     assert!(rows.len() >= 15, "only {} bugs", rows.len());
     for row in rows {
         let name = row.split('`').nth(1).unwrap();

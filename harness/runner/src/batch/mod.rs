@@ -27,7 +27,6 @@ use splitbrain_testbed::clock::micros;
 
 use crate::pool::Pool;
 use crate::pool::job::Job;
-use crate::pool::parallelism::Parallelism;
 use crate::run::Listener;
 use crate::run::prompt::Prompt;
 use crate::run::setup;
@@ -135,11 +134,6 @@ impl Batch<'_> {
             keep_data: self.keep_data,
             prompt: None,
         }
-    }
-
-    /// Returns a limit on the runs that execute side by side. It learns from the runs that use it.
-    pub fn parallelism(&self) -> Parallelism {
-        Parallelism::new(self.jobs, self.pool.size())
     }
 
     /// Returns whether no other run may execute beside this one.

@@ -9,7 +9,7 @@
 //! callers can use ordinary loops:
 //!
 //! ```text
-//! let mut queue = pool.queue();
+//! let mut queue = pool.queue(None);
 //! let worker = queue.worker()?;
 //! queue.start(job, worker);
 //! while queue.wait(TICK)?.is_none() { ... }
@@ -35,6 +35,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use self::job::Job;
+use self::parallelism::Parallelism;
 use self::signals::Signals;
 use crate::suite::plan::PlannedRun;
 
@@ -52,6 +53,8 @@ pub struct Pool {
     workers: Vec<Arc<Processes>>,
     /// The workers that no queue is using.
     idle: Arc<Mutex<Vec<Arc<Processes>>>>,
+    /// How many jobs the machine has room for, in all queues together.
+    parallelism: Mutex<Parallelism>,
     /// The user's requests to stop early.
     pub signals: Signals,
 }
@@ -81,7 +84,8 @@ impl Pool {
             .collect::<Result<Vec<_>, _>>()
             .context("cannot connect to the process that supervises the nodes")?;
         let idle = Arc::new(Mutex::new(workers.clone()));
-        Ok(Pool { runtime, workers, idle, signals })
+        let parallelism = Mutex::new(Parallelism::new(workers.len()));
+        Ok(Pool { runtime, workers, idle, parallelism, signals })
     }
 
     /// Kills all processes that the workers started, and waits until they are gone.
@@ -115,15 +119,17 @@ impl Pool {
         })
     }
 
-    /// Returns an empty queue. All queues share the workers.
-    pub fn queue(&self) -> Queue<'_> {
-        Queue { pool: self, running: JoinSet::new(), stop: watch::Sender::new(false) }
+    /// Returns an empty queue. It starts a job while the whole pool runs fewer than `limit`, or
+    /// without a limit, while the machine has room.
+    pub fn queue(&self, limit: Option<u32>) -> Queue<'_> {
+        Queue { pool: self, limit, running: JoinSet::new(), stop: watch::Sender::new(false) }
     }
 }
 
 /// The jobs that are running on a pool.
 pub struct Queue<'a> {
     pool: &'a Pool,
+    limit: Option<u32>,
     running: JoinSet<FinishedJob>,
     /// Asks the running jobs to end early.
     stop: watch::Sender<bool>,
@@ -168,7 +174,11 @@ impl Queue<'_> {
         let joined =
             self.pool.block_on(async { tokio::time::timeout(limit, join).await.ok().flatten() })?;
 
-        joined.transpose().context("a run crashed")
+        let job = joined.transpose().context("a run crashed")?;
+        if let Some(FinishedJob { record: Ok(record), .. }) = &job {
+            self.pool.parallelism.lock().learn(record);
+        }
+        Ok(job)
     }
 
     /// Asks all jobs to end early.
@@ -190,16 +200,32 @@ impl Queue<'_> {
         Ok(())
     }
 
-    /// Takes an idle worker. If there is none, we wait for one, unless this queue has running jobs
-    /// to attend to.
+    /// Takes a worker if there is room for another job. An empty queue waits for any idle worker
+    /// instead, so that other queues can't starve it.
     pub fn worker(&self) -> Option<Worker> {
-        loop {
-            let idle = self.pool.idle.lock().pop();
-            if idle.is_some() || !self.running.is_empty() {
-                return idle.map(|processes| Worker { processes, idle: self.pool.idle.clone() });
-            }
-            std::thread::sleep(TICK);
+        if !self.running.is_empty() {
+            return self.has_room().then(|| self.idle_worker())?;
         }
+
+        loop {
+            match self.idle_worker() {
+                Some(worker) => return Some(worker),
+                None => std::thread::sleep(TICK),
+            }
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        let running = self.pool.workers.len() - self.pool.idle.lock().len();
+        match self.limit {
+            Some(limit) => running < limit as usize,
+            None => self.pool.parallelism.lock().allows_another(running),
+        }
+    }
+
+    fn idle_worker(&self) -> Option<Worker> {
+        let processes = self.pool.idle.lock().pop()?;
+        Some(Worker { processes, idle: self.pool.idle.clone() })
     }
 
     /// Starts a job.

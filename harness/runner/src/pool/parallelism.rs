@@ -36,7 +36,7 @@ const STARVED_MAX: f64 = 0.25;
 /// Limits how many clusters run at a time.
 pub struct Parallelism {
     limit: usize,
-    /// `None` if the limit is fixed.
+    /// `None` if the machine cannot be measured.
     meter: Option<Meter>,
 }
 
@@ -81,20 +81,10 @@ impl Parallelism {
         (processors() * PER_PROCESSOR).min(by_files).clamp(1, CLUSTERS_MAX)
     }
 
-    /// Runs `jobs` clusters if the user chose a number, and otherwise up to `workers`.
-    pub fn new(jobs: Option<u32>, workers: u32) -> Parallelism {
-        jobs.map_or_else(|| Parallelism::measured(workers), Parallelism::fixed)
-    }
-
-    /// Always runs this many clusters.
-    pub fn fixed(clusters: u32) -> Parallelism {
-        Parallelism { limit: clusters as usize, meter: None }
-    }
-
     /// Runs up to `workers` clusters, or one if the machine cannot be measured.
-    fn measured(workers: u32) -> Parallelism {
+    pub(super) fn new(workers: usize) -> Parallelism {
         let meter = CpuTime::now().zip(available_memory()).map(|(cpu, memory)| Meter {
-            limit_max: workers as usize,
+            limit_max: workers,
             measured: Instant::now(),
             cpu,
             limit_min: 1,
@@ -106,7 +96,7 @@ impl Parallelism {
     }
 
     /// Returns whether another cluster may start, given how many are running.
-    pub fn allows_another(&mut self, running: usize) -> bool {
+    pub(super) fn allows_another(&mut self, running: usize) -> bool {
         if let Some(meter) = &mut self.meter
             && meter.measured.elapsed() >= INTERVAL
         {
@@ -120,7 +110,7 @@ impl Parallelism {
     }
 
     /// Backs off if a finished run's nodes were starved.
-    pub fn learn(&mut self, run: &RunRecord) {
+    pub(super) fn learn(&mut self, run: &RunRecord) {
         self.adapt(run.starved.as_secs_f64() > STARVED_MAX * run.load.as_secs_f64());
     }
 
@@ -206,20 +196,18 @@ mod tests {
     }
 
     #[test]
-    fn starvation_lowers_a_measured_limit_but_no_fixed_one() {
-        let mut measured = Parallelism { limit: 8, ..Parallelism::measured(8) };
-        let mut fixed = Parallelism::fixed(8);
+    fn starvation_lowers_the_limit() {
+        let mut parallelism = Parallelism { limit: 8, ..Parallelism::new(8) };
 
-        measured.adapt(true);
-        fixed.adapt(true);
+        parallelism.adapt(true);
 
-        assert_eq!((measured.limit, fixed.limit), (6, 8));
+        assert_eq!(parallelism.limit, 6);
     }
 
     #[test]
     fn a_busy_machine_gets_several_clusters_only_after_a_run_that_was_not_starved() {
         let limit_min = |parallelism: &Parallelism| parallelism.meter.as_ref().unwrap().limit_min;
-        let mut parallelism = Parallelism::measured(8);
+        let mut parallelism = Parallelism::new(8);
         assert_eq!(limit_min(&parallelism), 1);
 
         parallelism.adapt(false);

@@ -27,7 +27,6 @@ use splitbrain_results::url_password;
 use splitbrain_runner::batch::Batch;
 use splitbrain_runner::evaluate::read_events;
 use splitbrain_runner::pool::job::Job;
-use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::pool::{FinishedJob, TICK};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_testbed::host::log_tail;
@@ -133,7 +132,6 @@ pub struct Campaign<'a> {
     /// The directory that contains the run directories.
     pub(crate) runs: SuiteDirectory,
     running: Vec<StartedRun>,
-    parallelism: Parallelism,
     /// How long earlier sessions took.
     earlier_seconds: f64,
     /// How many trials earlier sessions logged.
@@ -151,7 +149,6 @@ impl<'a> Campaign<'a> {
         let has_summary = directory.summary().exists();
         let records = if has_summary { directory.read_summary()?.runs } else { Vec::new() };
         Ok(Campaign {
-            parallelism: batch.parallelism(),
             batch,
             records,
             runs: directory,
@@ -169,7 +166,7 @@ impl<'a> Campaign<'a> {
         strategy: &mut dyn Strategy,
         budget: Duration,
     ) -> anyhow::Result<()> {
-        let mut queue = self.batch.pool.queue();
+        let mut queue = self.batch.pool.queue(self.batch.jobs);
         loop {
             while self.may_start(budget)
                 && let Some(worker) = queue.worker()
@@ -250,11 +247,10 @@ impl<'a> Campaign<'a> {
         self.log.trials.len() > self.earlier_trials
     }
 
-    fn may_start(&mut self, budget: Duration) -> bool {
+    fn may_start(&self, budget: Duration) -> bool {
         let is_first = self.running.is_empty() && !self.has_results();
         (is_first || self.elapsed() < budget)
             && !self.batch.pool.signals.is_interrupted()
-            && self.parallelism.allows_another(self.running.len())
     }
 
     /// Counts a proposal as running, and returns its job.
@@ -314,7 +310,6 @@ impl<'a> Campaign<'a> {
 
         // A run that failed to start has no events.
         let events = read_events(&job.directory.events()).unwrap_or_default();
-        self.parallelism.learn(&record);
 
         let workloads = std::iter::once(&job.plan.workload).chain(&job.plan.alongside);
         let trial = Trial {

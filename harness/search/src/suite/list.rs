@@ -23,6 +23,8 @@ pub(super) struct TestList<'a> {
     /// The whole suite's goals, for the summary that we save after each run.
     goals: &'a SuitePlan,
     progress: Arc<InOrder>,
+    /// Waits until the suite's work on other threads has ended.
+    wait_for_background: &'a dyn Fn(),
     /// The names of the runs that we have started, in order.
     started: Vec<String>,
 }
@@ -32,8 +34,10 @@ impl<'a> TestList<'a> {
         tests: &'a [PlannedRun],
         goals: &'a SuitePlan,
         progress: Arc<dyn Progress>,
+        wait_for_background: &'a dyn Fn(),
     ) -> Self {
-        TestList { tests, goals, progress: InOrder::new(progress), started: Vec::new() }
+        let progress = InOrder::new(progress);
+        TestList { tests, goals, progress, wait_for_background, started: Vec::new() }
     }
 }
 
@@ -43,7 +47,7 @@ impl Strategy for TestList<'_> {
         let mut next = untried().find(|test| !campaign.batch.must_run_alone(test));
         if next.is_none() && campaign.running().next().is_none() {
             let overloaded = || self.tests.iter().find(|test| needs_repetition(test, campaign));
-            next = untried().next().or_else(overloaded);
+            next = untried().next().or_else(overloaded).inspect(|_| (self.wait_for_background)());
         }
         Some(Proposal { plan: next?.clone(), parts: Vec::new() })
     }

@@ -7,6 +7,8 @@ mod images;
 mod in_order;
 mod list;
 
+use std::cell::RefCell;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,11 +53,22 @@ impl<'a> SuiteRun<'a> {
 
     /// Adds tests to the suite's goals, and executes those that have not run yet.
     pub fn run(&mut self, tests: &[PlannedRun], progress: Arc<dyn Progress>) -> anyhow::Result<()> {
+        self.run_beside(tests, progress, &|| {})
+    }
+
+    /// Like [`SuiteRun::run`], but calls `wait_for_background` before a test that must run alone.
+    fn run_beside(
+        &mut self,
+        tests: &[PlannedRun],
+        progress: Arc<dyn Progress>,
+        wait_for_background: &dyn Fn(),
+    ) -> anyhow::Result<()> {
         progress.batch_begins(tests);
         tests.iter().for_each(|test| self.goals.add_goal(Goal::test(&test.name)));
         self.campaign.batch.save(summary(&self.campaign, &self.goals))?;
 
-        self.campaign.run(&mut TestList::new(tests, &self.goals, progress), Duration::MAX)
+        let mut list = TestList::new(tests, &self.goals, progress, wait_for_background);
+        self.campaign.run(&mut list, Duration::MAX)
     }
 
     /// Executes the standard tests. An obstacle prevents a pass, unless it is `waived`.
@@ -71,7 +84,7 @@ impl<'a> SuiteRun<'a> {
 
         // Crash images only need the baseline, and leave the CPUs mostly idle. So we test them on
         // another thread, beside the later stages.
-        let baselines = self.run_stage(standard, progress)?;
+        let baselines = self.run_stage(standard, progress, &|| {})?;
         let mut image_tests = standard.image_tests(&self.campaign.records);
         let is_beside = |test: &PlannedRun| !self.campaign.batch.must_run_alone(test);
         let early_tests = if baselines.iter().all(is_beside) {
@@ -86,9 +99,17 @@ impl<'a> SuiteRun<'a> {
             tests.map(|test| images::run(test, &batch)).collect()
         };
         let mut results = std::thread::scope(|scope| {
-            let early = scope.spawn(|| test_images(early_tests));
-            while !self.run_stage(standard, progress)?.is_empty() {}
-            early.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            let thread = RefCell::new(Some(scope.spawn(|| test_images(early_tests))));
+            let results = RefCell::new(Ok(Vec::new()));
+            let join = || {
+                if let Some(thread) = thread.take() {
+                    *results.borrow_mut() = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                }
+            };
+
+            while !self.run_stage(standard, progress, &join)?.is_empty() {}
+            join();
+            results.into_inner()
         })?;
         results.extend(test_images(image_tests)?);
 
@@ -105,6 +126,7 @@ impl<'a> SuiteRun<'a> {
         &mut self,
         standard: &StandardSuite,
         progress: &Arc<dyn Progress>,
+        wait_for_background: &dyn Fn(),
     ) -> anyhow::Result<Vec<PlannedRun>> {
         if self.campaign.batch.pool.signals.is_interrupted() {
             return Ok(Vec::new());
@@ -112,7 +134,7 @@ impl<'a> SuiteRun<'a> {
 
         let due = standard.due(&self.campaign.records, self.campaign.batch.origin.seed);
         if !due.is_empty() {
-            self.run(&due, progress.clone())?;
+            self.run_beside(&due, progress.clone(), wait_for_background)?;
         }
         Ok(due)
     }
