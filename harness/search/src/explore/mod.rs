@@ -98,13 +98,13 @@ pub struct Options {
     /// Whether to stop at the first finding.
     pub first: bool,
     /// If set, the search makes one short recording, and then tests its images for this long. If
-    /// it has tested only a few by then, it goes on for up to twice as long.
+    /// it has tested only a few by then, it goes on for up to three times as long.
     pub time_for_images: Option<Duration>,
 }
 
 /// How many images we want to test before `time_for_images` ends a search. A busy machine gets
 /// through fewer than two idle cores do.
-const IMAGES_MIN: usize = 30;
+const IMAGES_MIN: usize = 50;
 
 /// A search that is ready to start or to resume.
 pub struct Explorer<'a> {
@@ -389,7 +389,7 @@ impl Strategy for Explorer<'_> {
         if let Some(recording) = &trial.recording {
             self.planner.space.file_operations.extend(recording.operations.clone());
             if let Some(time) = self.options.time_for_images {
-                self.options.budget = self.options.budget.min(campaign.elapsed() + 2 * time);
+                self.options.budget = self.options.budget.min(campaign.elapsed() + 3 * time);
                 self.images_due.get_or_insert(campaign.elapsed() + time);
             }
         }

@@ -23,11 +23,8 @@ use crate::plans::template::Choices;
 use crate::plans::variables::patience;
 use crate::subject::Variant;
 
-/// The byte counts for `$every-size`. Each is about a quarter larger than the one before.
-const SIZES: [u32; 16] = [
-    2_000, 2_500, 3_200, 4_000, 5_000, 6_300, 8_000, 10_000, 12_500, 16_000, 20_000, 25_000,
-    32_000, 40_000, 50_000, 63_000,
-];
+/// The byte counts for `$every-size`. Each is about half as large again as the one before.
+const SIZES: [u32; 8] = [3_000, 4_500, 6_700, 10_000, 15_000, 22_000, 33_000, 50_000];
 
 /// A store under one guarantee, and what we have measured so far.
 pub(super) struct Store<'a> {

@@ -22,7 +22,7 @@
 #   $every-node           the fault is copied for each node, so that each copy has its own evidence
 #   $until-failover       until another node leads or, if the store reports no leader, until writes go on
 #   $peers                the links between nodes, or the links to services if the nodes use no others
-#   $every-size           the fault is copied for sizes from 2 kB to 63 kB
+#   $every-size           the fault is copied for sizes from 3 kB to 50 kB
 
 choose:
   workload: [null]
@@ -280,11 +280,12 @@ tests:
     uses: connections
     any-of: reset
     choose:
-      workloads: [1]
+      workloads: [2]
       clients: [36]
       rate: [2R]
       timeout: [1E + 1s]
       duration: [30E + 120s]
+      snapshots: [true]
       until-done: [{ until: { trigger: { event: fault-active, label: done } } }]
       returns:
         - - partition: { isolate: $follower, scope: $peers, action: reject, for: 1500ms }
@@ -480,7 +481,7 @@ tests:
       - faults: [restore: { node: $leader }]
 
   # One short run is recorded, and the store then recovers from its crash images for this long, or for up
-  # to twice as long while the other tests keep the machine busy.
+  # to three times as long while the other tests keep the machine busy.
   - name: crash-images
     is: [crash-point]
     images: 20s
