@@ -77,7 +77,8 @@ fn two_bugs_in_one_run_get_separate_pages() {
 #[test]
 fn a_known_bug_does_not_fail_a_search() {
     // The crash races with the check that the node has resumed, so `came-back` may break too.
-    let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
+    let known =
+        "known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }]";
     let toy = Toy::new().flaw("panic-after-pause").target(known);
 
     explore(toy, "--focus own-kill --focus own-pause -n 2", PASS, &["KNOWN number-7 in 1 plan"]);
@@ -108,7 +109,8 @@ fn a_plan_is_incomplete_if_only_the_fault_beside_its_mix_took_effect() {
 #[test]
 #[ignore = "long"]
 fn a_plan_with_a_known_crash_goes_on_to_compare_the_replicas() {
-    let known = "explore: { known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }] }";
+    let known =
+        "known: [{ symptoms: [no-crash, came-back, settled], log: lease, issue: number-7 }]";
     let toy = Toy::new().nodes(3).with_positions().flaw("slow-replica=1.5");
 
     explore(
@@ -160,7 +162,7 @@ fn parts_that_had_other_programs_or_known_bugs_are_not_merged() {
     merge_with_second_part("the build of Splitbrain differs");
 
     fs::write(&log, recorded).unwrap();
-    let known = "explore: { known: [{ symptoms: [no-crash], log: lease, issue: number-7 }] }";
+    let known = "known: [{ symptoms: [no-crash], log: lease, issue: number-7 }]";
     let suite = Toy::new().target(known).write_to(&directory);
     fs::write(directory.path().join("suite.yaml"), suite).unwrap();
     merge_with_second_part("the plan differs");

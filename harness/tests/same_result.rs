@@ -110,7 +110,7 @@ fn parts_that_tested_different_scripts_do_not_merge() {
 #[test]
 #[ignore = "long"]
 fn explore_check_and_replay_agree_on_a_known_bug() {
-    let known = "explore: { known: [{ symptoms: [stale-read, flip-flop], issue: '7' }] }";
+    let known = "known: [{ symptoms: [stale-read, flip-flop], issue: '7' }]";
     let directory = suite(Toy::new().flaw("stale-reads").target(known), "");
     let ends = |arguments, text| ends(directory.path(), arguments, PASS, &[text]);
 

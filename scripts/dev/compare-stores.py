@@ -28,8 +28,8 @@ OTHER_GUARANTEES = {"kafka": {"workloads": ["log"]}}
 def suite(store):
     """Returns a suite without tests, whose target has none of our safe settings, exceptions and known bugs."""
     name, _, version = store.partition("@")
-    explore = {"set": None, "known": None, "guarantees": [OTHER_GUARANTEES.get(name, GUARANTEE)]}
-    target = {"like": name, "explore": explore}
+    explore = {"set": None, "guarantees": [OTHER_GUARANTEES.get(name, GUARANTEE)]}
+    target = {"like": name, "explore": explore, "known": None}
     if version:
         target["set"] = {"version": version}
     return json.dumps({"suite": name, "target": target})

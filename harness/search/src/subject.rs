@@ -13,7 +13,7 @@ use splitbrain_config::from_json;
 use splitbrain_config::usage::usage;
 use splitbrain_history::level::Conflicts;
 use splitbrain_history::operation::{Capability, OpKind, Reason};
-use splitbrain_record::{Diagnostic, Expect, Purpose};
+use splitbrain_record::{Diagnostic, Expect, KnownBug, Purpose};
 use splitbrain_runner::batch::inputs;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::probe::cluster::refusal_of_keys;
@@ -44,6 +44,8 @@ pub struct Given {
     pub settings: BTreeSet<String>,
     /// The suite's `skip`, which adds to each guarantee's.
     pub skip: BTreeMap<String, String>,
+    /// The suite's `known`.
+    pub known: Vec<KnownBug>,
 }
 
 /// A store under test.
@@ -96,7 +98,6 @@ impl Subject {
         let mut subject = Subject { variants: Vec::new(), given, kinds: kinds.clone() };
 
         let mut base = without_schedule(plan);
-        base.known.extend(exploration.known);
 
         let mut guarantees = Vec::new();
         if !subject.given.is_suite || has_no_target {
@@ -175,6 +176,16 @@ impl Subject {
         Subject { variants: vec![variant], given: self.given.clone(), kinds: self.kinds.clone() }
     }
 
+    /// Adds the known bugs that name this standard `test` to its `plan`. Every plan already has the others.
+    pub(crate) fn add_known_bugs(&self, test: &str, plan: &mut PlannedRun) {
+        let all = self.given.known.iter().chain(&self.variants[0].description.general.known);
+        for bug in all.filter(|bug| bug.applies_to(test)) {
+            if !plan.known.contains(bug) {
+                plan.known.push(bug.clone());
+            }
+        }
+    }
+
     /// Returns whether several clusters can run at the same time.
     pub fn allows_parallel_runs(&self) -> bool {
         let Variant { description, .. } = &self.variants[0];
@@ -189,7 +200,7 @@ impl Subject {
             let settings = base.target.all_settings();
             let load =
                 self.given.is_suite.then_some((&base.workload, &base.alongside, &base.checks));
-            let test = (load, inputs::hash_test(base), &base.known);
+            let test = (load, inputs::hash_test(base), &base.known, &self.given.known);
             variants.push((description, settings, base.consistency, sizes, test, upgrade));
         }
         super::fingerprint(&(variants, options))

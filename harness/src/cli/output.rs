@@ -76,6 +76,7 @@ impl Output {
             directory,
             origin,
             keep_data: false,
+            fail_fast: false,
             jobs: Some(1),
             began: Instant::now(),
         })

@@ -33,13 +33,14 @@ pub(super) fn display(quiet: bool, style: Style, results: Option<Style>) -> Arc<
     };
 
     match results {
-        Some(style) => Arc::new(Results { style, name_width: Mutex::default(), bar, live }),
+        Some(style) => Arc::new(Results { quiet, style, name_width: Mutex::default(), bar, live }),
         None => live.into(),
     }
 }
 
 /// Prints a line on stdout when a test finishes, and forwards everything else to the live display.
 struct Results {
+    quiet: bool,
     style: Style,
     name_width: Mutex<usize>,
     bar: ProgressBar,
@@ -50,6 +51,12 @@ impl Progress for Results {
     fn expect_names(&self, names: &[String]) {
         *self.name_width.lock() =
             text::name_width(names.iter().map(|name| (name.as_str(), &Purpose::Test)));
+    }
+
+    fn expect_duration(&self, estimate: &str) {
+        if !self.quiet {
+            self.bar.suspend(|| print_fitted(|| text::fitted(estimate)));
+        }
     }
 
     fn batch_begins(&self, runs: &[PlannedRun]) {

@@ -14,7 +14,7 @@ use splitbrain_record::{Diagnostic, Purpose, RunRecord, RunResult, Scenario, Wai
 use splitbrain_reports::text;
 use splitbrain_results::sparse::on_disk;
 use splitbrain_runner::batch::Targets;
-use splitbrain_runner::batch::selection::{self, Part};
+use splitbrain_runner::batch::selection::{self, Globs, Part};
 use splitbrain_runner::pool::parallelism::Parallelism;
 use splitbrain_runner::pool::{Aborted, Pool};
 use splitbrain_runner::suite::alternatives::{Alternatives, TRIES_MAX};
@@ -43,10 +43,10 @@ pub(super) struct Args {
     /// Run the standard suite on the target, instead of the suite's own tests
     #[arg(long, requires = "suite", conflicts_with = "urls", help_heading = "Selection")]
     standard: bool,
-    /// Run only the tests whose names match; `*` matches any text. A canary includes its control and
-    /// its fault-free run
+    /// Run only the tests whose names match; `*` matches any text. Can be repeated. A canary includes its
+    /// control and its fault-free run
     #[arg(long, value_name = "GLOB", help_heading = "Selection")]
-    only: Option<String>,
+    only: Vec<String>,
     /// Run one part of the suite, to split it across machines: 2/5 is the second of five. All parts
     /// need the same seed. `splitbrain merge` combines their results
     #[arg(long, value_name = "I/N", help_heading = "Selection")]
@@ -73,6 +73,9 @@ pub(super) struct Args {
     seed: Option<Seed>,
     #[command(flatten, next_help_heading = "Run")]
     output: Output,
+    /// Stop all tests as soon as one has failed
+    #[arg(long, help_heading = "Run")]
+    fail_fast: bool,
     /// Keep the nodes' data even for runs that pass
     #[arg(long, help_heading = "Run")]
     keep_data: bool,
@@ -204,11 +207,10 @@ fn prepare(
     // The alternatives are other settings that we can try if a run fails.
     let (mut suite, alternatives) =
         settings::apply(suite, &args.set, kinds).map_err(Failure::usage)?;
+    let has_standard_tests = suite.has_standard_tests();
     let standard = prepare_standard(args, &mut suite, pool, kinds)?;
-    if standard.is_none()
-        && let Some(glob) = &args.only
-    {
-        selection::retain_matching(&mut suite, kinds, glob)?;
+    if !args.is_standard() && !has_standard_tests {
+        selection::retain_matching(&mut suite, kinds, &args.only)?;
     }
     // Check the settings only now, because they don't have to be valid for the tests that `--only`
     // removed.
@@ -272,22 +274,26 @@ fn prepare_standard(
 
     let mut subject = args.upgrade.apply(subject::for_standard_suite(suite, &args.set, kinds)?)?;
     subject.probe_driver(pool);
-    let standard = StandardSuite::new(subject, args.only.as_deref(), args.repeat, args.part)?;
+    let standard = StandardSuite::new(subject, &args.only, args.repeat, args.part)?;
     if args.is_standard() {
         suite.tests.clear();
     }
     standard.check_names(suite)?;
 
-    let Some(glob) = &args.only else { return Ok(Some(standard)) };
-    if selection::retain_matching(suite, kinds, glob).is_err() {
-        let own = suite.tests.drain(..).map(|test| test.name);
-        let names: Vec<String> = standard.names().into_iter().chain(own).collect();
-        if !standard.is_selected() {
+    let standard_names = standard.names();
+    let own_names = suite.tests.iter().map(|test| test.name.clone());
+    let names: Vec<String> = standard_names.iter().cloned().chain(own_names).collect();
+    for glob in &args.only {
+        let alone = Globs::new(std::slice::from_ref(glob));
+        if !names.iter().any(|name| alone.matches(name)) {
             let help = format!("the tests are {}", names.join(", "));
             return Err(Failure::usage(Diagnostic::new(format!("no test matches `{glob}`"), help)));
         }
     }
-    Ok(standard.is_selected().then_some(standard))
+
+    let only = Globs::new(&args.only);
+    suite.tests.retain(|test| only.matches(&test.name));
+    Ok(standard_names.iter().any(|name| only.matches(name)).then_some(standard))
 }
 
 /// Plans each test in a suite `repeat` times.
@@ -341,6 +347,7 @@ fn run_suite(
 
     let mut batch = args.output.batch(pool, targets, name, seed, None)?;
     batch.keep_data = args.keep_data;
+    batch.fail_fast = args.fail_fast;
     batch.jobs = jobs(args);
     batch.origin.suite_sha256 = Some(sha256);
     batch.origin.part = args.part.map(Part::record);

@@ -114,7 +114,12 @@ impl SubjectArgs {
             return Ok((self.upgrade.apply(for_standard_suite(&suite, &self.set, kinds)?)?, seed));
         }
         let plan = sources::plan_one(&suite, seed, self.only.as_deref())?;
-        let given = Given { is_suite: true, settings: names(&self.set), skip: suite.skip };
+        let given = Given {
+            is_suite: true,
+            settings: names(&self.set),
+            skip: suite.skip,
+            known: suite.known,
+        };
         Ok((self.upgrade.apply(Subject::new(plan, given, kinds)?)?, seed))
     }
 
@@ -148,12 +153,13 @@ pub(super) fn for_standard_suite(
 ) -> Result<Subject, Failure> {
     let mut settings = names(set);
     let skip = suite.skip.clone();
+    let known = suite.known.clone();
 
     // The user's commands are the only way to test an application or an embedded database.
     let with_commands = suite.tests.first().filter(|first| first.workload.is_commands());
     if let Some(test) = suite.baseline().or(with_commands.cloned()) {
         let plan = sources::plan_one(&Suite { tests: vec![test], ..suite.clone() }, Seed(0), None)?;
-        return Ok(Subject::new(plan, Given { is_suite: true, settings, skip }, kinds)?);
+        return Ok(Subject::new(plan, Given { is_suite: true, settings, skip, known }, kinds)?);
     }
 
     let Some(target) = &suite.target else {
@@ -167,7 +173,7 @@ pub(super) fn for_standard_suite(
     }
 
     let plan = sources::plan_one(&Suite { tests: Vec::new(), ..suite.clone() }, Seed(0), None)?;
-    Ok(Subject::new(plan, Given { is_suite: false, settings, skip }, kinds)?)
+    Ok(Subject::new(plan, Given { is_suite: false, settings, skip, known }, kinds)?)
 }
 
 /// Returns `suite` with its standard tests written out, if it has any.
@@ -175,7 +181,7 @@ pub(super) fn with_standard_tests(suite: Suite, kinds: &KnownTargets) -> Result<
     if !suite.has_standard_tests() {
         return Ok(suite);
     }
-    let standard = StandardSuite::new(for_standard_suite(&suite, &[], kinds)?, None, 1, None)?;
+    let standard = StandardSuite::new(for_standard_suite(&suite, &[], kinds)?, &[], 1, None)?;
     standard.check_names(&suite)?;
     let mut whole = standard.preview(&suite.suite);
 

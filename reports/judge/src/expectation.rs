@@ -5,12 +5,12 @@
 //! anomalies such as stale reads, and doesn't need the evidence that a clean run needs.
 
 use consistency_checker::final_state::agreement;
-use splitbrain_history::verdict::AnomalyKind;
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_record::CheckName::{self, *};
-use splitbrain_record::{Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
+use splitbrain_record::{Check, Expect, Expectation, Metric, Purpose, RunSetup, Symptom};
 
 use crate::facts::Facts;
-use crate::{consequences, tolerated};
+use crate::{consequences, known, tolerated};
 
 /// The evidence we need before a clean history means anything. A canary that shows its anomaly
 /// needs none of it.
@@ -33,7 +33,7 @@ const EVIDENCE_OF_ABSENCE: [CheckName; 12] = [
 const LIVENESS: [CheckName; 3] = [Settled, Progress, Serving];
 
 /// Returns the outcomes that let `run` pass.
-pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
+pub(crate) fn for_run(run: &Facts<'_>, judgements: &[Judgement]) -> Expectation {
     let setup = run.setup;
     let expected = setup.expectation.anomaly().map(Symptom::Anomaly);
     let expected = expected.or(setup.expectation.check().map(Symptom::Check));
@@ -69,7 +69,7 @@ pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
         expectation.optional.insert(Durable);
     }
 
-    let tolerated = tolerated::expectation(run);
+    let tolerated = tolerated::expectation(run, judgements);
     expectation.may_break.extend(tolerated.may_break);
     expectation.may_crash = tolerated.may_crash;
 
@@ -84,7 +84,32 @@ pub(crate) fn for_run(run: &Facts<'_>) -> Expectation {
     expectation
 }
 
-fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {
+/// Relaxes the expectation for a run in which a known bug appeared. Like a canary, such a run need not
+/// prove that it was clean.
+pub(crate) fn after_known_bug(expectation: &mut Expectation, run: &Facts<'_>, checks: &[Check]) {
+    expectation.optional.extend(EVIDENCE_OF_ABSENCE.into_iter().chain(LIVENESS));
+
+    let is_known = |crash| run.setup.known.iter().any(|bug| known::explains(bug, crash, run));
+    if !run.crashes.iter().any(is_known) {
+        return;
+    }
+
+    // The later faults may have found no node to hit, or left no majority without the crashed node.
+    expectation.optional.extend([FaultsTookEffect, AnyFault]);
+    expectation.may_break.insert(Symptom::Check(Progress));
+
+    // If too few nodes are left, the store can't serve, and the checkers get no final reads.
+    if run.retired() != run.tolerably_down() || run.restart_failure.is_some() {
+        expectation.may_break.extend(LIVENESS.into_iter().chain([CameBack]).map(Symptom::Check));
+        let names = checks.iter().map(|check| check.name.clone());
+        expectation
+            .optional
+            .extend(names.filter(|name| matches!(name, Checker(_)) || name.is_gate()));
+    }
+}
+
+/// Returns the other symptoms that the flaw behind an anomaly usually causes.
+pub(crate) fn consequences_of(kind: AnomalyKind, setup: &RunSetup) -> Vec<Symptom> {
     // A user check looks at the same data as the checkers.
     let mut gates: Vec<CheckName> = setup.checks.iter().cloned().map(User).collect();
     if consequences::forks_the_log(kind) {

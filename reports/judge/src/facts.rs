@@ -264,7 +264,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the nodes that are down after a tolerated crash.
     pub(crate) fn tolerably_down(&self) -> BTreeSet<NodeId> {
-        &self.down & &crate::tolerated::expectation(self).may_crash
+        &self.down & &crate::tolerated::expectation(self, &[]).may_crash
     }
 
     /// Returns the *retired* nodes: nodes that are down after a tolerated crash, where we can judge

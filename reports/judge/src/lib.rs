@@ -22,6 +22,7 @@ mod exit_code;
 mod expectation;
 mod facts;
 mod fold;
+pub mod known;
 pub mod measure;
 pub mod ongoing;
 mod overload;
@@ -94,11 +95,11 @@ pub fn evaluate(events: &[EventRecord], history: &History) -> Result<Evaluation,
 fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation, MissingSetup> {
     let history = &*with_final_members(events, history);
     let mut run = Facts::collect(events, history).ok_or(MissingSetup)?;
-    let expectation = expectation::for_run(&run);
+    let judgements = checkers::judgements(&run);
+    let mut expectation = expectation::for_run(&run, &judgements);
 
     // Reduce the anomaly that we'll report to the few operations that prove it, and have a second,
     // brute-force checker confirm them.
-    let judgements = checkers::judgements(&run);
     let main_kind = expectation.main_kind(&judgements);
     let shown = main_anomaly(&judgements, main_kind);
     let (recheck, minimal) = shown.map(|shown| recheck(history, shown)).unzip();
@@ -121,8 +122,11 @@ fn evaluate_all(events: &[EventRecord], history: &History) -> Result<Evaluation,
     checks.retain(|check| ruled_out.iter().all(|other| other.name != check.name));
     checks.extend(ruled_out);
 
-    let known_bugs = tolerated::known_bugs(&run, &checks);
-    checks.extend(tolerated::expiry(&run, &checks));
+    let known_bugs = known::appearances(&run, &judgements, &checks);
+    checks.extend(known::expiry(&run, &judgements, &checks));
+    if known_bugs.values().any(|has_appeared| *has_appeared) {
+        expectation::after_known_bug(&mut expectation, &run, &checks);
+    }
 
     let verdicts = judgements.iter().map(|judgement| judgement.verdict);
     let verdict = verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown);

@@ -57,11 +57,12 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
     if must_serve && matches!(serving::judge_nodes(events, &history), Service::Failed(_)) {
         symptoms.push(Symptom::Check(CheckName::Serving));
     }
-    for judgement in check_run(&history).judgements {
-        symptoms.extend(judgement.found.into_keys().map(Symptom::Anomaly));
+    let judgements = check_run(&history).judgements;
+    for judgement in &judgements {
+        symptoms.extend(judgement.found.keys().copied().map(Symptom::Anomaly));
     }
 
-    let tolerated = tolerated::expectation(&run);
+    let tolerated = tolerated::expectation(&run, &judgements);
     symptoms.iter().any(|symptom| !tolerated.allows(symptom))
 }
 
@@ -69,7 +70,7 @@ pub fn has_new_damage(events: &[EventRecord], history: History) -> bool {
 /// bug explains it. If so, more load would prove nothing.
 pub fn has_failed_to_recover(events: &[EventRecord]) -> bool {
     with_facts(events, |run| {
-        let tolerated = tolerated::expectation(run);
+        let tolerated = tolerated::expectation(run, &[]);
         built_in::came_back(run).iter().any(|check| !tolerated.accepts(check))
     })
 }

@@ -4,23 +4,22 @@
 //! the other nodes must still catch up, serve requests and keep their data, and a different crash
 //! on n3 still fails the run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_record::{
-    Check, CheckName, Event, Expectation, FaultRecord, KnownBug, OnData, Outcome, Symptom,
-};
+use splitbrain_history::verdict::Judgement;
+use splitbrain_record::{Expectation, FaultRecord, OnData};
 
 use crate::facts::{Crash, Facts};
+use crate::known::{covered_by, explains};
 use crate::measure::END;
 
-const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
-
-/// Returns everything that `run` may show without failing, apart from what a canary expects.
-pub(crate) fn expectation(run: &Facts<'_>) -> Expectation {
+/// Returns everything that `run` may show without failing, apart from what a canary expects. Without
+/// `judgements`, we can't tell whether an anomaly came before a known bug's fault, and assume that it didn't.
+pub(crate) fn expectation(run: &Facts<'_>, judgements: &[Judgement]) -> Expectation {
     let mut tolerated = Expectation::default();
     for bug in &run.setup.known {
-        tolerated.may_break.extend(allowed_by(bug, run).may_break);
+        tolerated.may_break.extend(covered_by(bug, run, judgements));
     }
 
     // A known crash does not excuse a different crash on the same node.
@@ -41,66 +40,6 @@ pub(crate) fn stopped_by_damage(run: &Facts<'_>) -> BTreeSet<NodeId> {
         nodes.extend(victims.filter(|node| has_refused_damage(*node, fault, run)));
     }
     nodes
-}
-
-/// Returns each known bug's `issue`, and whether the bug explains a symptom in `checks`.
-pub(crate) fn known_bugs(run: &Facts<'_>, checks: &[Check]) -> BTreeMap<String, bool> {
-    let mut by_issue = BTreeMap::new();
-    for bug in &run.setup.known {
-        *by_issue.entry(bug.issue.clone()).or_default() |= has_appeared(bug, run, checks);
-    }
-    by_issue
-}
-
-/// Requires that no known bug appeared after its `until`. Returns `None` if none appeared.
-pub(crate) fn expiry(run: &Facts<'_>, checks: &[Check]) -> Option<Check> {
-    let check = |outcome| Check::new(CheckName::KnownBugs, "none has expired", outcome);
-
-    let mut issues = Vec::new();
-    for bug in run.setup.known.iter().filter(|bug| has_appeared(bug, run, checks)) {
-        if let Some(until) = bug.until.filter(|until| run.setup.day > *until) {
-            return Some(check(Outcome::broken(format!(
-                "{} was to be fixed by {until}",
-                bug.issue
-            ))));
-        }
-        issues.push(bug.issue.as_str());
-    }
-    (!issues.is_empty()).then(|| check(Outcome::Held(issues.join(", "))))
-}
-
-fn has_appeared(bug: &KnownBug, run: &Facts<'_>, checks: &[Check]) -> bool {
-    let allowed = allowed_by(bug, run);
-    let shows = |check: &Check| allowed.unexpected(check).len() < check.symptoms().len();
-    checks.iter().any(shows) || run.crashes.iter().any(|crash| explains(bug, crash, run))
-}
-
-/// Returns the symptoms other than crashes that a known bug allows in this run.
-fn allowed_by(bug: &KnownBug, run: &Facts<'_>) -> Expectation {
-    let mut allowed = Expectation::default();
-    if matches(bug, run, |_, _| true) {
-        allowed.may_break.extend(bug.symptoms.iter().filter(|symptom| **symptom != CRASH).cloned());
-    }
-    allowed
-}
-
-/// Returns whether a crash is this known bug. The process that crashed must have logged the bug's text.
-fn explains(bug: &KnownBug, crash: &Crash, run: &Facts<'_>) -> bool {
-    let has_crashed =
-        |node, start| node == crash.node && crash.start.is_none_or(|own| own == start);
-    bug.symptoms.contains(&CRASH) && matches(bug, run, has_crashed)
-}
-
-/// Returns whether the run meets a known bug's conditions. `may_log` takes a node and its start
-/// number (1 for the first start), and says whether that process's log counts.
-fn matches(bug: &KnownBug, run: &Facts<'_>, may_log: impl Fn(NodeId, usize) -> bool) -> bool {
-    let is_logged = |wanted: &String| {
-        run.events.iter().any(|record| match &record.event {
-            Event::KnownBugLogged { node, start, text } => text == wanted && may_log(*node, *start),
-            _ => false,
-        })
-    };
-    bug.under.is_subset(&run.fault_classes()) && bug.log.as_ref().is_none_or(is_logged)
 }
 
 /// Returns whether `fault` damaged a node's data, and the damage explains all the node's crashes.

@@ -3,23 +3,26 @@
 //! ```yaml
 //! known:
 //!   - { symptoms: stale-read, issue: "https://example.org/7", until: 2027-03-01 }
-//!   - { symptoms: [no-crash], log: bad snapshot, under: [power-failure], issue: "https://example.org/8" }
+//!   - { symptoms: lost-write, under: [disk-torn], issue: "https://example.org/8" }
+//!   - { symptoms: no-crash, log: bad snapshot, tests: [catch-up], issue: "https://example.org/9" }
 //! ```
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::str::FromStr;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{Error, SeqAccess, Visitor};
+use serde::de::value::{self, MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer};
+use serde::de::{Error, IntoDeserializer as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_with::skip_serializing_none;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::verdict::AnomalyKind;
 
-use super::{CheckName, Day, FaultClass, Invariant, Metric, Symptom};
+use super::{CheckName, Day, FaultClass, FaultKind, FaultRecord, Invariant, Metric, Symptom};
 
-/// A bug that the store is known to have. The symptoms that match it do not fail a run, and the rest of the
-/// run is judged as usual.
+/// A bug that the store is known to have. Its symptoms and their usual consequences do not fail a run,
+/// and the rest of the run is judged as usual.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -28,9 +31,13 @@ pub struct KnownBug {
     #[serde(deserialize_with = "symptoms")]
     #[schemars(schema_with = "symptoms_schema")]
     pub symptoms: Vec<Symptom>,
-    /// The fault classes without which the bug does not occur.
+    /// The faults or fault classes that must all have begun before the damage, such as `disk-torn` or
+    /// `network`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub under: BTreeSet<FaultClass>,
+    pub under: BTreeSet<FaultName>,
+    /// The tests in which the bug is tolerated; by default all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<String>,
     /// Text that a node logs when the bug occurs. A crash matches only if the crashed node logged it.
     #[serde(default, deserialize_with = "log_text")]
     pub log: Option<String>,
@@ -44,6 +51,108 @@ impl KnownBug {
     /// Returns the anomalies among the bug's symptoms.
     pub fn anomalies(&self) -> impl Iterator<Item = AnomalyKind> {
         self.symptoms.iter().filter_map(Symptom::anomaly)
+    }
+
+    /// Returns whether the bug is tolerated in a test. `kill` also names `sync-always.kill`, the same
+    /// standard test under one of several guarantees.
+    pub fn applies_to(&self, test: &str) -> bool {
+        let short = test.rsplit('.').next().unwrap_or(test);
+        self.tests.is_empty() || self.tests.iter().any(|name| name == test || name == short)
+    }
+
+    /// Reads one bug, or a list of bugs. For `#[serde(deserialize_with)]`.
+    pub fn one_or_several<'de, D: Deserializer<'de>>(bugs: D) -> Result<Vec<KnownBug>, D::Error> {
+        bugs.deserialize_any(BugsVisitor)
+    }
+}
+
+/// Formats as an entry for `known`, in YAML on one line.
+impl fmt::Display for KnownBug {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{{ symptoms: {}", yaml_list(&self.symptoms))?;
+        if !self.under.is_empty() {
+            write!(f, ", under: {}", yaml_list(&self.under))?;
+        }
+        if !self.tests.is_empty() {
+            write!(f, ", tests: {}", yaml_list(&self.tests))?;
+        }
+        if let Some(log) = &self.log {
+            write!(f, ", log: {}", yaml_string(log))?;
+        }
+        if let Some(until) = self.until {
+            write!(f, ", until: {until}")?;
+        }
+        write!(f, ", issue: {} }}", yaml_string(&self.issue))
+    }
+}
+
+fn yaml_list(items: impl IntoIterator<Item: ToString>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| yaml_string(&item.to_string())).collect();
+    format!("[{}]", items.join(", "))
+}
+
+/// Quotes any text but one of our own names. A JSON string is also a YAML string.
+fn yaml_string(text: &str) -> String {
+    let is_name = text.chars().all(|c| c.is_ascii_lowercase() || c == '-');
+    if is_name { text.to_string() } else { serde_json::Value::from(text).to_string() }
+}
+
+/// A kind of fault, or a whole class of them. If a name is both, it means the class: `power-failure`
+/// includes `disk-torn`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(with = "String", inline)]
+pub enum FaultName {
+    /// Any fault in this class.
+    Class(FaultClass),
+    /// Only this kind of fault.
+    Kind(FaultKind),
+}
+
+impl FaultName {
+    /// Returns all names for a fault.
+    pub fn all_of(fault: &FaultRecord) -> impl Iterator<Item = FaultName> {
+        fault.classes.iter().copied().map(FaultName::Class).chain([FaultName::Kind(fault.kind)])
+    }
+}
+
+impl fmt::Display for FaultName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FaultName::Class(class) => class.serialize(f),
+            FaultName::Kind(kind) => kind.serialize(f),
+        }
+    }
+}
+
+impl FromStr for FaultName {
+    type Err = InvalidValue;
+
+    fn from_str(name: &str) -> Result<FaultName, InvalidValue> {
+        let text = || -> StrDeserializer<'_, value::Error> { name.into_deserializer() };
+        let class = FaultClass::deserialize(text()).map(FaultName::Class);
+        class.or_else(|_| FaultKind::deserialize(text()).map(FaultName::Kind)).map_err(|_| {
+            InvalidValue::new("a fault or a fault class, such as `disk-torn` or `network`", name)
+        })
+    }
+}
+
+serde_as_string!(FaultName);
+
+struct BugsVisitor;
+
+impl<'de> Visitor<'de> for BugsVisitor {
+    type Value = Vec<KnownBug>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map, or a list of maps")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        Ok(vec![KnownBug::deserialize(MapAccessDeserializer::new(map))?])
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Self::Value, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(seq))
     }
 }
 

@@ -54,6 +54,13 @@ fn test_case(suite: &SuiteRecord, run: &RunRecord) -> TestCase {
     let mut case = TestCase::new(&run.name, case_status(suite, run));
     case.set_classname(format!("{}.{}", suite.suite, words::purpose(&run.purpose)));
     case.set_time(Duration::from_micros(run.load.0));
+
+    // Some CI systems show only properties, and others only output.
+    let known: Vec<&str> = run.known_bugs_seen().into_iter().collect();
+    if !known.is_empty() {
+        case.add_properties(known.iter().map(|issue| ("known-bug", *issue)));
+        case.set_system_out(format!("known bugs: {}", known.join(", ")));
+    }
     case
 }
 

@@ -147,3 +147,7 @@ explore:
   up-alone: is starting a new election
   guarantees:
     - except: { disk-flip: the database file has no checksums }
+
+# Seen in 3.4.23; the suite etcd-stale-read shows it.
+known:
+  - { symptoms: stale-read, tests: [late-responses], issue: "https://github.com/etcd-io/etcd/issues/20418" }

@@ -46,8 +46,9 @@ explore:
         power-failure of majority: &unsynced files are synced only every two minutes
         disk-torn of majority: *unsynced
     - { name: sync-always, nodes: [3], consistency: serializable, set: { sync: always } }
-  known:
-    - symptoms: [settled, came-back]
-      under: [disk-error]
-      log: Critical write error
-      issue: a server stops replicating after a write error, apparently by design
+
+known:
+  - symptoms: [settled, came-back]
+    under: [disk-error]
+    log: Critical write error
+    issue: a server stops replicating after a write error, apparently by design

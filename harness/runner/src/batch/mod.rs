@@ -36,6 +36,8 @@ use crate::suite::plan::PlannedRun;
 pub trait Progress: Send + Sync {
     /// Names tests that may be planned later, so that the display can leave room for them.
     fn expect_names(&self, _names: &[String]) {}
+    /// Tells the user how long the remaining runs will take, in a sentence.
+    fn expect_duration(&self, _estimate: &str) {}
     /// Announces the runs that were just planned.
     fn batch_begins(&self, _runs: &[PlannedRun]) {}
     /// Announces a run. `number` counts from one.
@@ -90,6 +92,8 @@ pub struct Batch<'a> {
     pub origin: Origin,
     /// Whether to keep node data for runs that pass.
     pub keep_data: bool,
+    /// Whether a failed test ends the command.
+    pub fail_fast: bool,
     /// How many runs execute side by side, or `None` for as many as the machine has room for.
     pub jobs: Option<u32>,
     /// When the batch started.
@@ -133,6 +137,13 @@ impl Batch<'_> {
             listener: listener(Arc::new(())),
             keep_data: self.keep_data,
             prompt: None,
+        }
+    }
+
+    /// With `fail_fast`, ends all other runs if this one has failed.
+    pub fn stop_if_failed(&self, run: &RunRecord) {
+        if self.fail_fast && run.result == RunResult::Fail {
+            self.pool.signals.interrupt.send_replace(true);
         }
     }
 

@@ -7,6 +7,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use glob::Pattern;
 use splitbrain_config::usage::usage;
 use splitbrain_history::InvalidValue;
 use splitbrain_history::seed::Seed;
@@ -70,11 +71,35 @@ impl Part {
 }
 
 /// Removes the runs that `--only` does not select.
-pub fn retain_matching(suite: &mut Suite, kinds: &KnownTargets, glob: &str) -> anyhow::Result<()> {
-    // Let the planner do the name matching. We don't run these plans, so the seed doesn't matter.
-    let planned = plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
-    suite.tests.retain(|run| planned.iter().any(|planned| planned.name == run.name));
+pub fn retain_matching(
+    suite: &mut Suite,
+    kinds: &KnownTargets,
+    globs: &[String],
+) -> anyhow::Result<()> {
+    // The planner explains why a pattern matches nothing. We don't run its plans, so the seed doesn't matter.
+    for glob in globs {
+        plan::expand(suite, kinds, Seed(0), Some(glob)).map_err(usage)?;
+    }
+
+    let globs = Globs::new(globs);
+    suite.tests.retain(|run| globs.matches(&run.name));
     Ok(())
+}
+
+/// The patterns that `--only` gave.
+#[derive(Debug)]
+pub struct Globs(Vec<Pattern>);
+
+impl Globs {
+    /// Compiles the patterns. A malformed one matches nothing.
+    pub fn new(globs: &[String]) -> Globs {
+        Globs(globs.iter().map(|glob| Pattern::new(glob).unwrap_or_default()).collect())
+    }
+
+    /// Returns whether a test is selected. Without any pattern, every test is.
+    pub fn matches(&self, name: &str) -> bool {
+        self.0.is_empty() || self.0.iter().any(|glob| glob.matches(name))
+    }
 }
 
 /// Returns the suite with `times` numbered copies of each run. The copies get different plans,

@@ -102,6 +102,11 @@ impl Pool {
         self.workers.len() as u32
     }
 
+    /// Returns how many jobs the machine will probably have room for.
+    pub fn expected_parallelism(&self) -> usize {
+        self.parallelism.lock().expected()
+    }
+
     /// Returns a worker, for commands that start their own processes without a [`Queue`].
     pub fn worker(&self) -> &Arc<Processes> {
         &self.workers[0]

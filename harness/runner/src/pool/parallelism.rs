@@ -109,6 +109,13 @@ impl Parallelism {
         running < self.limit
     }
 
+    /// Returns how many clusters will probably run at a time, judging by what they have cost so far.
+    pub(super) fn expected(&self) -> usize {
+        let Some(meter) = &self.meter else { return self.limit };
+        let by_processors = (BUSY_LOW / meter.cost.per_cluster).round() as usize;
+        by_processors.max(meter.limit_min).min(meter.limit_max)
+    }
+
     /// Backs off if a finished run's nodes were starved.
     pub(super) fn learn(&mut self, run: &RunRecord) {
         self.adapt(run.starved.as_secs_f64() > STARVED_MAX * run.load.as_secs_f64());

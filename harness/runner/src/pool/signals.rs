@@ -26,7 +26,7 @@ const HANDLED: [(Signal, ExitCode); 3] = [
 /// The signals that the process has received.
 #[derive(Clone, Default)]
 pub struct Signals {
-    /// Becomes true at the first signal.
+    /// Becomes true at the first signal, or at the first failure with `--fail-fast`.
     pub(crate) interrupt: watch::Sender<bool>,
     /// Becomes true at the second signal.
     pub(super) abort: watch::Sender<bool>,
@@ -86,7 +86,7 @@ impl Signals {
         self.state.lock().is_graceful = true;
     }
 
-    /// Returns whether a signal has arrived.
+    /// Returns whether the command must stop early.
     pub fn is_interrupted(&self) -> bool {
         *self.interrupt.borrow()
     }

@@ -117,7 +117,7 @@ fn with_target(run: &PlannedRun, target: TargetSpec) -> PlannedRun {
         gates: Gates::default(),
         liveness: None,
         known: Vec::new(),
-        stop: Stop::AtEnd,
+        stop: if run.stop.trigger(&run.expect).is_some() { Stop::AtEnd } else { run.stop },
         ..run.clone()
     }
 }

@@ -21,7 +21,6 @@ pub mod conformance;
 pub mod database;
 pub mod fault;
 pub mod gates;
-mod known;
 pub mod limits;
 pub mod manual;
 pub mod mix;
@@ -111,6 +110,14 @@ pub struct Suite {
     /// `silence: our client has no timeout`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub skip: BTreeMap<String, String>,
+    /// The target's known bugs, which fail no test and no search.
+    #[serde(
+        default,
+        deserialize_with = "KnownBug::one_or_several",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
+    pub known: Vec<KnownBug>,
     /// Your own tests, at most 200, in the order in which they start.
     #[serde(default)]
     pub tests: Vec<Run>,
@@ -256,10 +263,10 @@ pub struct Run {
     /// When to back up the store, counted from when the load starts. A restored copy is compared
     /// with the history.
     pub backup: Option<Time>,
-    /// Known bugs in the target, whose anomalies do not fail the test.
+    /// Known bugs that only this test tolerates, besides the suite's and the target's.
     #[serde(
         default,
-        deserialize_with = "known::one_or_several",
+        deserialize_with = "KnownBug::one_or_several",
         skip_serializing_if = "Vec::is_empty"
     )]
     #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]

@@ -37,9 +37,14 @@ pub struct StopTrigger {
 }
 
 impl Stop {
-    /// Stops as soon as `kind` is proven, or at the end if only the final reads can prove it.
-    pub fn once_proven(kind: AnomalyKind) -> Stop {
-        if is_provable_early(kind) { Stop::Proven(kind) } else { Stop::AtEnd }
+    /// Returns the `stop` for a repetition that only asks whether `kind` appears. It may end as soon as that
+    /// is proven, but never later than the original, because more load could repair the damage.
+    pub fn for_repetition(self, kind: AnomalyKind) -> Stop {
+        match self {
+            Stop::AfterFaults | Stop::AfterFailover => self,
+            _ if is_provable_early(kind) => Stop::Proven(kind),
+            _ => Stop::AtEnd,
+        }
     }
 
     /// Returns the anomaly that stops a run with this expectation, or `None` if it runs to
@@ -88,8 +93,15 @@ mod tests {
     fn a_lost_write_never_stops_a_run_early() {
         let lost = AnomalyKind::LostWrite;
         assert_eq!(Stop::OnViolation.trigger(&Expect::Fail(lost)), None);
-        assert_eq!(Stop::once_proven(lost), Stop::AtEnd);
+        assert_eq!(Stop::AtEnd.for_repetition(lost), Stop::AtEnd);
         let stale = AnomalyKind::StaleRead;
-        assert_eq!(Stop::once_proven(stale), Stop::Proven(stale));
+        assert_eq!(Stop::AtEnd.for_repetition(stale), Stop::Proven(stale));
+    }
+
+    #[test]
+    fn a_repetition_never_runs_longer_than_the_original() {
+        for kind in [AnomalyKind::LostWrite, AnomalyKind::StaleRead] {
+            assert_eq!(Stop::AfterFaults.for_repetition(kind), Stop::AfterFaults);
+        }
     }
 }

@@ -54,7 +54,7 @@ pub(crate) trait Strategy {
 
     /// Returns whether to log runs that were cut short by the budget or a signal. If not, we forget
     /// them, and a resumed campaign proposes them again.
-    fn logs_unfinished_runs(&self) -> bool {
+    fn logs_unfinished_runs(&self, _batch: &Batch<'_>) -> bool {
         false
     }
 
@@ -249,8 +249,7 @@ impl<'a> Campaign<'a> {
 
     fn may_start(&self, budget: Duration) -> bool {
         let is_first = self.running.is_empty() && !self.has_results();
-        (is_first || self.elapsed() < budget)
-            && !self.batch.pool.signals.is_interrupted()
+        (is_first || self.elapsed() < budget) && !self.batch.pool.signals.is_interrupted()
     }
 
     /// Counts a proposal as running, and returns its job.
@@ -303,7 +302,7 @@ impl<'a> Campaign<'a> {
         // Even an unfinished run can prove a violation or a crash.
         let is_cut_short =
             is_cut_short && !matches!(record.result, RunResult::Pass | RunResult::Fail);
-        if is_redundant || (is_cut_short && !strategy.logs_unfinished_runs()) {
+        if is_redundant || (is_cut_short && !strategy.logs_unfinished_runs(&self.batch)) {
             job.directory.remove()?;
             return Ok(Next::Continue);
         }

@@ -46,6 +46,7 @@ use crate::plans::catalog::Catalog;
 pub use crate::plans::random::NAME as RANDOM;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
+use splitbrain_runner::batch::Batch;
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::images::Imaging;
 use splitbrain_runner::suite::plan::{Observation, PlannedRun};
@@ -377,7 +378,7 @@ impl Strategy for Explorer<'_> {
         files
     }
 
-    fn logs_unfinished_runs(&self) -> bool {
+    fn logs_unfinished_runs(&self, _batch: &Batch<'_>) -> bool {
         true
     }
 

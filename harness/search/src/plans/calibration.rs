@@ -105,6 +105,14 @@ impl Failover {
         }
     }
 
+    /// Returns how long a failover takes, if we know.
+    pub(crate) fn time(self) -> Option<Time> {
+        match self {
+            Failover::Measured(_, time) | Failover::Given(time) => Some(time),
+            Failover::Missing | Failover::NotMeasurable => None,
+        }
+    }
+
     /// Returns a sentence for the report.
     pub(crate) fn describe(self) -> String {
         match self {

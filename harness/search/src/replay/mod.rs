@@ -21,7 +21,6 @@ use splitbrain_results::directory::RunDirectory;
 use splitbrain_runner::batch::selection::numbered_names;
 use splitbrain_runner::evaluate::{read_events, read_history};
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_runner::suite::stop::Stop;
 
 /// A plan that repeats a recorded run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +57,7 @@ impl ReplayPlan {
             names = numbered_names(&plan.name, times).collect();
             // We only measure the failure rate, so a run can stop as soon as the anomaly is proven.
             if let Symptom::Anomaly(kind) = symptom {
-                plan.stop = Stop::once_proven(*kind);
+                plan.stop = plan.stop.for_repetition(*kind);
             }
         }
 

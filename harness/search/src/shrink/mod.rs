@@ -28,7 +28,6 @@ use splitbrain_results::directory::{self, RunDirectory};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::gates::Gates;
 use splitbrain_runner::suite::plan::{PlannedFault, PlannedRun};
-use splitbrain_runner::suite::stop::Stop;
 use splitbrain_targets::KnownTargets;
 use splitbrain_testbed::clock::micros;
 
@@ -108,7 +107,7 @@ impl RecordedFailure {
             Symptom::Anomaly(kind) => {
                 plan.gates = Gates::default();
                 plan.liveness = None;
-                plan.stop = Stop::once_proven(kind);
+                plan.stop = plan.stop.for_repetition(kind);
             }
             Symptom::Check(_) => {}
             Symptom::Anything => {

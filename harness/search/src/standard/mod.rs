@@ -9,6 +9,7 @@
 //! `tests.yaml` lists the tests, `fit` adapts one of them to a store, and `survey` decides which
 //! are due. [`StandardSuite`] hands them to a suite's campaign. A search opens with the same tests.
 
+mod estimate;
 mod fit;
 pub(crate) mod list;
 pub(crate) mod survey;
@@ -16,16 +17,17 @@ pub(crate) mod survey;
 mod tests;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use glob::Pattern;
 use splitbrain_config::units::Time;
 use splitbrain_config::usage::usage;
 use splitbrain_history::seed::Seed;
 use splitbrain_record::{Cause, Diagnostic, RunRecord, StandardScope, SuitePlan, Untested, Waiver};
-use splitbrain_runner::batch::selection::{Part, numbered_names};
+use splitbrain_runner::batch::selection::{Globs, Part, numbered_names};
 use splitbrain_runner::suite::plan::PlannedRun;
 use splitbrain_runner::suite::{Run, Suite};
 
+pub(crate) use self::estimate::Estimate;
 use self::list::{Instance, Measurement, TESTS, instances};
 use self::survey::{Outcome, Outcomes, ReadyTest, Survey, test_name};
 use super::plans::catalog::Catalog;
@@ -39,7 +41,7 @@ pub const FAILOVER_ASSUMED: Time = Time::from_secs(1);
 pub struct StandardSuite {
     space: Space,
     /// Selects tests by name. The measurements that they depend on run too.
-    only: Pattern,
+    only: Globs,
     /// How many times each test runs.
     repeat: u32,
     /// This machine's share, if the suite is split across machines.
@@ -61,7 +63,7 @@ impl StandardSuite {
     /// If the target's `explore` key is invalid, or leaves a guarantee without any workload.
     pub fn new(
         subject: Subject,
-        only: Option<&str>,
+        only: &[String],
         repeat: u32,
         part: Option<Part>,
     ) -> anyhow::Result<StandardSuite> {
@@ -70,7 +72,7 @@ impl StandardSuite {
             Space { subject, catalog, workloads: Vec::new(), file_operations: BTreeSet::new() };
         check_skips(&space)?;
 
-        let only = Pattern::new(only.unwrap_or("*")).unwrap_or_default();
+        let only = Globs::new(only);
         let suite = StandardSuite { space, only, repeat, part };
         for survey in suite.surveys(&Outcomes::new(), None) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
@@ -102,11 +104,6 @@ impl StandardSuite {
 
         let message = format!("the standard suite already has a test named `{}`", test.name);
         Err(usage(Diagnostic::new(message, "rename your test")))
-    }
-
-    /// Returns whether any test's name matches `only`.
-    pub fn is_selected(&self) -> bool {
-        self.names().iter().any(|name| self.only.matches(name))
     }
 
     /// Returns the tests as an ordinary suite. We assume that the store uses every resource, and
@@ -157,6 +154,30 @@ impl StandardSuite {
         plans
     }
 
+    /// Estimates how long the remaining tests will take, if `clusters` run at a time. Returns `None` until
+    /// the baseline has passed.
+    pub(crate) fn estimate(
+        &self,
+        finished: &[RunRecord],
+        baseline: Duration,
+        clusters: usize,
+    ) -> Option<Estimate> {
+        let surveys = self.surveys(&self.outcomes(finished), None);
+        if surveys.iter().all(|survey| survey.scope.stopped_by.is_some()) {
+            return None;
+        }
+
+        let failover = surveys.iter().filter_map(|survey| survey.failover?.time()).max();
+        let mut runs = self.possible_runs();
+        runs.retain(|name| self.is_in_part(name) && finished.iter().all(|run| run.name != *name));
+        Some(Estimate {
+            tests: runs.len(),
+            overhead: baseline.saturating_sub(Duration::from_micros(finished.first()?.load.0)),
+            failover: failover.map(Time::duration),
+            clusters,
+        })
+    }
+
     /// Returns the tests of crash images, which are due once the baseline has passed.
     pub(crate) fn image_tests(&self, finished: &[RunRecord]) -> Vec<ImageTest> {
         let subject = &self.space.subject;
@@ -169,10 +190,13 @@ impl StandardSuite {
             if !self.only.matches(&name) || !self.is_in_part(&name) {
                 continue;
             }
+
+            let mut variant = variant.clone();
+            subject.add_known_bugs(&name, &mut variant.base);
             for name in self.run_names(&name) {
                 tests.push(ImageTest {
                     name,
-                    subject: subject.with_only(variant),
+                    subject: subject.with_only(&variant),
                     time: template.images,
                 });
             }
@@ -234,7 +258,7 @@ impl StandardSuite {
 
     /// Returns a hash of everything that decides the tests.
     pub(crate) fn fingerprint(&self) -> String {
-        self.space.subject.fingerprint(&format!("{} {}", self.only, self.repeat))
+        self.space.subject.fingerprint(&format!("{:?} {}", self.only, self.repeat))
     }
 
     /// Returns the names of the selected runs in all parts, if the store uses every resource.
@@ -289,7 +313,9 @@ impl ReadyTest {
     pub(crate) fn plan(&self, space: &Space, name: String, seed: Seed) -> PlannedRun {
         let seed = Some(seed.child(&name));
         let plan = space.plan(Run { name: self.template.name.clone(), seed, ..self.run.clone() });
-        PlannedRun { name, observes: self.observes, ..plan.expect("the test was validated") }
+        let mut plan = plan.expect("the test was validated");
+        space.subject.add_known_bugs(&self.run.name, &mut plan);
+        PlannedRun { name, observes: self.observes, ..plan }
     }
 
     pub(crate) fn is_baseline(&self) -> bool {

@@ -17,7 +17,7 @@ const UNUSED: Resources = Resources {
 };
 
 fn standard(target: Description) -> StandardSuite {
-    StandardSuite::new(subject(target, Given::default()), None, 1, None).unwrap()
+    StandardSuite::new(subject(target, Given::default()), &[], 1, None).unwrap()
 }
 
 /// Returns the survey once the baseline, the kill and the partition have ended, as far as given.
@@ -188,7 +188,7 @@ fn the_documentation_lists_every_test() {
 fn the_parts_share_the_measurements_and_divide_the_other_tests() {
     let part = |number| {
         let subject = subject(small("nodes: 3"), Given::default());
-        StandardSuite::new(subject, None, 1, Some(Part { number, of: 2 })).unwrap()
+        StandardSuite::new(subject, &[], 1, Some(Part { number, of: 2 })).unwrap()
     };
     let parts = [part(1), part(2)];
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use splitbrain_config::units::Time;
 use splitbrain_history::Micros;
-use splitbrain_record::{Goal, Obstacle, RunRecord, SuiteRecord, Untested};
+use splitbrain_record::{Goal, Obstacle, RunRecord, RunResult, SuiteRecord, Untested};
 use splitbrain_reports::text::ExploreReport;
-use splitbrain_runner::batch::{Batch, Origin, Targets};
+use splitbrain_runner::batch::{Batch, Origin, Progress, Targets};
 
 use crate::campaign::Campaign;
 use crate::explore::{CRASH_POINT, Explorer, Options};
@@ -27,8 +27,13 @@ pub(super) enum ImageResult {
     Unfinished(Goal),
 }
 
-/// Runs a test. `outer` is the suite's batch, whose directory receives the run that stands for it.
-pub(super) fn run(test: ImageTest, outer: &Batch<'_>) -> anyhow::Result<ImageResult> {
+/// Runs a test. `outer` is the suite's batch, whose directory receives the run that stands for it. A
+/// failure goes to `progress` at once.
+pub(super) fn run(
+    test: ImageTest,
+    outer: &Batch<'_>,
+    progress: &dyn Progress,
+) -> anyhow::Result<ImageResult> {
     let ImageTest { name, subject, time } = test;
     let options = Options {
         shapes: vec![CRASH_POINT.to_string()],
@@ -52,9 +57,16 @@ pub(super) fn run(test: ImageTest, outer: &Batch<'_>) -> anyhow::Result<ImageRes
     let (report, _) = explorer.run(&mut Campaign::new(batch, log)?)?;
     let search = directory.read_summary()?;
 
-    let result = if let Some(worst) = worst_run(&search, &report) {
+    let is_cut_short = outer.pool.signals.is_interrupted();
+    let worst =
+        worst_run(&search, &report).filter(|run| !is_cut_short || run.result == RunResult::Fail);
+    let result = if let Some(worst) = worst {
         fs::rename(directory.run(&worst.name).path(), outer.directory.run(&name).path())?;
         let record = RunRecord { crash_images: report.crash_images, ..renamed(worst, &name) };
+        if record.result == RunResult::Fail {
+            progress.run_ends(&record, search.took);
+            outer.stop_if_failed(&record);
+        }
         ImageResult::Run(Box::new(record), search.took)
     } else if report.crash_images.is_some_and(|images| images.images == 0) {
         let obstacle = Obstacle::Target(search.exit_reason);

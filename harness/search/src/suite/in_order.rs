@@ -1,7 +1,7 @@
 //! Shows progress for parallel runs as if they ran one after another.
 //!
 //! For example, if run 2 finishes while run 1 is still going, we hold back run 2's updates, and
-//! show them all as soon as run 1 finishes.
+//! show them all as soon as run 1 finishes. Only a failure doesn't wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,6 +38,11 @@ impl InOrder {
         } else {
             state.held.entry(run).or_default().push(Box::new(update));
         }
+    }
+
+    /// Returns the display itself, for news that must not wait.
+    pub(super) fn out_of_turn(&self) -> &dyn Progress {
+        &*self.progress
     }
 
     /// Marks a run as finished, so it will send no more updates.

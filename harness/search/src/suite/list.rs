@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use splitbrain_judge as judge;
 use splitbrain_record::{RunResult, SuitePlan};
-use splitbrain_runner::batch::Progress;
+use splitbrain_runner::batch::{Batch, Progress};
 use splitbrain_runner::pool::job::Job;
 use splitbrain_runner::suite::plan::PlannedRun;
 
@@ -73,8 +73,8 @@ impl Strategy for TestList<'_> {
         Files::Keep
     }
 
-    fn logs_unfinished_runs(&self) -> bool {
-        true
+    fn logs_unfinished_runs(&self, batch: &Batch<'_>) -> bool {
+        !batch.fail_fast
     }
 
     fn replaces_runs(&self) -> bool {
@@ -90,6 +90,9 @@ impl Strategy for TestList<'_> {
         let took = trial.took;
         if needs_repetition(test, campaign) {
             self.progress.update(turn, move |shown| shown.run_deferred(&record));
+        } else if record.result == RunResult::Fail {
+            self.progress.out_of_turn().run_ends(&record, took);
+            campaign.batch.stop_if_failed(&record);
         } else {
             self.progress.update(turn, move |shown| shown.run_ends(&record, took));
         }

@@ -13,7 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_history::seed::Seed;
-use splitbrain_record::{Cause, FileHashes, Goal, SuitePlan, SuiteRecord, Untested, Waiver};
+use splitbrain_record::{
+    Cause, FileHashes, Goal, RunResult, SuitePlan, SuiteRecord, Untested, Waiver,
+};
 use splitbrain_runner::batch::selection::Part;
 use splitbrain_runner::batch::{Batch, Progress, inputs};
 use splitbrain_runner::suite::plan::PlannedRun;
@@ -23,7 +25,7 @@ use self::images::ImageResult;
 use self::list::TestList;
 use crate::campaign::Campaign;
 use crate::campaign::log::{Header, Kind, Log};
-use crate::standard::{ImageTest, StandardSuite};
+use crate::standard::{Estimate, ImageTest, StandardSuite};
 use crate::{fingerprint, to_yaml};
 
 /// A suite in progress.
@@ -31,12 +33,18 @@ pub struct SuiteRun<'a> {
     /// The campaign that executes the tests.
     pub campaign: Campaign<'a>,
     goals: SuitePlan,
+    /// The latest estimate that the user has seen.
+    estimate: Option<Estimate>,
 }
 
 impl<'a> SuiteRun<'a> {
     /// Starts the suite that `log` describes, in the batch's directory.
     pub fn new(batch: Batch<'a>, log: Log) -> anyhow::Result<SuiteRun<'a>> {
-        Ok(SuiteRun { campaign: Campaign::new(batch, log)?, goals: SuitePlan::default() })
+        Ok(SuiteRun {
+            campaign: Campaign::new(batch, log)?,
+            goals: SuitePlan::default(),
+            estimate: None,
+        })
     }
 
     /// Executes a whole suite that has only these tests.
@@ -96,14 +104,15 @@ impl<'a> SuiteRun<'a> {
         let batch = self.campaign.batch.clone();
         let test_images = |tests: Vec<ImageTest>| -> anyhow::Result<Vec<ImageResult>> {
             let tests = tests.into_iter().take_while(|_| !batch.pool.signals.is_interrupted());
-            tests.map(|test| images::run(test, &batch)).collect()
+            tests.map(|test| images::run(test, &batch, &**progress)).collect()
         };
         let mut results = std::thread::scope(|scope| {
             let thread = RefCell::new(Some(scope.spawn(|| test_images(early_tests))));
             let results = RefCell::new(Ok(Vec::new()));
             let join = || {
                 if let Some(thread) = thread.take() {
-                    *results.borrow_mut() = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                    *results.borrow_mut() =
+                        thread.join().unwrap_or_else(|panic| resume_unwind(panic));
                 }
             };
 
@@ -134,9 +143,26 @@ impl<'a> SuiteRun<'a> {
 
         let due = standard.due(&self.campaign.records, self.campaign.batch.origin.seed);
         if !due.is_empty() {
+            self.announce_estimate(standard, &**progress);
             self.run_beside(&due, progress.clone(), wait_for_background)?;
         }
         Ok(due)
+    }
+
+    /// Says how long the remaining standard tests will take, unless the user already knows.
+    fn announce_estimate(&mut self, standard: &StandardSuite, progress: &dyn Progress) {
+        let Campaign { batch, log, records, .. } = &self.campaign;
+        let Some(baseline) = log.trials.first() else { return };
+
+        let clusters =
+            batch.jobs.map_or_else(|| batch.pool.expected_parallelism(), |jobs| jobs as usize);
+        if let Some(estimate) =
+            standard.estimate(records, Duration::from_micros(baseline.took.0), clusters)
+            && estimate.is_news(self.estimate.as_ref())
+        {
+            progress.expect_duration(&estimate.to_string());
+            self.estimate = Some(estimate);
+        }
     }
 
     /// Adds the tests of crash images to the suite. Returns those that found nothing to test.
@@ -149,7 +175,10 @@ impl<'a> SuiteRun<'a> {
         for result in results {
             match result {
                 ImageResult::Run(record, took) => {
-                    progress.run_ends(&record, took);
+                    // A failure was shown at once.
+                    if record.result != RunResult::Fail {
+                        progress.run_ends(&record, took);
+                    }
                     self.goals.add_goal(Goal::test(&record.name));
                     self.campaign.records.push(*record);
                 }

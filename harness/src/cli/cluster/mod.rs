@@ -67,7 +67,7 @@ fn apply_settings(suite: Suite, args: &ShowArgs) -> Result<Suite, Failure> {
 
     // The settings don't have to be valid for the other tests.
     match &args.only {
-        Some(name) => selection::retain_matching(&mut suite, &kinds, name)?,
+        Some(name) => selection::retain_matching(&mut suite, &kinds, std::slice::from_ref(name))?,
         None => suite.tests.truncate(1),
     }
     settings::check(&suite, &kinds).map_err(Failure::usage)?;

@@ -1,4 +1,4 @@
-//! A target's `explore` key: what the store guarantees with which settings, and its known bugs.
+//! A target's `explore` key: what the store guarantees with which settings.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::units::Percent;
 use splitbrain_history::level::Level;
-use splitbrain_record::KnownBug;
 
-/// What the standard suite and `splitbrain explore` must know to report only real and new bugs.
+/// What the standard suite and `splitbrain explore` must know to report only real bugs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Exploration {
@@ -25,8 +24,6 @@ pub struct Exploration {
     /// images are then first tried on just one node, which is faster.
     #[serde(rename = "up-alone")]
     pub up_alone: Option<String>,
-    /// The known bugs, which the search adds to each plan's `known`.
-    pub known: Vec<KnownBug>,
 }
 
 /// What a store guarantees in one configuration.

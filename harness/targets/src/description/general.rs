@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use serde_with::skip_serializing_none;
 use splitbrain_config::{Either, from_json};
-use splitbrain_record::{FaultKind, Leaders};
+use splitbrain_record::{FaultKind, KnownBug, Leaders};
 
 use super::exploration::Exploration;
 use super::timeouts::TimeoutsSpec;
@@ -48,9 +48,13 @@ pub struct General {
     /// do not hold with these settings. If it fails, its first line says why, and the other lines
     /// say what to do.
     pub check: Option<String>,
-    /// The settings, guarantees and known bugs for `splitbrain explore`; see
+    /// The settings and guarantees for the standard suite and `splitbrain explore`; see
     /// docs/reference/search.md.
     pub explore: Exploration,
+    /// The store's known bugs, which fail no test and no search.
+    #[serde(deserialize_with = "KnownBug::one_or_several")]
+    #[schemars(with = "Either<KnownBug, Vec<KnownBug>>")]
+    pub known: Vec<KnownBug>,
     /// Faults that the store does not support, with the reason.
     #[schemars(with = "BTreeMap<String, String>")]
     pub refuses: BTreeMap<FaultKind, String>,

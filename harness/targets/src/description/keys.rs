@@ -59,7 +59,7 @@ pub fn scope(path: &[&str]) -> Scope {
             "name" | "like" | "about" | "package" | "install" | "include" | "refuses" | "when",
             ..,
         ]
-        | ["conformance" | "copies" | "explore", ..]
+        | ["conformance" | "copies" | "explore" | "known", ..]
         | ["set", _, "about"] => Scope::Prose,
         ["set", ..] => Scope::Setting,
         ["version" | "check"] => Scope::BeforeCluster,

@@ -85,7 +85,7 @@ fn missed_recovery(
 
 /// Returns one check for the crashes that fail the run, and another for the tolerated crashes.
 pub(crate) fn no_crash(run: &Facts<'_>) -> Vec<Check> {
-    let may_crash = tolerated::expectation(run).may_crash;
+    let may_crash = tolerated::expectation(run, &[]).may_crash;
     let (tolerated, unexpected): (Vec<&Crash>, Vec<&Crash>) =
         run.crashes.iter().partition(|crash| may_crash.contains(&crash.node));
 

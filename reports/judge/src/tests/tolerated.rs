@@ -51,6 +51,51 @@ fn a_known_bug_needs_its_fault_classes() {
 }
 
 #[test]
+fn a_known_loss_after_torn_writes_does_not_cover_other_power_failures() {
+    let under_torn = known(r#""symptoms":"lost-write","under":["disk-torn"]"#);
+    let fault = |kind: &str| -> Edit {
+        (
+            r#""kind":"kill""#,
+            format!(r#""kind":"{kind}","classes":["restart","power-failure"]"#).leak(),
+        )
+    };
+
+    assert_eq!(judge_case("lost-write", &[under_torn, fault("disk-torn")], &[]).result, Pass);
+    assert_eq!(judge_case("lost-write", &[under_torn, fault("power-failure")], &[]).result, Fail);
+}
+
+#[test]
+fn a_known_bug_does_not_cover_damage_from_before_its_fault() {
+    let under_kill = known(r#""symptoms":"lost-write","under":["kill"]"#);
+    let (mut events, history) = load_case("lost-write", &[under_kill]);
+    assert_eq!(evaluate(&events, &history).unwrap().record.result, Pass);
+
+    let end = events.last().unwrap().us;
+    events.retain(|record| record.event != Event::Phase(splitbrain_record::Phase::Restart));
+    for record in &mut events {
+        if let Event::FaultEnded(fault) = &mut record.event {
+            fault.requested = Some(end);
+        }
+    }
+    assert_eq!(evaluate(&events, &history).unwrap().record.result, Fail);
+}
+
+#[test]
+fn the_suggested_entry_covers_its_failure() {
+    for case in ["lost-write", "crash"] {
+        let (mut events, history) = load_case(case, &[]);
+        let failed = evaluate(&events, &history).unwrap().record;
+        assert_eq!(failed.result, Fail);
+
+        let findings = crate::known::Finding::all_in(&failed, &history, &events);
+        let Event::Setup(setup) = &mut events[0].event else { panic!("no setup") };
+        setup.known = findings.into_iter().map(|finding| finding.entry).collect();
+        let tolerated = evaluate(&events, &history).unwrap().record;
+        assert_eq!(tolerated.result, Pass, "{case}: {}", tolerated.why);
+    }
+}
+
+#[test]
 fn a_known_crash_covers_only_the_nodes_that_logged_its_text() {
     let bug = [known(r#""symptoms":"no-crash","log":"no entry""#)];
     let result = |added: &[&str]| judge_case("crash", &bug, added).result;

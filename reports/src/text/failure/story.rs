@@ -23,6 +23,7 @@ use crate::text::sections::{assertions, findings, operations};
 
 /// The maximum number of events in a story. This keeps a failure on one screen.
 const EVENTS_MAX: usize = 9;
+const EVENTS_IN_SUMMARY: usize = 5;
 
 /// How many faults take priority over leader changes and restarts.
 const FAULTS_KEPT: usize = 5;
@@ -56,13 +57,18 @@ pub(crate) fn failure(
     medium: Medium,
 ) {
     if let Some(detail) = detail {
-        events(doc, run, detail);
+        events(
+            doc,
+            run,
+            detail,
+            if medium == Medium::Summary { EVENTS_IN_SUMMARY } else { EVENTS_MAX },
+        );
     }
     symptoms::section(doc, run, detail, medium);
 }
 
-/// Adds the events that led to the failure.
-fn events(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
+/// Adds up to `limit` of the events that led to the failure.
+fn events(doc: &mut Document, run: &RunRecord, detail: &RunDetail, limit: usize) {
     let mut events = milestones(run, detail);
     let end = end_of_story(run, detail, &events);
     events.retain(|event| event.at <= end);
@@ -71,7 +77,7 @@ fn events(doc: &mut Document, run: &RunRecord, detail: &RunDetail) {
     }
 
     sort_by_importance(&mut events, run, detail, end);
-    let omitted = events.split_off(events.len().min(EVENTS_MAX)).len();
+    let omitted = events.split_off(events.len().min(limit)).len();
     events.sort_by_key(|event| event.at);
 
     for event in &events {

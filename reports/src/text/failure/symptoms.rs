@@ -37,6 +37,8 @@ const CANARY_NOTE: &str = "This test is a canary: it has an unsafe setting, and 
 pub(crate) enum Medium {
     /// The screen of `run`, which only has room for the end of a command's output.
     Screen,
+    /// The screen of `run`, for a failure that has to share it with others.
+    Summary,
     /// A report, which needs no example because the whole proof follows.
     Report,
     /// `finding.md`, whose readers have nothing else.
@@ -135,7 +137,11 @@ fn incident_symptom(run: &RunRecord, incident: &Incident, medium: Medium) -> Sym
 }
 
 fn quote(output: &[String], medium: Medium) -> Vec<String> {
-    let count = if medium == Medium::Screen { OUTPUT_LINES } else { output.len() };
+    let count = if matches!(medium, Medium::Screen | Medium::Summary) {
+        OUTPUT_LINES
+    } else {
+        output.len()
+    };
     output[output.len().saturating_sub(count)..]
         .iter()
         .filter(|line| !line.trim().is_empty())
@@ -182,7 +188,7 @@ fn anomaly_symptom(run: &RunRecord, detail: &RunDetail, medium: Medium) -> Optio
 
     let Violation { summary, notes, .. } = Violation::find(run, &detail.history, &detail.events)?;
     let mut doc = symptom(&[vec![summary], notes].concat());
-    if medium != Medium::Report {
+    if matches!(medium, Medium::Screen | Medium::Page) {
         example::section(&mut doc, main.anomaly, &detail.history);
     }
     if main.anomaly.kind != AnomalyKind::TwoHolders {

@@ -1,18 +1,16 @@
 //! The document for a suite's result: a line for each test, what held, each failure's story, and
 //! the verdict on the last line.
 
-use std::collections::BTreeSet;
-
-use splitbrain_judge::measure::main_anomaly::main_anomaly;
-use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, Symptom, units};
+use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use super::{database, run};
+use crate::text::failure::causes::{self, Example};
 use crate::text::failure::story;
 use crate::text::failure::symptoms::Medium;
 use crate::text::layout::document::Document;
 use crate::text::layout::words;
 use crate::text::sections::{
-    checked, findings, next, outcomes, standard, unfinished, verdict, warnings,
+    checked, findings, known_bugs, next, outcomes, standard, unfinished, verdict, warnings,
 };
 use crate::text::{LoadDetail, Style, UnfinishedSuite};
 
@@ -116,20 +114,53 @@ pub(crate) fn describe(
     }
     standard::scope(doc, suite);
 
-    for run in problems {
-        let detail = detail(run);
-        story::told(doc, suite, run, detail.as_ref(), medium);
-        if medium == Medium::Screen {
-            next::first_steps(doc, suite, run);
-        } else {
+    known_bugs::section(doc, own);
+
+    let examples = causes::examples(&problems, detail);
+    if medium == Medium::Screen {
+        tell_examples(doc, suite, &examples, detail);
+    } else {
+        for run in problems {
+            let detail = detail(run);
+            story::told(doc, suite, run, detail.as_ref(), medium);
             run::proof_and_timeline(doc, run, detail.as_ref());
             next::section(doc, suite, run);
         }
     }
 
+    // Somebody who asks about a store's settings has no gate to keep green.
+    if suite.database.is_none() && !findings::come_first(suite) && !suite.has_answer {
+        causes::known_entries(doc, &examples);
+    }
+
     database::section(doc, suite);
     if medium == Medium::Report && !(has_passed && findings::come_first(suite)) {
         findings::section(doc, suite);
+    }
+}
+
+/// Tells each example's story. Only the last gets the whole screen, so that five causes fit on two.
+fn tell_examples(
+    doc: &mut Document,
+    suite: &SuiteRecord,
+    examples: &[Example<'_>],
+    detail: LoadDetail<'_>,
+) {
+    for (number, Example { run, others, .. }) in (1..).zip(examples) {
+        let medium = if number == examples.len() { Medium::Screen } else { Medium::Summary };
+        story::told(doc, suite, run, detail(run).as_ref(), medium);
+        if !others.is_empty() {
+            doc.item("  Likewise: ", &others.join(", "));
+        }
+
+        if medium == Medium::Screen {
+            next::first_steps(doc, suite, run);
+        } else {
+            doc.command(
+                "  Details: ",
+                &format!("splitbrain report {}", words::directory(suite, run)),
+            );
+        }
     }
 }
 
@@ -145,7 +176,7 @@ fn tells_stories(suite: &SuiteRecord, medium: Medium) -> bool {
         || (suite.result != RunResult::Pass && suite.database.is_none() && !is_fragment(suite))
 }
 
-/// Returns the runs to explain. The worst run comes last, so that it stays on the screen.
+/// Returns the runs to explain, with the worst run last.
 fn problems(suite: &SuiteRecord, medium: Medium) -> Vec<&RunRecord> {
     if !tells_stories(suite, medium) {
         return Vec::new();
@@ -153,25 +184,8 @@ fn problems(suite: &SuiteRecord, medium: Medium) -> Vec<&RunRecord> {
     let mut runs: Vec<_> = suite.runs.iter().filter(|run| run.result != RunResult::Pass).collect();
     runs.retain(|run| !findings::is_alternative(suite, run));
 
-    // One flaw often fails most standard tests, so the screen skips a test that shows nothing new.
-    let mut explained = BTreeSet::new();
-    runs.retain(|run| {
-        let symptoms = unexpected_symptoms(run);
-        let is_familiar = !symptoms.is_empty() && symptoms.is_subset(&explained);
-        explained.extend(symptoms);
-        !(is_familiar && suite.is_standard(run) && medium == Medium::Screen)
-    });
-
     runs.sort_by_key(|run| run.result);
     runs
-}
-
-/// Returns the main anomaly and the broken gates that failed a run. Its other anomalies are usually
-/// side effects.
-fn unexpected_symptoms(run: &RunRecord) -> BTreeSet<Symptom> {
-    let main = main_anomaly(&run.judgements, run.main_kind()).map(|main| main.anomaly.kind);
-    let all = run.checks.iter().flat_map(|check| run.expectation.unexpected(check));
-    all.filter(|symptom| symptom.anomaly().is_none_or(|kind| Some(kind) == main)).collect()
 }
 
 /// Lists what held in a suite that passed, with its warnings.

@@ -7,6 +7,7 @@ pub(crate) mod counterexample;
 pub(crate) mod faults;
 pub(crate) mod findings;
 pub(crate) mod gates;
+pub(crate) mod known_bugs;
 pub(crate) mod lag;
 pub(crate) mod next;
 pub(crate) mod operations;

@@ -82,10 +82,7 @@ fn effort(run: &RunRecord) -> String {
 
     let known = run.known_bugs_seen();
     if !known.is_empty() {
-        text.push_str(&format!(
-            ", known bug {}",
-            known.into_iter().collect::<Vec<_>>().join(" and ")
-        ));
+        text.push_str(&format!(", {}", units::counted(known.len() as u64, "known bug")));
     } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
         text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));

@@ -377,6 +377,13 @@ fn plan(
     let seed = run.seed.unwrap_or_else(|| seed.child(&run.name));
     let Run { workload, alongside, .. } = run.adapted_to(&target, kinds);
 
+    // A saved plan already lists its target's bugs.
+    let of_target =
+        target.kind_in(kinds).map(|kind| kind.general.known.clone()).unwrap_or_default();
+    let shared = suite.known.iter().cloned().chain(of_target);
+    let mut known = run.known.clone();
+    known.extend(shared.filter(|bug| bug.applies_to(&run.name) && !run.known.contains(bug)));
+
     PlannedRun {
         name: run.name.clone(),
         purpose: match run.expect {
@@ -406,7 +413,7 @@ fn plan(
         backup: run.backup,
         any_of: run.any_of,
         required_assertions: suite.require_assertions.clone(),
-        known: run.known.clone(),
+        known,
         stop: run.stop,
         expect: run.expect.clone(),
         may_break: run.may_break.clone(),
@@ -565,6 +572,7 @@ impl PlannedRun {
             standard: false,
             workload: None,
             skip: BTreeMap::new(),
+            known: Vec::new(),
             tests: vec![Run {
                 name: self.name.clone(),
                 target: Some(self.target.clone()),
