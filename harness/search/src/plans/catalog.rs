@@ -55,7 +55,7 @@ pub(crate) enum Need {
     Connections,
     /// The nodes depend on no service, such as a coordinator.
     NoServices,
-    /// The target says which files are snapshots.
+    /// The target says which files are snapshots, and how to make them frequent.
     SnapshotFiles,
     /// The target has a way to promote a node.
     Promote,
@@ -343,8 +343,9 @@ pub(crate) fn check_need(
         }
         Need::NoServices => (variant.services().is_empty(), "the target has services"),
         Need::SnapshotFiles => (
-            variant.description.launch.on_disk.contains_key(&FileRole::Snapshot),
-            "the target has no `on-disk.snapshot`",
+            variant.description.launch.on_disk.contains_key(&FileRole::Snapshot)
+                && variant.description.launch.snapshots.is_some(),
+            "the target lacks `on-disk.snapshot` or `snapshots`",
         ),
         Need::Promote => {
             (variant.description.admin.promote.is_some(), "the target has no `promote`")

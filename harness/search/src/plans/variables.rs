@@ -39,7 +39,10 @@ pub(super) fn variables_of(variant: &Variant, nodes: u16, calibration: Calibrati
     let drop_old_entries = if restarts_others { json!("$restart-others") } else { Json::Null };
     let replica = if description.reports_leader() && nodes > 1 { "follower" } else { "random" };
 
+    // Many stores write a snapshot under a temporary name such as `snapshot.tmp`, and then rename it.
     let snapshot_files = description.launch.on_disk.get(&FileRole::Snapshot);
+    let snapshot_files = snapshot_files
+        .map(|files| format!("{}*", String::from(files.clone()).trim_end_matches('*')));
     // We can't count the writes that the user's commands make.
     let has_history = !variant.base.workload.is_commands();
     let serving = if has_history { json!({ "acknowledged": 5 }) } else { Json::Null };

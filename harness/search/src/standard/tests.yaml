@@ -462,6 +462,7 @@ tests:
     steps:
       - faults: [syscall: { error: EIO, trigger: { event: file-write, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
       - faults: [syscall: { error: EIO, trigger: { event: file-sync, match: $snapshot-files }, at-most: $lag + 3s, for: 100ms }, $restart]
+      - faults: [syscall: { error: EIO, trigger: { event: file-rename, match: $snapshot-files }, at-most: $lag + 1s, for: 100ms }, $restart]
 
   # Nothing restarts afterwards, because that would cure a leader that is stuck in the transfer.
   - name: failed-transfer
