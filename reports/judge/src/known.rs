@@ -20,6 +20,7 @@ use crate::measure::END;
 use crate::violation;
 
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
+const TORN: FaultName = FaultName::Kind(FaultKind::DiskTorn);
 
 /// The fewest characters of a crash message that can tell it from other messages.
 const MESSAGE_MIN: usize = 10;
@@ -238,20 +239,24 @@ impl Finding {
         }
     }
 
-    /// Counts the faults that came before the symptom. The fewer, the simpler the example.
+    /// Counts the classes of fault that came before the symptom. The fewer, the simpler the example.
     pub fn complexity(&self) -> usize {
-        self.faults.len()
+        self.faults.iter().filter(|name| is_telling(name)).count()
     }
 }
 
-/// Describes a set of faults by their classes, without those that follow from another. A torn write keeps its own
-/// name, because a store can get it wrong and still survive other power failures.
+/// Returns whether we use this name to describe a finding. We use classes, since one flaw usually shows under
+/// several faults. But a store can get torn writes wrong, and still survive other power failures.
+fn is_telling(name: &FaultName) -> bool {
+    matches!(name, FaultName::Class(_)) || *name == TORN
+}
+
+/// Describes a set of faults, without the names that follow from another.
 fn most_telling(faults: &BTreeSet<FaultName>) -> BTreeSet<FaultName> {
-    const TORN: FaultName = FaultName::Kind(FaultKind::DiskTorn);
     const POWER_FAILURE: FaultName = FaultName::Class(FaultClass::PowerFailure);
 
     let mut names = faults.clone();
-    names.retain(|name| matches!(name, FaultName::Class(_)) || *name == TORN);
+    names.retain(is_telling);
     if names.contains(&POWER_FAILURE) {
         names.remove(&FaultName::Class(FaultClass::Restart));
     }
