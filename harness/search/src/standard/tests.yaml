@@ -208,9 +208,11 @@ tests:
     choose:
       workloads: [2]
       clients: [24]
+      rate: [2R]
       timeout: [0.5E + 300ms]
-      duration: [60E + 90s]
+      duration: [80E + 90s]
       rest: [0.3E]
+      first-write: [{ after: [{ event: became-leader }], event: acknowledged-write, node: leader }]
       slow: [{ delay: { node: all, scope: $peers, by: 30ms, until: { trigger: { event: fault-healed, label: successor } } } }]
       depose:
         - - partition: { isolate: leader, scope: $peers, action: reject, when: $serving, at-most: $patience, for: 0.6E }
@@ -222,10 +224,15 @@ tests:
         faults: [$slow, $depose, partition: { ...: $successor, trigger: { event: became-leader } }, $voter]
       - repeat: 3
         needs: [history]
+        faults: [$slow, $depose, partition: { ...: $successor, trigger: $first-write }, $voter]
+      # The leader still receives forwarded writes, so its log grows longer than its successor's.
+      - repeat: 2
+        needs: [history]
         faults:
           - $slow
-          - $depose
-          - partition: { ...: $successor, trigger: { after: [{ event: became-leader }], event: acknowledged-write, node: leader } }
+          - partition: { isolate: leader, scope: $peers, direction: outbound, action: $hold, when: $serving, at-most: $patience, until: { other-leader: true } }
+          - kill: { node: source, at: 0.5E, until: { trigger: { event: fault-active, label: voter } } }
+          - partition: { ...: $successor, trigger: $first-write }
           - $voter
 
   # An isolated node may take seconds to give up on the others, and only then respond from its own copy. The partition
@@ -241,6 +248,19 @@ tests:
       - needs: [failover, no-failover-by-cut]
         faults: [partition: { isolate: leader, scope: $widest-scope, action: $hold, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $widest-scope, action: $hold, for: 1E + 11s }]
+
+  # The leader is cut off, and the others are paused until their timers have run out. They then campaign at the same
+  # moment, over slow links.
+  - name: split-vote
+    needs: [store, minority, failover-by-cut]
+    any-of: pause
+    choose: { workloads: [2], clients: [24], timeout: [0.5E + 300ms], duration: [60E + 90s], rest: [0.3E] }
+    steps:
+      - repeat: 6
+        faults:
+          - partition: { isolate: leader, scope: $peers, action: $hold, when: $serving, at-most: $patience, for: 3.5E }
+          - delay: { node: all, scope: $peers, by: 0.25E, for: 3.5E }
+          - pause: { node: all, at: 0.2E, for: 1.5E }
 
   # One follower is cut off, so only the other confirms writes. That one crashes in the middle of a write, the leader
   # dies, and the two followers must elect one of themselves.
