@@ -74,14 +74,18 @@ pub(crate) fn for_run(run: &Facts<'_>, judgements: &[Judgement]) -> Expectation 
     expectation.may_crash = tolerated.may_crash;
 
     // Replicas that may diverge need not converge, unless the suite sets that gate itself.
-    let sets_convergence = setup.gates.iter().any(|gate| gate.metric == Metric::Convergence);
-    if expectation.allows(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence {
+    if expectation.allows(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence(setup) {
         expectation.may_break.insert(Symptom::Check(Gate(Metric::Convergence)));
         expectation
             .optional
             .extend([Gate(Metric::Convergence), Checker(agreement::NAME.to_string())]);
     }
     expectation
+}
+
+/// Returns whether the suite limits how long the replicas take to converge.
+pub(crate) fn sets_convergence(setup: &RunSetup) -> bool {
+    setup.gates.iter().any(|gate| gate.metric == Metric::Convergence)
 }
 
 /// Relaxes the expectation for a run in which a known bug appeared. Like a canary, such a run need not

@@ -7,14 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_history::operation::NodeId;
-use splitbrain_history::verdict::Judgement;
+use splitbrain_history::verdict::{AnomalyKind, Judgement};
 use splitbrain_history::{History, Micros};
 use splitbrain_record::{
-    Check, CheckName, Event, EventRecord, FaultClass, FaultKind, FaultName, KnownBug, Outcome,
-    Restart, RunRecord, RunSetup, Symptom,
+    Check, CheckName, Event, EventRecord, FaultClass, FaultKind, FaultName, KnownBug, Metric,
+    Outcome, Restart, RunRecord, RunSetup, Symptom,
 };
 
-use crate::expectation::consequences_of;
+use crate::expectation::{consequences_of, sets_convergence};
 use crate::facts::{Crash, Facts};
 use crate::measure::END;
 use crate::violation;
@@ -96,10 +96,14 @@ fn has_appeared(
 
 fn with_consequences(symptoms: &[Symptom], setup: &RunSetup) -> BTreeSet<Symptom> {
     let anomalies = symptoms.iter().filter_map(Symptom::anomaly);
-    anomalies
-        .flat_map(|kind| consequences_of(kind, setup))
-        .chain(symptoms.iter().cloned())
-        .collect()
+    let mut all: BTreeSet<Symptom> =
+        anomalies.flat_map(|kind| consequences_of(kind, setup)).collect();
+    all.extend(symptoms.iter().cloned());
+
+    if all.contains(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence(setup) {
+        all.insert(Symptom::Check(CheckName::Gate(Metric::Convergence)));
+    }
+    all
 }
 
 /// Returns whether the bug's `log` text, if it has any, was logged. `may_log` takes a node and its start
