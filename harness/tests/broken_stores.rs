@@ -273,6 +273,24 @@ fn a_description_that_misreads_absent_keys_is_not_charged_to_the_store() {
 }
 
 #[test]
+fn an_error_for_an_absent_key_is_a_mistake_in_the_target() {
+    Toy::new()
+        .flaw("absent-is-500=no such key")
+        .target("timeouts: { settle: 2s }")
+        .ends(ENVIRONMENT, &["status 500 and no such key", "with `absent` in `http.read`"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_store_that_no_longer_serves_is_quoted() {
+    Toy::new()
+        .flaw("dead-after-restart=the quorum\nis gone")
+        .target("timeouts: { settle: 2s }")
+        .run("faults: [{ kill: { node: n1, at: 1s, for: 100ms } }]")
+        .ends(FAIL, &["at n1: status-503: the quorum is gone"]);
+}
+
+#[test]
 #[ignore = "long"]
 fn a_driver_keeps_its_connection_after_an_unknown_outcome() {
     let report = Toy::new().flaw("unsure-writes").with_driver().ends(PASS, &["unconfirmed"]);

@@ -21,7 +21,7 @@ fn assert_power_can_fail(prefix: &str) {
         .run("faults: [{ power-failure: { node: n1, at: 700ms, for: 100ms } }]");
 
     let script = format!(r#"{prefix} "$0" run suite.yaml --verbose"#);
-    let expected = ["no-crash held", "all data had been synced"];
+    let expected = ["no-crash held", "had no effect: the load"];
     program::assert_ends(&mut run_in_shell(toy, &directory, &script), UNDECIDED, &expected);
 }
 

@@ -72,7 +72,7 @@ fn a_run_goes_on_when_splitbrain_is_replaced() {
     let mut command = run_in_shell(toy, &directory, script);
 
     // The store keeps nothing in `{data}`, so the fault has no effect.
-    program::assert_ends(&mut command, UNDECIDED, &["no-crash held", "all data had been synced"]);
+    program::assert_ends(&mut command, UNDECIDED, &["no-crash held", "had no effect: the load"]);
     assert!(!copy.exists());
 }
 

@@ -319,6 +319,34 @@ fn the_suite_of_init_sees_wrong_answers_that_come_late() {
 }
 
 #[test]
+fn init_connects_a_store_with_a_seed_another_port_and_files_in_its_working_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    Toy::new().flaw("needs-leader").write_to(&directory);
+    let run =
+        "python3 toy_store.py {node} {client} {peer} [n1={seed.dial}] --flaw unused={metrics}";
+    let read = r#"POST /read {"key":"{key}"}"#;
+    let write = r#"POST /write {"key":"{key}","value":"{value}"}"#;
+
+    let args = ["init", "--run", run, "--read", read, "--write", write];
+    let (code, text) = splitbrain(directory.path(), &args);
+
+    assert!(code == 0 && text.contains("the store wrote no file in `{data}`"), "{text}");
+    let suite = fs::read_to_string(directory.path().join("suite.yaml")).unwrap();
+    assert!(suite.contains("ports: [metrics]"), "{suite}");
+}
+
+#[test]
+fn init_writes_the_file_that_its_error_points_into() {
+    let directory = tempfile::tempdir().unwrap();
+    let args = ["init", "--run", "false {clinet}", "--driver", "driver.py"];
+
+    let (code, text) = splitbrain(directory.path(), &args);
+
+    assert!(code == 2 && text.contains("did you mean `{client}`?"), "{text}");
+    assert!(directory.path().join("suite.yaml").exists());
+}
+
+#[test]
 fn init_writes_a_driver_that_works_and_never_replaces_it() {
     let directory = tempfile::tempdir().unwrap();
     let run = "{splitbrain} node --id {node} --data-dir {data} --client-listen {client} \
@@ -327,6 +355,7 @@ fn init_writes_a_driver_that_works_and_never_replaces_it() {
 
     let (code, text) = splitbrain(directory.path(), &args);
     assert!(code == 0 && text.contains("a written value was read back"), "{text}");
+    assert!(!text.contains("wrote no file"), "{text}");
     let (code, text) = splitbrain(directory.path(), &["validate", "suite.yaml"]);
     assert_eq!(code, 0, "{text}");
 
@@ -348,6 +377,7 @@ fn init_says_that_the_driver_must_be_edited_for_another_store() {
 
     assert!(code == 4 && text.contains("does not work with your store yet"), "{text}");
     assert!(text.contains("next: edit driver.py"), "{text}");
+    assert!(text.contains("did not succeed: JSONDecodeError: Expecting value"), "{text}");
     assert!(directory.path().join("suite.yaml").exists());
 }
 

@@ -54,6 +54,13 @@ elif "needs-seed" in FLAWS:
     seed = http.client.HTTPConnection(LEADER, timeout=5)
     seed.request("GET", "/status")
     seed.getresponse()
+# needs-leader: n1 accepts no write in its first second, and the others exit if it does not yet.
+if "needs-leader" in FLAWS and not IS_LEADER:
+    seed = http.client.HTTPConnection(LEADER, timeout=5)
+    seed.request("POST", "/write", json.dumps({"key": args.node, "value": "1"}))
+    if seed.getresponse().status != 200:
+        raise SystemExit("error: the seed has no leader")
+STARTED = time.monotonic()
 READS = ("read", "list", "read-list")
 # The harness checks a description with a few requests before the load. Flaws begin after those.
 HEALTHY_WRITES = 12
@@ -130,9 +137,14 @@ def serve(kind, request):
         is_write = False
     if is_write and len(log) >= int(FLAWS.get("read-only-after", 1 << 62)):
         return 503, {"error": "read-only"}
+    if is_write and "needs-leader" in FLAWS and time.monotonic() - STARTED < 1:
+        return 503, {"error": "no-leader"}
     # read-only-after-restart: refuses every write after the first restart.
     if is_write and "read-only-after-restart" in FLAWS and WAS_RESTARTED:
         return 503, {"error": "read-only"}
+    # dead-after-restart=TEXT: answers everything with 503 and TEXT after the first restart.
+    if "dead-after-restart" in FLAWS and WAS_RESTARTED:
+        return 503, FLAWS["dead-after-restart"]
     # drops-after-restart: acknowledges every write after the first restart, but executes none.
     if is_write and "drops-after-restart" in FLAWS and WAS_RESTARTED:
         return 200, {}
@@ -171,6 +183,9 @@ def serve(kind, request):
     # absent=TEXT: answers a read of an absent key with 200 and TEXT.
     if "absent" in FLAWS and status == 404:
         return 200, FLAWS["absent"]
+    # absent-is-500=TEXT: answers a read of an absent key with 500 and TEXT.
+    if "absent-is-500" in FLAWS and status == 404:
+        return 500, FLAWS["absent-is-500"]
     # terse: answers with an empty body where the status says enough, and with 409 to a mismatch.
     if "terse" in FLAWS and kind == "compare-and-set":
         return (200, "") if body["swapped"] else (409, body)

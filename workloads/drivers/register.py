@@ -14,8 +14,8 @@ import threading
 class Refused(Exception):
     """The store certainly did not execute the operation, and never will.
 
-    Any other exception makes the outcome unknown. If in doubt, do not raise this one: a wrong refusal makes
-    a correct store look broken.
+    Any other exception, except for a refused connection, makes the outcome unknown. If in doubt, do not
+    raise this one: a wrong refusal makes a correct store look broken.
     """
 
 
@@ -77,7 +77,10 @@ def serve(address, requests, output_lock):
             response = {"failed": str(error)}
         except Exception as error:
             print(f"{address}: {error!r}", file=sys.stderr)  # Splitbrain saves this in driver.log.
-            response = {"unknown": type(error).__name__}
+            if isinstance(error, ConnectionRefusedError):
+                response = {"failed": "not-sent"}
+            else:
+                response = {"unknown": f"{type(error).__name__}: {error}"}  # Reports quote this.
             # A late response must not be mistaken for the next one.
             if client:
                 client.close()

@@ -2,7 +2,8 @@
 //!
 //! Each element is a key. For example, adding 7 writes the value 7 to `s/0000000007`, and reading
 //! the set lists the prefix `s/`. If the set has removes, or the store has no atomic list, we read
-//! it key by key instead; see [`super::set_by_key`].
+//! it key by key instead; see [`super::set_by_key`]. The key is then `s-0000000007`, because many
+//! HTTP routers accept no `/` in a key, even if it is percent-encoded.
 
 use std::collections::BTreeSet;
 
@@ -68,9 +69,10 @@ impl SetSpec {
 
     /// Returns the key prefix for an element's set. Elements are numbered from 1.
     fn prefix(&self, element: u32) -> Key {
+        let separator = if self.is_by_key() { '-' } else { '/' };
         match element.saturating_sub(1) / SET_SIZE {
-            set if set == 0 || self.elements.is_some() => Key::new("s/"),
-            set => Key::new(format!("s{set}/")),
+            set if set == 0 || self.elements.is_some() => Key::new(format!("s{separator}")),
+            set => Key::new(format!("s{set}{separator}")),
         }
     }
 

@@ -7,9 +7,10 @@
 
 use super::de::{ErrorKind, Expected};
 use super::schema::Schema;
+use super::suggest::{LISTED_MAX, one_near};
 use super::tree::{Node, Repair, Scalar, Value};
 use super::units::Time;
-use super::{Path, Problem, Step, nearest, one_of};
+use super::{Path, Problem, Step, nearest};
 
 /// Terms from other tools and manuals, each mapped to our own term.
 #[rustfmt::skip]
@@ -188,7 +189,7 @@ impl Advice {
     /// Explains an unknown key or value, and suggests what the user probably meant.
     fn explain_unknown(&mut self, noun: &str, name: &str, known: &[&str]) {
         self.problem.message = format!("unknown {noun} `{name}`");
-        self.problem.label(one_of(known));
+        self.problem.label(one_near(name, known));
 
         let is_key = matches!(self.problem.path.last(), Some(Step::Name(_)));
         if is_key && let Some((key, value)) = name.split_once(':') {
@@ -196,6 +197,8 @@ impl Advice {
             self.suggest(help, Repair::Split(key.to_string(), value.to_string()));
         } else if let Some(meant) = meant(name, known) {
             self.suggest(format!("did you mean `{meant}`?"), Repair::Replace(meant.to_string()));
+        } else if known.len() > LISTED_MAX {
+            self.help("docs/reference/keys.md lists them all");
         } else {
             self.help("write one of the expected names");
         }

@@ -23,7 +23,7 @@ use serde_json::Value as Json;
 use splitbrain_record::InvalidValue;
 
 use super::tree::{Entry, Node, Scalar, Value};
-use super::{Path, Step, one_of};
+use super::{Path, Step};
 
 /// Reads a value from JSON using the same rules as for YAML. This saves us from compiling a second
 /// deserializer for every type.
@@ -49,10 +49,10 @@ pub struct Error {
 #[derive(Debug, thiserror::Error)]
 pub enum ErrorKind {
     /// An unknown key, and the keys that the map accepts.
-    #[error("unknown key `{0}`, {expected}", expected = one_of(.1))]
+    #[error("unknown key `{0}`, {expected}", expected = super::suggest::one_near(.0, .1))]
     UnknownKey(String, Vec<&'static str>),
     /// An unknown variant name, and the names that the enum accepts.
-    #[error("unknown value `{0}`, {expected}", expected = one_of(.1))]
+    #[error("unknown value `{0}`, {expected}", expected = super::suggest::one_near(.0, .1))]
     UnknownVariant(String, Vec<&'static str>),
     /// A required key is missing.
     #[error("missing key `{0}`")]

@@ -6,6 +6,12 @@ use std::collections::BTreeSet;
 /// letters, or a longer form of the same word.
 const SIMILARITY_MIN: f64 = 0.8;
 
+/// The longest list of names that a message shows in full.
+pub(super) const LISTED_MAX: usize = 50;
+
+/// How many names we show from a longer list.
+const NEAREST_LISTED: usize = 5;
+
 /// Returns the name that's most similar to `got`, if any is similar enough. If `got` is a prefix of
 /// several names, we'd only be guessing, so we don't suggest any of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -44,6 +50,18 @@ pub fn similar<'a>(
 /// Returns a label such as "expected one of `a`, `b`, `c`".
 pub fn one_of(names: &[&str]) -> String {
     format!("expected {}", alternatives(names))
+}
+
+/// Like [`one_of`], but lists only the names nearest to `got` if there are too many to read.
+pub(super) fn one_near(got: &str, names: &[&str]) -> String {
+    if names.len() <= LISTED_MAX {
+        return one_of(names);
+    }
+
+    let mut names = names.to_vec();
+    names.sort_by(|a, b| strsim::jaro_winkler(got, b).total_cmp(&strsim::jaro_winkler(got, a)));
+    let listed = names[..NEAREST_LISTED].join("`, `");
+    format!("expected one of {} names; the nearest are `{listed}`", names.len())
 }
 
 pub(super) fn alternatives(names: &[&str]) -> String {

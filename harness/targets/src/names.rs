@@ -8,7 +8,8 @@
 //!
 //! A group in brackets is omitted if a value in it is empty. Names that start with `all`, `others`,
 //! `spares` or a node kind are lists. We join them with commas, or make them separate arguments if
-//! the word ends in `...`. `[--peer {others.dial}]...` repeats the option too.
+//! the word ends in `...`. A separator before the dots replaces the comma, as in `{all.peer};...`.
+//! `[--peer {others.dial}]...` repeats the option too.
 //!
 //! We split a command line before inserting values, so a value never becomes more than one
 //! argument. [`shell`] guarantees the same for scripts, and `problems` rejects unknown names.
@@ -42,6 +43,9 @@ pub(super) struct Names<'a> {
 
 /// The suffix that makes a word expand to several arguments.
 const SEVERAL: &str = "...";
+
+/// The characters that can separate a list's items, if they come right before [`SEVERAL`].
+const SEPARATORS: [char; 12] = [',', ';', ':', '|', '&', '+', '#', '@', '~', '^', '!', ' '];
 
 impl Names<'_> {
     /// Returns a name's value, if it has one. A list is joined with commas.
@@ -146,6 +150,7 @@ impl Names<'_> {
         Some(match head {
             "node" => self.topology.own_name(process).to_string(),
             "id" => self.topology.own_name(process).0.to_string(),
+            "index" => (self.topology.own_name(process).0 - 1).to_string(),
             "kind" => self.topology.kinds.get(&process)?.clone(),
             "folder" => endpoints.folder.display().to_string(),
             "data" => endpoints.folder.join("data").display().to_string(),
@@ -252,7 +257,7 @@ impl Names<'_> {
     }
 
     /// Expands a file's contents. A line with a list is repeated for each item, unless the word
-    /// with the list ends in `...` or `,...`. Fails if a value cannot be inserted into a script
+    /// with the list ends in `...`. Fails if a value cannot be inserted into a script
     /// safely.
     pub(super) fn file(&self, text: &str, is_script: bool) -> Result<String, TemplateError> {
         let line =
@@ -281,42 +286,50 @@ impl Names<'_> {
     }
 
     /// Repeats each word that contains a list, once per item. The copies are separated by spaces if
-    /// the word ends in `...`, and by commas if it ends in `,...` or `commas_by_default` is set.
-    /// With commas, a `name=` prefix is not repeated.
-    fn with_lists_in_words(&self, text: &str, commas_by_default: bool) -> String {
+    /// the word ends in `...`, by the separator if it ends in one such as `;...`, and otherwise by
+    /// commas if `commas_by_default` is set. Only spaces repeat a `name=` prefix.
+    fn with_lists_in_words(&self, mut text: &str, commas_by_default: bool) -> String {
         let ends_word = |c: char| c.is_whitespace() || "\"'`;&|()<>[]".contains(c);
 
         let mut out = String::new();
-        for piece in text.split_inclusive(ends_word) {
-            let word = piece.trim_end_matches(ends_word);
-            let separator = &piece[word.len()..];
-            out += &self.repeat_word(word, commas_by_default);
-            out += separator;
+        while !text.is_empty() {
+            let mut length = text.find(ends_word).unwrap_or(text.len());
+            if self.has_list(&text[..length]) {
+                // A separator such as `;` would otherwise end the word.
+                if let Some(rest) =
+                    text[length..].trim_start_matches(SEPARATORS).strip_prefix(SEVERAL)
+                {
+                    length = text.len() - rest.len();
+                }
+                out += &self.repeat_word(&text[..length], commas_by_default);
+            } else {
+                out += &text[..length];
+            }
+
+            let mut rest = text[length..].chars();
+            out.extend(rest.next());
+            text = rest.as_str();
         }
         out
     }
 
-    /// Like [`Names::with_lists_in_words`], for a single word.
-    fn repeat_word(&self, word: &str, commas_by_default: bool) -> String {
-        let has_list = template::names(word).iter().any(|name| self.list(name).is_some());
-        if !has_list {
-            return word.to_string();
-        }
+    fn has_list(&self, word: &str) -> bool {
+        template::names(word).iter().any(|name| self.list(name).is_some())
+    }
 
-        if let Some(word) = word.strip_suffix(",...") {
-            self.repeat_with_commas(word)
-        } else if let Some(word) = word.strip_suffix(SEVERAL) {
-            self.copies(word).join(" ")
-        } else if commas_by_default {
-            self.repeat_with_commas(word)
-        } else {
-            word.to_string()
+    /// Like [`Names::with_lists_in_words`], for a single word with a list.
+    fn repeat_word(&self, word: &str, commas_by_default: bool) -> String {
+        match word.strip_suffix(SEVERAL).map(split_separator) {
+            Some((unit, "")) => self.copies(unit).join(" "),
+            Some((unit, separator)) => self.repeat_with(unit, separator),
+            None if commas_by_default => self.repeat_with(word, ","),
+            None => word.to_string(),
         }
     }
 
-    fn repeat_with_commas(&self, word: &str) -> String {
+    fn repeat_with(&self, word: &str, separator: &str) -> String {
         let (prefix, unit) = word.split_at(prefix_length(word));
-        format!("{prefix}{}", self.copies(unit).join(","))
+        format!("{prefix}{}", self.copies(unit).join(separator))
     }
 
     /// Expands a shell script. Fails if a value is secret or would need quoting.
@@ -443,7 +456,7 @@ impl Names<'_> {
         template::names(word).into_iter().any(|name| self.text(&format!("{{{name}}}")).is_empty())
     }
 
-    /// Expands one command line word. It becomes a script, a comma-separated list, or several
+    /// Expands one command line word. It becomes a script, a list with separators, or several
     /// arguments if it ends in `...`.
     fn add_word(&self, word: &str, words: &mut Vec<String>) -> Result<(), TemplateError> {
         if shell::is_script_after(words, word) {
@@ -453,20 +466,20 @@ impl Names<'_> {
 
         let unit = word.strip_suffix(SEVERAL).filter(|unit| !template::names(unit).is_empty());
         match unit {
-            Some(unit) => match unit.strip_suffix(',') {
-                Some(unit) => words.push(self.expand_option(unit)),
-                None => words.extend(self.expand_to_arguments(unit)?),
+            Some(unit) => match split_separator(unit) {
+                (unit, "") => words.extend(self.expand_to_arguments(unit)?),
+                (unit, separator) => words.push(self.expand_option(unit, separator)),
             },
-            None if word.starts_with('-') => words.push(self.expand_option(word)),
+            None if word.starts_with('-') => words.push(self.expand_option(word, ",")),
             None => words.push(self.expand(word).join(",")),
         }
         Ok(())
     }
 
     /// Expands `--option=LIST` to one argument, in which the option is not repeated.
-    fn expand_option(&self, word: &str) -> String {
+    fn expand_option(&self, word: &str, separator: &str) -> String {
         let (option, unit) = word.split_at(prefix_length(word));
-        format!("{option}{}", self.expand(unit).join(","))
+        format!("{option}{}", self.expand(unit).join(separator))
     }
 
     /// Expands the text before `...` into arguments. A lone setting is split into words, and a list
@@ -489,6 +502,11 @@ fn format_address(address: SocketAddr, part: &str) -> String {
         ("ipv6" | "host", ip) => ip.to_string(),
         _ => address.to_string(),
     }
+}
+
+/// Splits the text before a `...` into the part to repeat and the separator, which may be empty.
+fn split_separator(text: &str) -> (&str, &str) {
+    text.split_at(text.trim_end_matches(SEPARATORS).len())
 }
 
 /// Returns the length of a word's `name=` prefix, or 0 if it has none or the prefix contains a
@@ -606,6 +624,17 @@ mod tests {
         assert_eq!(words("kv {n3.agent.dial.port}"), "kv 702");
         assert_eq!(words("kv [--peer {others.id}]... x"), "kv --peer 1 --peer 3 x");
         assert_eq!(words("kv [--spare {spares.id}]... x"), "kv x");
+    }
+
+    #[test]
+    fn a_list_can_have_any_separator() {
+        assert_eq!(words("kv --peers={all.index},{all.node};..."), "kv --peers=0,n1;1,n2;2,n3");
+        assert_eq!(words("kv '{others.id} | ...' {index}"), "kv 1 | 3 1");
+        assert_eq!(words(r#"sh -c 'kv "{others.id};..."; x'"#), r#"sh -c kv "1;3"; x"#);
+        assert_eq!(words("sh -c 'kv {others.id}; x ...'"), "sh -c kv 1,3; x ...");
+
+        let file = with_names(|names| names.file("a = [{all.id}, ...]\nb={all.id}+...", false));
+        assert_eq!(file.unwrap(), "a = [1, 2, 3]\nb=1+2+3\n");
     }
 
     #[test]

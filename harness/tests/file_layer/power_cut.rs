@@ -47,7 +47,7 @@ fn a_node_creates_its_data_directory_and_keeps_what_syncfs_has_synced() {
         .run("duration: 4s")
         .run("sync-before-load: false")
         .run("faults: [{ power-failure: { node: n1, at: 1s, for: 100ms } }]")
-        .ends(UNDECIDED, &["no-crash held", "all data had been synced"]);
+        .ends(UNDECIDED, &["no-crash held", "had no effect: the load"]);
 }
 
 #[test]

@@ -115,8 +115,8 @@ async fn write_and_read_once(driver: &Driver, node: SocketAddr) -> anyhow::Resul
     const VALUE: i64 = 42;
 
     let write = write("splitbrain", VALUE);
-    if !matches!(call(driver, node, &write).await?, Outcome::Ok(_)) {
-        bail!("`{write}` did not succeed");
+    if let Outcome::Fail(reason) | Outcome::Info(reason) = call(driver, node, &write).await? {
+        bail!("`{write}` did not succeed: {reason}");
     }
 
     let read = read("splitbrain");

@@ -15,6 +15,8 @@ use splitbrain_targets::Topology;
 use splitbrain_targets::client::exchange::send;
 use splitbrain_targets::client::http;
 use splitbrain_targets::description::{Description, Request, Response};
+use splitbrain_testbed::cluster::Cluster;
+use splitbrain_testbed::{DataDir, Testbed as _};
 use tokio::time::sleep;
 
 use super::status::Statuses;
@@ -47,18 +49,40 @@ pub struct Unfinished {
     pub error: anyhow::Error,
 }
 
+/// What a probe saw that no target key describes.
+#[derive(Default)]
+pub struct Probed {
+    /// Whether the local nodes accepted writes without keeping any file in `{data}`.
+    pub is_data_empty: bool,
+}
+
 /// Starts `plan`'s cluster, and adds what we learn to `target`, the description that it came from.
 /// After an error, `target` still has everything that we had learned by then.
-pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<(), Unfinished> {
-    let key = if target.get("compose").is_some() { "compose" } else { "run" };
+pub fn probe(pool: &Pool, plan: &PlannedRun, target: &mut Json) -> Result<Probed, Unfinished> {
+    let is_compose = target.get("compose").is_some();
+    let key = if is_compose { "compose" } else { "run" };
 
     let inspected = cluster::with_running(pool, plan, async |run| {
         let client = http::client(TIMEOUT, &Description::default())?;
         let topology = run.cluster.topology();
         let store = Store { client, topology: &topology, nodes: run.cluster.client_nodes() };
-        Ok(store.inspect(pool, target).await)
+        let inspected = store.inspect(pool, target).await;
+
+        let is_data_empty = !is_compose && !has_data(&run.cluster).await;
+        Ok(inspected.map(|()| Probed { is_data_empty }))
     });
     inspected.map_err(|error| Unfinished { key, error })?
+}
+
+/// Returns whether any node has a file in its data directory.
+async fn has_data(cluster: &Cluster) -> bool {
+    for node in cluster.client_nodes() {
+        let listing = cluster.list_data(node, DataDir::Live).await.ok().flatten();
+        if listing.is_some_and(|listing| !listing.files.is_empty()) {
+            return true;
+        }
+    }
+    false
 }
 
 /// A running store.

@@ -103,7 +103,8 @@ impl<'a> SuiteRun<'a> {
             let results = RefCell::new(Ok(Vec::new()));
             let join = || {
                 if let Some(thread) = thread.take() {
-                    *results.borrow_mut() = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                    *results.borrow_mut() =
+                        thread.join().unwrap_or_else(|panic| resume_unwind(panic));
                 }
             };
 

@@ -5,7 +5,18 @@ use splitbrain_runner::suite;
 
 /// The target's keys, in the order and the paragraphs in which a person would write them.
 const PARAGRAPHS: [&[&str]; 3] = [
-    &["like", "compose", "containers", "dependencies", "client-port", "run", "nodes", "leaders"],
+    &[
+        "like",
+        "compose",
+        "containers",
+        "dependencies",
+        "client-port",
+        "run",
+        "ports",
+        "one-by-one",
+        "nodes",
+        "leaders",
+    ],
     &["status", "leader", "id", "role", "leader-roles", "epoch", "applied", "committed"],
     &["driver", "http", "redirect", "fails"],
 ];

@@ -21,10 +21,11 @@ use splitbrain_reports::text::wrapped;
 use splitbrain_results::directory;
 use splitbrain_runner::pool::Pool;
 use splitbrain_runner::probe::cluster::try_preflight;
-use splitbrain_runner::probe::store::{Unfinished, probe};
+use splitbrain_runner::probe::store::{Probed, Unfinished, probe};
 use splitbrain_runner::suite;
 use splitbrain_runner::suite::plan::PlannedRun;
-use splitbrain_targets::embedded;
+use splitbrain_targets::loading::ports_in;
+use splitbrain_targets::{embedded, template};
 use splitbrain_testbed::host::compose::guess;
 use splitbrain_testbed::host::compose::project::Project;
 
@@ -37,7 +38,9 @@ pub(super) struct Args {
     file: PathBuf,
     /// Command that starts a node, such as './kv --id {node} --http {client} --raft {peer} --peers
     /// {others.node}={others.dial}'. Write a repeated option as '[--peer
-    /// {others.node}={others.dial}]...'. If omitted, you are prompted for it
+    /// {others.node}={others.dial}]...', and a list with another separator as '{all.peer};...'.
+    /// {id} counts from 1 and {index} from 0, and {seed.client} is the node to join. A name of your
+    /// own, such as {gossip}, becomes another port. If omitted, you are prompted for it
     #[arg(long, value_name = "COMMAND")]
     run: Option<String>,
     /// Docker Compose file that starts the nodes, instead of --run
@@ -103,15 +106,24 @@ pub(super) fn main(args: &Args) -> CommandResult {
     with_pool(1, &|pool| {
         // The probe adds what it learns about the store to the target.
         let mut target = given_target.clone();
-        let plan = plan(&target, args)?;
-        let probed =
-            if target["like"].is_null() { probe(pool, &plan, &mut target) } else { Ok(()) };
+        let plan = match plan(&target, args) {
+            Ok(plan) => plan,
+            Err(failure) => {
+                // The message points at a line of the file.
+                write_suite(&target, args)?;
+                return Err(failure);
+            }
+        };
+        let probed = if target["like"].is_null() {
+            probe(pool, &plan, &mut target)
+        } else {
+            Ok(Probed::default())
+        };
 
-        let text = file::render(&target);
-        directory::write(&args.file, &text)?;
-        print(&format!("{}wrote {}\n", describe_findings(&target), args.file.display()));
+        print(&describe_findings(&target, probed.as_ref().ok()));
+        let text = write_suite(&target, args)?;
 
-        let checked = probed.and_then(|()| check(pool, &target, args));
+        let checked = probed.and_then(|_| check(pool, &target, args));
         if let Err(Unfinished { key, error }) = checked {
             let error = format!("error: {error:#}\n{}", advice(key, &text, args));
             return Err(Failure::new(ExitCode::Environment, error));
@@ -122,6 +134,14 @@ pub(super) fn main(args: &Args) -> CommandResult {
         print(&format!("next: splitbrain run {}\n", args.file.display()));
         Ok(ExitCode::Pass)
     })
+}
+
+/// Writes the suite file, and returns its text.
+fn write_suite(target: &Json, args: &Args) -> anyhow::Result<String> {
+    let text = file::render(target);
+    directory::write(&args.file, &text)?;
+    print(&format!("wrote {}\n", args.file.display()));
+    Ok(text)
 }
 
 /// Plans a test without faults, from the text that the file has for this target.
@@ -200,7 +220,7 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
             let example = "./kv --id {node} --http {client} --raft {peer} --peers {others.node}={others.dial}";
             let run =
                 or_prompt(&args.run, "--run or --compose", "Command that starts a node", example)?;
-            json!({ "nodes": args.nodes, "run": run })
+            local_target(&run, args.nodes)
         }
     };
 
@@ -224,15 +244,48 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
     Ok(target)
 }
 
-/// Describes what the probe has added to the target.
-fn describe_findings(target: &Json) -> String {
+/// Builds the target for nodes that the command `run` starts, with the keys that its placeholders
+/// imply.
+fn local_target(run: &str, nodes: u32) -> Json {
+    let mut target = json!({ "nodes": nodes, "run": run });
+    let names = template::names(run);
+
+    // Without `{client}`, an unknown name such as `{address}` is more likely meant as that one.
+    let ports = ports_in(run);
+    if !ports.is_empty() && names.iter().any(|name| name.starts_with("client")) {
+        target["ports"] = json!(ports);
+    }
+    if nodes > 1 && names.iter().any(|name| name.starts_with("seed.")) {
+        target["one-by-one"] = json!("first-start");
+    }
+    target
+}
+
+/// Describes what we have added to the target, and what else the probe saw.
+fn describe_findings(target: &Json, probed: Option<&Probed>) -> String {
     let mut text = String::new();
     let mut add = |key: &str, finding: &str| {
         text += &(wrapped(&format!("  {key:9}  "), finding).join("\n") + "\n");
     };
 
+    for port in target["ports"].as_array().into_iter().flatten() {
+        add(
+            "ports",
+            &format!("`{{{}}}` is an additional address on each node", template::plain(port)),
+        );
+    }
+    if target.get("one-by-one").is_some() {
+        add("start", "one node at a time, so that the seed is running when the others join it");
+    }
+    if probed.is_some_and(|probed| probed.is_data_empty) {
+        add(
+            "data",
+            "the store wrote no file in `{data}`, and disk faults reach no other directory. Pass `{data}` as its data directory, or start it there as docs/reference/file-layer.md explains",
+        );
+    }
+
     let read = &target["http"]["read"];
-    let Some(value) = read.get("value").or(target.get("driver")) else { return String::new() };
+    let Some(value) = read.get("value").or(target.get("driver")) else { return text };
     if read.is_object() {
         add("value", &format!("at {value} in the response to a read"));
     }

@@ -189,6 +189,15 @@ impl Answer {
     }
 }
 
+/// Turns a store's error message into one short line without secrets, which a reason can quote.
+pub(super) fn one_line(message: &str) -> String {
+    const CHARACTERS_MAX: usize = 160;
+
+    let masked = splitbrain_results::secret::masked(message);
+    let words: Vec<&str> = masked.split_whitespace().take(CHARACTERS_MAX).collect();
+    splitbrain_results::logs::printable(&words.join(" "), CHARACTERS_MAX)
+}
+
 /// Parses one transaction step's result.
 fn step_reply(step: &Step, result: &Json) -> Result<StepReply, Invalid> {
     Ok(match step {

@@ -32,7 +32,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use super::answer::{Answer, malformed};
+use super::answer::{Answer, malformed, one_line};
 use crate::description::request::Response;
 use crate::program::find_program;
 use crate::{Child, Client, Launcher, RequestError, Topology};
@@ -367,7 +367,7 @@ fn decode_answer(op: &Op, mut answer: Json, text: &str) -> Option<Outcome> {
         };
     }
 
-    let reason = |why: &Json| Reason::new(secret::masked(why.as_str().unwrap_or("not-told")));
+    let reason = |why: &Json| Reason::new(one_line(why.as_str().unwrap_or("not-told")));
     // A response must have exactly one of `ok`, `failed`, `unknown` and `malformed`.
     match outcome_fields {
         [Some(Json::Bool(true)), None, None, None] => {

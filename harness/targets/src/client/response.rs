@@ -11,11 +11,14 @@ use serde_json::{Value as Json, json};
 use splitbrain_history::operation::{Op, OpKind, Outcome, Reason};
 use splitbrain_results::secret;
 
-use super::answer::{Answer, malformed};
+use super::answer::{Answer, malformed, one_line};
 use super::http::HttpClient;
 use crate::description::REDIRECT_BY_LOCATION;
 use crate::description::request::{NO_CONTENT, Request, Response, ResponseCheck, find, pointer};
 use crate::template;
+
+/// The longest error message that we turn into a code.
+const CODE_MAX: usize = 40;
 
 impl HttpClient {
     /// Extracts a response's fields. If the response is unsuccessful or malformed, the error is the
@@ -270,7 +273,8 @@ impl ResponseReader<'_> {
         Some(self.response.find(&pointer(at, &values)))
     }
 
-    /// Returns an error response's reason as a short slug, so that we can count errors by reason.
+    /// Returns an error response's reason. A short error field becomes a code, such as `no-leader`.
+    /// Otherwise the code is the status, and we quote the error field or the whole body.
     fn reason(&self) -> Reason {
         let response = self.response;
         if response.status == reqwest::StatusCode::TOO_MANY_REQUESTS {
@@ -288,12 +292,16 @@ impl ResponseReader<'_> {
         let text = secret::masked(&template::plain(&field));
         // Drop a prefix that names the server.
         let message = text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest);
-        let short: String = message.chars().take(40).collect();
-        let slug = short.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let slug = message.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let slug = slug.trim_matches('-');
+        if (1..=CODE_MAX).contains(&slug.len()) {
+            return Reason::new(slug);
+        }
 
-        match slug.trim_matches('-') {
-            "" => Reason::new(format!("status-{}", response.status)),
-            slug => Reason::new(slug),
+        let status = response.status;
+        match one_line(if slug.is_empty() { &response.text } else { &text }).as_str() {
+            "" => Reason::new(format!("status-{status}")),
+            quoted => Reason::new(format!("status-{status}: {quoted}")),
         }
     }
 }

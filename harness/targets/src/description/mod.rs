@@ -31,6 +31,7 @@ mod launch;
 pub(crate) mod merge;
 pub(crate) mod network_needs;
 pub(crate) mod node_kinds;
+pub mod program_name;
 pub(crate) mod request;
 pub(crate) mod services;
 mod status;
@@ -47,7 +48,6 @@ pub use self::task::Task;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -182,21 +182,9 @@ impl Description {
 
     /// Returns `name`, falling back to the node program's name.
     pub fn name(&self) -> String {
-        let name = self.general.name.clone().or_else(|| self.program_name());
+        let program = || program_name::in_command(self.node_commands().next()?);
+        let name = self.general.name.clone().or_else(program);
         name.unwrap_or_else(|| "cluster".to_string())
-    }
-
-    /// Returns the node program's file name, or its script's name if the program is an interpreter.
-    fn program_name(&self) -> Option<String> {
-        const INTERPRETERS: [&str; 6] = ["python3", "python", "node", "java", "sh", "bash"];
-        let line = self.node_commands().next()?;
-        let mut words = line.split_whitespace().map(|word| word.trim_matches(['\'', '"']));
-        let word = words.find(|word| !word.starts_with('-') && !INTERPRETERS.contains(word))?;
-
-        // A path with special characters is written as a placeholder.
-        let decoded = template::names(word).into_iter().next().and_then(template::path);
-        let program = Path::new(decoded.as_deref().unwrap_or(word));
-        Some(program.file_name()?.to_str()?.to_string())
     }
 
     /// Returns the members' command lines: the top-level `run`, and each kind's `run`.

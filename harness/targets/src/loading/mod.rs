@@ -23,5 +23,6 @@ pub(crate) mod spec;
 pub mod standalone;
 
 pub use self::catalog::{BUILTIN, Bug, Profile, StoreMetadata, Switch};
+pub use self::placeholders::ports_in;
 pub use self::problems::NameChecker;
 pub use self::spec::{DEFAULT_NODES, SPARES, TargetSpec, VALUE_SIZE};

@@ -21,7 +21,7 @@ const ADDRESSES: [&str; 4] = ["client", "peer", "dial", "advertised"];
 /// The words that select one node by its relation to this node or to the request.
 const RELATIVES: [&str; 4] = ["seed", "previous", "next", "member"];
 /// A process's properties other than its addresses.
-const PROCESS_PROPERTIES: [&str; 5] = ["node", "id", "folder", "data", "log"];
+const PROCESS_PROPERTIES: [&str; 6] = ["node", "id", "index", "folder", "data", "log"];
 /// The names that have a value before any node exists.
 const BEFORE_CLUSTER: [&str; 5] = ["installed", "nodes", "set", "splitbrain", "user"];
 /// A running cluster's properties.
@@ -40,6 +40,27 @@ pub(super) fn reserved_names() -> Vec<&'static str> {
         &others,
     ];
     groups.concat()
+}
+
+/// Returns the names in a node's command line that can only mean ports, such as `raft` in
+/// `{raft.port}` or `{others.raft.dial}`. A name that resembles one of ours is probably a typo.
+pub fn ports_in(command: &str) -> Vec<&str> {
+    let reserved = reserved_names();
+    let selects_nodes = |word: &&str| {
+        LISTS.contains(word) || RELATIVES.contains(word) || word.parse::<NodeId>().is_ok()
+    };
+
+    let mut ports = Vec::new();
+    for name in template::names(command).into_iter().filter(|name| template::path(name).is_none()) {
+        if let Some(word) = name.split('.').find(|word| !selects_nodes(word))
+            && !reserved.contains(&word)
+            && nearest(word, reserved.iter().copied()).is_none()
+            && !ports.contains(&word)
+        {
+            ports.push(word);
+        }
+    }
+    ports
 }
 
 /// Checks one target's placeholders.
@@ -94,15 +115,39 @@ impl NameChecker<'_> {
             "this target's nodes are not local processes".to_string()
         } else if name.starts_with("env.") {
             "a variable name consists of letters, digits and `_`".to_string()
-        } else if let Some(meant) = nearest(name, self.names(scope)) {
+        } else if let Some(meant) = self.meant(name, scope) {
             format!("did you mean `{{{meant}}}`?")
         } else if matches!(scope, Scope::Node(_)) && name.contains("addr") {
             "a node listens for clients at `{client}`, and for other nodes at `{peer}`".to_string()
         } else if scope == Scope::Setting {
             format!("write `{{{name}:literal}}` for the text")
+        } else if matches!(scope, Scope::Node(_)) {
+            format!(
+                "the usual names are `{{node}}`, `{{id}}`, `{{index}}`, `{{client}}`, `{{peer}}`, \
+                 `{{data}}` and `{{others.dial}}`. Declare another port under `ports` or a setting \
+                 under `set`, or write `{{{name}:literal}}` for the text"
+            )
         } else {
             format!("declare it under `set`, or write `{{{name}:literal}}` for the text")
         }
+    }
+
+    /// Returns the valid name that is nearest to `name`, such as `others.dial` for `other.dial`.
+    fn meant(&self, name: &str, scope: Scope) -> Option<String> {
+        let Launch { ports, sidecars, .. } = &self.description.launch;
+        let mut known = reserved_names();
+        known.extend(ports.iter().chain(sidecars.keys()).map(String::as_str));
+
+        let mut words: Vec<&str> = name.split('.').collect();
+        for word in words.iter_mut().filter(|word| !known.contains(word)) {
+            *word = nearest(word, known.iter().copied()).unwrap_or(word);
+        }
+
+        let corrected = words.join(".");
+        if words.len() > 1 && self.has(&corrected, scope) {
+            return Some(corrected);
+        }
+        nearest(name, self.names(scope)).map(String::from)
     }
 
     /// Returns whether a word combines different node lists, such as `all` and `others`. We can't
@@ -255,5 +300,16 @@ fn describe_scope(scope: Scope) -> &'static str {
         Scope::Client(_) => "in this request",
         Scope::Step => "in a transaction",
         Scope::Consistency => "in `consistency`",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_names_in_a_command_are_ports_unless_they_look_like_typos() {
+        let command = "kv {client} {raft.port} {others.raft.dial} {n1.gossip} {clinet} {env.HOME}";
+        assert_eq!(ports_in(command), ["raft", "gossip"]);
     }
 }

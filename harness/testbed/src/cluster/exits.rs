@@ -203,7 +203,11 @@ impl Cluster {
     /// it.
     pub async fn exit_before_ready(&self) -> String {
         let (node, status) = self.unexpected_exit().await;
-        self.describe_exit(node, status, "before it was ready").await.to_string()
+        let mut failure = self.describe_exit(node, status, "before it was ready").await;
+        if node != self.topology.first() && super::seed::is_unawaited(self.target.description()) {
+            failure.details += "\n  = help: if this node needs a running seed, add `one-by-one: first-start` to the target";
+        }
+        failure.to_string()
     }
 
     /// Waits for the first exit that neither the harness nor a fault explains.
@@ -225,7 +229,7 @@ impl Cluster {
         self.latest_output(node).await.failure(summary, "")
     }
 
-    /// Says what a process runs: a Compose service, a sidecar, or a program's path.
+    /// Says what a process runs: a Compose service, a sidecar, a script or a program's path.
     fn describe_program(&self, node: NodeId) -> String {
         let description = self.target.description();
         if let Some(service) = description.containers.nodes.get(usize::from(node.0) - 1) {
@@ -239,6 +243,9 @@ impl Cluster {
         }
 
         let target = self.target_of(node).unwrap_or_else(|_| self.target.clone());
+        if splitbrain_targets::description::program_name::is_launcher(target.program()) {
+            return target.name().to_string();
+        }
         target.program().display().to_string()
     }
 }

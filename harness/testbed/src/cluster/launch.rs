@@ -59,6 +59,7 @@ impl Cluster {
             service.launch_as_service(name).await?;
         }
         self.forward_service_ports()?;
+        self.learn_indexes();
 
         if !self.target.description().external.urls.is_empty() {
             return self.database.prepare().await;
@@ -87,6 +88,19 @@ impl Cluster {
         self.fetch_logs().await?;
 
         self.form_cluster(after).await
+    }
+
+    /// If the store only knows its nodes by `{index}`, then "1" in a status or a redirect means n2.
+    fn learn_indexes(&self) {
+        let mentions = |property: &str| {
+            self.target.description().mentions(|name| name.rsplit('.').next() == Some(property))
+        };
+        if mentions("index") && !mentions("id") {
+            let nodes = self.target.initial_nodes().chain(self.target.spare_nodes());
+            for (index, node) in nodes.enumerate() {
+                self.topology.learn(index.to_string(), node);
+            }
+        }
     }
 
     /// Runs the `after` steps, and then the target's `after-each` steps.

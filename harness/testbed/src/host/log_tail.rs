@@ -5,13 +5,15 @@
 //! them.
 
 use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use splitbrain_record::{Diagnostic, TargetFailure};
 use splitbrain_results::nofollow::{self, Access};
 use splitbrain_results::secret;
 use splitbrain_targets::LOGS;
 
+pub use super::crash_cause::is_error;
+use super::crash_cause::{error_line, fatal_line, is_shown};
 use super::stack_trace::own_frames;
 
 /// How many lines we quote. Most programs report an error in one line, and a panic takes three.
@@ -20,69 +22,38 @@ const LINES: usize = 5;
 /// How many bytes we search. Some programs print their whole usage text after the error.
 const BYTES: u64 = 16 * 1024;
 
-/// Substrings that mark a line as an error message.
-const ERROR_MARKERS: [&str; 11] = [
-    "error",
-    "fatal",
-    "panic",
-    "invalid",
-    "unknown",
-    "unrecognized",
-    "unexpected",
-    "not defined",
-    "cannot",
-    "failed",
-    "denied",
-];
-
-/// Substrings that mark a program's dying message. None of them appears in its stack frames.
-const FATAL_MARKERS: [&str; 7] =
-    ["panic: ", "fatal error: ", "panicked at ", "\"panic\"", "\"fatal\"", "[ftl]", "[fatal]"];
-
-/// Returns the last fatal error message in `text`.
-pub fn fatal_line(text: &str) -> Option<String> {
-    let is_fatal =
-        |line: &&str| FATAL_MARKERS.iter().any(|marker| line.to_lowercase().contains(marker));
-    let lines: Vec<&str> = text.lines().collect();
-    let index = lines.iter().rposition(is_fatal)?;
-
-    // Rust prints a panic's location on one line, and its message on the next.
-    let count = if lines[index].ends_with(':') { 2 } else { 1 };
-    Some(lines[index..].iter().take(count).copied().collect::<Vec<_>>().join(" "))
-}
+/// How many bytes we search for a crash's cause. Go can print every goroutine's stack after it.
+const CAUSE_BYTES: u64 = 1024 * 1024;
 
 /// Returns the line that most likely explains why the node in `directory` crashed. We search far
 /// back, because the node may have restarted since. `is_routine` recognizes errors that a healthy
 /// node also logs.
 pub fn crash_line(directory: &Path, is_routine: impl Fn(&str) -> bool) -> Option<String> {
-    let fatal = |file: &&str| fatal_line(&tail(&directory.join(file), 16 * BYTES).ok()?);
-    let last_error = || {
-        let text = LOGS.map(|log| output_since(&directory.join(log), 0)).join("\n");
-        let errors =
-            text.lines().filter(|line| is_shown(line) && is_error(line) && !is_routine(line));
-        let errors: Vec<_> = errors.map(String::from).collect();
-        most_telling(&errors[errors.len().saturating_sub(LINES)..]).cloned()
-    };
-    LOGS.iter().rev().find_map(fatal).or_else(last_error)
+    cause_since(&LOGS.map(|log| (directory.join(log), 0)), is_routine)
+}
+
+/// Returns the line that most likely explains a failure, given the logs and the offsets at which to
+/// start. A later log takes precedence.
+fn cause_since(logs: &[(PathBuf, u64)], is_routine: impl Fn(&str) -> bool) -> Option<String> {
+    let fatal = |(log, since): &(PathBuf, u64)| fatal_line(&output_since(log, *since, CAUSE_BYTES));
+    logs.iter().rev().find_map(fatal).or_else(|| {
+        let texts: Vec<_> =
+            logs.iter().map(|(log, since)| output_since(log, *since, BYTES)).collect();
+        error_line(&texts.join("\n"), is_routine)
+    })
 }
 
 /// Returns the innermost frames in the store's own code, for the crash that logged `line`.
 pub fn crash_frames(directory: &Path, line: &str) -> Vec<String> {
-    let logs = LOGS.map(|log| tail(&directory.join(log), 16 * BYTES).unwrap_or_default());
+    let logs = LOGS.map(|log| tail(&directory.join(log), CAUSE_BYTES).unwrap_or_default());
     let mut frames = logs.iter().map(|log| own_frames(&secret::masked(log), &secret::masked(line)));
     frames.rfind(|frames| !frames.is_empty()).unwrap_or_default()
 }
 
-/// Returns whether a line looks like an error message.
-pub fn is_error(line: &str) -> bool {
-    let lowercase = line.to_lowercase();
-    is_exception(line) || ERROR_MARKERS.iter().any(|error| lowercase.contains(error))
-}
-
-/// Returns a log's last lines, indented to continue an error message. If none of them looks like an
-/// error, we prepend the most recent line that does.
+/// Returns a log's last lines, indented to continue an error message. If the line that explains the
+/// failure is not among them, we prepend it.
 pub fn log_tail(log: &Path) -> String {
-    quote(&last_lines(&output_since(log, 0)))
+    quote(&last_lines(log, 0))
 }
 
 fn quote(lines: &[String]) -> String {
@@ -92,45 +63,27 @@ fn quote(lines: &[String]) -> String {
     }
 }
 
-/// Returns the tail of what was written to a log since the offset `since`.
-fn output_since(log: &Path, since: u64) -> String {
+/// Returns the last `limit` bytes of what was written to a log since the offset `since`.
+fn output_since(log: &Path, since: u64, limit: u64) -> String {
     let added = log.metadata().map_or(0, |file| file.len().saturating_sub(since));
-    secret::masked(&tail(log, added.min(BYTES)).unwrap_or_default())
+    secret::masked(&tail(log, added.min(limit)).unwrap_or_default())
 }
 
 /// Returns the lines that [`log_tail`] quotes.
-fn last_lines(text: &str) -> Vec<String> {
+fn last_lines(log: &Path, since: u64) -> Vec<String> {
+    let text = output_since(log, since, BYTES);
     let lines: Vec<&str> = text.lines().map(str::trim_end).filter(|line| is_shown(line)).collect();
-    let (before, last) = lines.split_at(lines.len().saturating_sub(LINES));
+    let last = &lines[lines.len().saturating_sub(LINES)..];
 
-    let mut shown: Vec<&str> = Vec::new();
-    if !last.iter().any(|line| is_error(line))
-        && let Some(error) = before.iter().rfind(|line| is_error(line))
+    let mut shown = Vec::new();
+    // A Rust panic's cause is joined from two lines, so we only compare its beginning.
+    if let Some(cause) = cause_since(&[(log.into(), since)], |_| false)
+        && !last.iter().any(|line| cause.starts_with(line))
     {
-        shown.extend([*error, "..."]);
+        shown.extend([cause, "...".to_string()]);
     }
-    shown.extend(last.iter().copied());
-    shown.into_iter().map(str::to_string).collect()
-}
-
-/// Returns whether a line is worth showing: it is neither empty nor a stack frame.
-fn is_shown(line: &str) -> bool {
-    let line = line.trim_start();
-    !line.is_empty() && !line.starts_with("at ") && !line.starts_with("... ")
-}
-
-/// Returns the line that most likely explains a failure. We prefer an exception, because programs
-/// often follow it with a generic error that is the same for every cause.
-fn most_telling(lines: &[String]) -> Option<&String> {
-    let exception = lines.iter().rfind(|line| is_exception(line));
-    exception.or_else(|| lines.iter().rfind(|line| is_error(line))).or(lines.last())
-}
-
-/// Returns whether a line starts with an exception name, as Java and Python print it.
-fn is_exception(line: &str) -> bool {
-    let line = line.strip_prefix("Caused by: ").unwrap_or(line);
-    let name = line.split_once(": ").map_or(line, |(name, _)| name);
-    !name.contains(' ') && (name.ends_with("Exception") || name.ends_with("Error"))
+    shown.extend(last.iter().map(|line| line.to_string()));
+    shown
 }
 
 /// The last lines from a node's logs.
@@ -147,14 +100,12 @@ impl LogTail {
     /// output and only print warnings to standard error. `since` holds the log offsets at which the
     /// latest process started.
     pub fn read(directory: &Path, since: [u64; 2]) -> LogTail {
-        let texts = [0, 1].map(|index| output_since(&directory.join(LOGS[index]), since[index]));
-        let stdout = last_lines(&texts[0]);
-        let stderr = last_lines(&texts[1]);
+        let logs = [0, 1].map(|index| (directory.join(LOGS[index]), since[index]));
+        let [stdout, stderr] = logs.each_ref().map(|(log, since)| last_lines(log, *since));
         let quoted = quote_logs(directory, &stdout, &stderr).to_string();
 
-        let lines = [stdout, stderr].concat();
-        let fatal = fatal_line(&texts.join("\n"));
-        let error_line = fatal.or_else(|| most_telling(&lines).cloned());
+        let last_line = stderr.last().or(stdout.last()).cloned();
+        let error_line = cause_since(&logs, |_| false).or(last_line);
         LogTail { error_line, quoted }
     }
 
@@ -205,17 +156,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cause_of_an_exception_explains_more_than_a_later_error() {
-        let lines = [
-            "java.lang.RuntimeException: Unable to run the server",
-            "Caused by: java.io.IOException: No snapshot found",
-            "[main] ERROR Exiting with code 1",
-        ];
-        let lines = lines.map(String::from);
+    fn a_go_crash_is_found_above_a_long_dump_of_goroutines() {
+        let directory = tempfile::tempdir().unwrap();
+        let dump = "goroutine 9 [select]:\nruntime.gopark(0x0)\n\t/go/proc.go:398\n".repeat(2_000);
+        let cause = "fatal error: concurrent map writes";
+        std::fs::write(directory.path().join(LOGS[1]), format!("{cause}\n\n{dump}")).unwrap();
 
-        assert_eq!(most_telling(&lines), Some(&lines[1]));
-        assert!(is_error(&lines[1]));
-        assert_eq!(most_telling(&lines[2..]), Some(&lines[2]));
+        let tail = LogTail::read(directory.path(), [0, 0]);
+
+        assert_eq!(tail.error_line.as_deref(), Some(cause));
+        assert!(tail.quoted.contains(cause), "{}", tail.quoted);
     }
 
     #[test]

@@ -13,6 +13,7 @@
 pub(crate) mod breakpoints;
 pub mod compose;
 pub(crate) mod container;
+mod crash_cause;
 pub(crate) mod detached;
 pub(crate) mod exit_kind;
 pub(crate) mod external;

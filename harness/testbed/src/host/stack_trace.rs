@@ -14,7 +14,7 @@
 //!         /src/kv/fsm.go:41 +0x1d
 //! ```
 //!
-//! We know the formats of Go, Java, Python and Rust. The frames only group and title failures.
+//! We know the formats of Go, Java, Node.js, Python and Rust. The frames only group and title failures.
 
 /// How many frames identify a crash. The first may be a helper that many callers share.
 const FRAMES: usize = 2;
@@ -40,7 +40,7 @@ pub(super) fn own_frames(log: &str, message: &str) -> Vec<String> {
     let Some(index) = lines.iter().rposition(is_message) else { return Vec::new() };
     let (before, after) = lines.split_at(index);
 
-    let languages = [rust(after), go(after), java(after), python(before)];
+    let languages = [rust(after), go(after), node(after), java(after), python(before)];
     let mut frames = languages.into_iter().find(|frames| !frames.is_empty()).unwrap_or_default();
     frames.truncate(FRAMES);
     frames
@@ -78,11 +78,25 @@ fn is_go_library(function: &str, location: &str) -> bool {
     (is_standard && package != "main") || GO_LOGGERS.iter().any(|logger| function.contains(logger))
 }
 
+/// Parses the lines like `at open (/srv/kv.js:12:7)` below an exception. The runtime's own frames
+/// have no absolute path.
+fn node(lines: &[&str]) -> Vec<String> {
+    let frame = |call: &str| {
+        let (function, location) = call.split_once(" (").unwrap_or(("<anonymous>", call));
+        let location = location.trim_start_matches("file://").trim_end_matches([')', ' ', '{']);
+        location.starts_with('/').then(|| format!("{function} ({})", file_name(location)))
+    };
+    let calls = lines[1..].iter().map_while(|line| line.trim_start().strip_prefix("at "));
+    calls.filter_map(frame).collect()
+}
+
 /// Parses the lines like `at kv.Log.append(Log.java:12)` below an exception.
 fn java(lines: &[&str]) -> Vec<String> {
     let calls = lines[1..].iter().map_while(|line| line.trim_start().strip_prefix("at "));
     // A call may start with its module, as in `java.base/java.util.Objects`.
-    let own = calls.filter(|call| !JAVA_RUNTIME.iter().any(|package| call.starts_with(package)));
+    let own = calls.filter(|call| {
+        !call.contains("node:") && !JAVA_RUNTIME.iter().any(|package| call.starts_with(package))
+    });
     own.map(String::from).collect()
 }
 
@@ -138,6 +152,20 @@ Caused by: java.io.EOFException
         assert_eq!(
             own_frames(log, "Caused by: java.io.EOFException"),
             ["kv.Log.open(Log.java:31)"]
+        );
+    }
+
+    #[test]
+    fn node_js_frames_skip_the_runtime() {
+        let log = "\
+Error: no log
+    at Object.openSync (node:fs:573:18)
+    at recover (/srv/kv.js:12:7)
+    at file:///srv/main.js:3:1 {
+";
+        assert_eq!(
+            own_frames(log, "Error: no log"),
+            ["recover (kv.js:12:7)", "<anonymous> (main.js:3:1)"]
         );
     }
 

@@ -21,6 +21,14 @@ pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) ->
     if let Some(why) = run.network.evading(&fault.links) {
         return Effect::None(why);
     }
+    // If the injector saw no effect, it can't tell synced data from data that is somewhere else.
+    if matches!(fault.effect, Effect::None(_))
+        && fault.began().is_some()
+        && fault.on_data.is_some_and(OnData::is_in_data_directory)
+        && let Some(why) = why_missed(fault, run)
+    {
+        return Effect::None(why);
+    }
     let (Effect::Seen(seen), Some(began)) = (&fault.effect, fault.requested) else {
         return fault.effect.clone();
     };

@@ -92,8 +92,7 @@ fn main_error(requests: &[&Operation]) -> Option<String> {
     for request in requests {
         let reason = match &request.outcome {
             Outcome::Ok(_) => continue,
-            Outcome::Fail(reason) => reason.clone(),
-            Outcome::Info(reason) => reason.word(),
+            Outcome::Fail(reason) | Outcome::Info(reason) => reason.generalized(),
         };
         *counts.entry(reason).or_insert(0) += 1;
     }

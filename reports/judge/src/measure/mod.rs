@@ -116,7 +116,7 @@ pub fn measured_faults(run: MeasureInput<'_>) -> Vec<FaultRecord> {
     let doubt = Doubt::new(events, faults);
     let restart = events.iter().find(|record| record.event == Event::Phase(Phase::Restart));
     let until_restart = Window { from: load.from, to: restart.map_or(END, |record| record.us) };
-    let outages = Outages::new(history, &cluster.groups, until_restart);
+    let outages = Outages::new(history, &cluster.groups, until_restart, load.to);
     let recoveries = Recoveries::new(run, &outages);
 
     let mut measured = Vec::new();

@@ -41,11 +41,11 @@ impl Tally {
             Outcome::Ok(_) => self.ok += 1,
             Outcome::Fail(reason) => {
                 self.fail += 1;
-                *self.reasons.entry(reason.clone()).or_default() += 1;
+                *self.reasons.entry(reason.generalized()).or_default() += 1;
             }
             Outcome::Info(reason) => {
                 self.info += 1;
-                *self.reasons.entry(reason.word()).or_default() += 1;
+                *self.reasons.entry(reason.generalized()).or_default() += 1;
             }
         }
     }

@@ -19,14 +19,17 @@ use super::{END, Window};
 pub(super) const STABLE: Micros = Micros(500_000);
 
 /// The gaps in writes, for the whole store and for each group.
-pub struct Outages(pub(super) Vec<(GroupId, Vec<Gap>)>);
+pub struct Outages {
+    pub(super) gaps: Vec<(GroupId, Vec<Gap>)>,
+    load_end: Micros,
+}
 
 impl Outages {
     /// Finds the gaps in `period`, which runs from the load's start to the final restart.
-    pub fn new(history: &History, groups: &Groups, period: Window) -> Outages {
+    pub fn new(history: &History, groups: &Groups, period: Window, load_end: Micros) -> Outages {
         let mut all = gaps::by_group(history, groups, period);
         all.push((GroupId::DEFAULT, gaps::in_writes(&history.operations, period)));
-        Outages(all)
+        Outages { gaps: all, load_end }
     }
 
     /// Returns the outage of `fault`, which is one of `faults`, and the group that it hit hardest.
@@ -45,14 +48,15 @@ impl Outages {
 
         let mut longest = Interval::ZERO;
         let mut hardest_hit = GroupId::DEFAULT;
-        for (group, gaps) in &self.0 {
+        for (group, gaps) in &self.gaps {
             let own = gaps.iter().filter(|gap| gap.possible.to > since.from);
             for gap in own.filter(|gap| gap.possible.from < next_fault) {
                 if is_caused_at(gap, next_fault) {
                     continue;
                 }
 
-                let possible = if is_end_of_load(gap, healed) { gap.waited } else { gap.possible };
+                let is_idle = self.is_end_of_load(gap, healed);
+                let possible = if is_idle { gap.waited } else { gap.possible };
                 let outage = doubt.interval(gap.certain.within(since), possible.within(since));
                 if outage.at_least > longest.at_least {
                     hardest_hit = *group;
@@ -62,13 +66,17 @@ impl Outages {
         }
         Some((longest, hardest_hit))
     }
-}
 
-/// Returns whether a gap is just the load ending, on a store that we saw serving after the heal.
-fn is_end_of_load(gap: &Gap, healed: Micros) -> bool {
-    gap.possible.to == END
-        && gap.certain.length() < OUTAGE_MIN
-        && gap.possible.from.saturating_sub(healed) >= STABLE
+    /// Returns whether a gap only began because we stopped sending writes, to a store that we saw
+    /// serving after the heal. The next write may be one of the audit's, much later.
+    fn is_end_of_load(&self, gap: &Gap, healed: Micros) -> bool {
+        let was_serving = if gap.possible.to == END {
+            gap.certain.length() < OUTAGE_MIN
+        } else {
+            gap.waited.from >= self.load_end
+        };
+        was_serving && gap.possible.from.saturating_sub(healed) >= STABLE
+    }
 }
 
 /// Returns whether a fault at `start` caused a gap: the gap includes `start`, and no request had

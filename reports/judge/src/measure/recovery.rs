@@ -45,11 +45,12 @@ impl<'a> Recoveries<'a> {
         let first_fault = super::main_faults(run.faults).filter_map(FaultRecord::began).min();
         let first_fault = first_fault.unwrap_or(END);
 
-        let mut services: Vec<Vec<Gap>> = outages.0.iter().map(|(_, gaps)| gaps.clone()).collect();
+        let mut services: Vec<Vec<Gap>> =
+            outages.gaps.iter().map(|(_, gaps)| gaps.clone()).collect();
 
         // In a sharded store, a node may only serve the groups it leads, so we look at groups
         // instead of nodes.
-        if outages.0.iter().all(|(group, _)| group.is_default()) {
+        if outages.gaps.iter().all(|(group, _)| group.is_default()) {
             let nodes = served_by_every_node(run.history, first_fault);
             services.extend(nodes.iter().map(|requests| gaps::find(requests, run.load.from)));
         }

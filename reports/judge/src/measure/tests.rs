@@ -166,6 +166,20 @@ fn an_outage_whose_end_was_not_seen_has_no_upper_bound() {
 }
 
 #[test]
+fn the_wait_between_the_load_and_the_audit_is_no_outage() {
+    let outage = |run: Run| {
+        let Run { history, events, faults } = &run;
+        let load = Window { from: ms(0), to: ms(4_000) };
+        let input = MeasureInput { history, load, events, faults, judgements: &[] };
+        in_ms(measured_faults(input)[0].unavailable.unwrap())
+    };
+
+    assert_eq!(outage(Run::down(0..0).idle(4_000..11_000)), (0, Some(20)));
+    // Writes failed when the load ended, so the store may have been down until the audit.
+    assert_eq!(outage(Run::down(3_000..4_000).idle(4_000..11_000)), (980, Some(8_020)));
+}
+
+#[test]
 fn doubt_lowers_only_the_lower_bound() {
     let down = || Run::down(1_000..8_000);
     let mut backed_off = down();

@@ -278,10 +278,10 @@ pub(crate) fn answered(operation: &Operation, element: Option<Value>) -> String 
                 None => elements,
             }
         }
-        Outcome::Fail(reason) => format!("failed: {reason}"),
+        Outcome::Fail(reason) => format!("failed: {}", reason.code()),
         Outcome::Info(reason) => match reason.as_invalid_answer() {
             Some((_, text)) => shortened(text, ANSWER),
-            None => format!("unknown: {reason}"),
+            None => format!("unknown: {}", reason.code()),
         },
     }
 }

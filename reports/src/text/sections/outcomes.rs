@@ -6,7 +6,7 @@
 //! ```
 
 use splitbrain_history::Micros;
-use splitbrain_record::{Purpose, RunRecord, RunResult, SuiteRecord, units};
+use splitbrain_record::{Interval, Purpose, RunRecord, RunResult, SuiteRecord, units};
 
 use crate::text::Style;
 use crate::text::layout::document::Document;
@@ -68,6 +68,13 @@ pub(crate) fn work_done(run: &RunRecord) -> u64 {
     run.workloads().filter(|workload| workload.commands.is_empty()).map(words::successes).sum()
 }
 
+/// Returns an outage's upper bound, if the lower bound supports it. Otherwise most of that time
+/// passed without a request that could have succeeded, and the figure says nothing about the store.
+fn measured_downtime(outage: Interval) -> Option<Micros> {
+    const SLACK: Micros = Micros(5_000_000);
+    outage.at_most.filter(|at_most| *at_most <= outage.at_least + outage.at_least + SLACK)
+}
+
 fn effort(run: &RunRecord) -> String {
     if let Some(images) = &run.crash_images {
         return images.to_string();
@@ -86,9 +93,29 @@ fn effort(run: &RunRecord) -> String {
             ", known bug {}",
             known.into_iter().collect::<Vec<_>>().join(" and ")
         ));
-    } else if let Some(longest) = run.unavailability.and_then(|outage| outage.at_most) {
+    } else if let Some(longest) = run.unavailability.and_then(measured_downtime) {
         let rounded_up = Micros((longest.0 / 100_000 + 1) * 100_000);
         text.push_str(&format!(", max downtime < {}", words::seconds(rounded_up)));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_downtime_is_printed_only_if_requests_failed_for_much_of_it() {
+        let seconds = |count: u64| Micros(count * 1_000_000);
+        let printed = |at_least, at_most| {
+            measured_downtime(Interval {
+                at_least: seconds(at_least),
+                at_most: Some(seconds(at_most)),
+            })
+        };
+
+        assert_eq!(printed(0, 1), Some(seconds(1)));
+        assert_eq!(printed(18, 21), Some(seconds(21)));
+        assert_eq!(printed(2, 114), None);
+    }
 }

@@ -693,7 +693,7 @@ impl Outcome {
 }
 
 /// Why an operation failed or is indeterminate: a short kebab-case code such as `timeout` or
-/// `no-leader`. Codes are the same in every run, so that reports can count them.
+/// `no-leader`. A colon and the store's own message may follow, as in `status-503: no quorum`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Reason(pub Arc<str>);
@@ -735,9 +735,23 @@ impl Reason {
         Some((kinds.find(|kind| kind.name() == name)?, text))
     }
 
-    /// Returns the reason without any quoted response text, so that reasons can be counted.
-    pub fn word(&self) -> Reason {
-        self.as_invalid_answer().map_or_else(|| self.clone(), |(kind, _)| Reason::new(kind.name()))
+    /// Returns the reason without the message that it quotes.
+    pub fn code(&self) -> &str {
+        self.0.split_once(": ").map_or(&self.0, |(code, _)| code)
+    }
+
+    /// Returns the reason without the parts that vary between requests, so that reasons can be
+    /// counted. For example, `status-500: request 7f3 failed` becomes `status-500: request # failed`.
+    pub fn generalized(&self) -> Reason {
+        let Some((code, message)) = self.0.split_once(": ") else { return self.clone() };
+        if self.as_invalid_answer().is_some() {
+            return Reason::new(code);
+        }
+
+        let has_digit = |word: &str| word.contains(|c: char| c.is_ascii_digit());
+        let words: Vec<&str> =
+            message.split(' ').map(|word| if has_digit(word) { "#" } else { word }).collect();
+        Reason::new(format!("{code}: {}", words.join(" ")))
     }
 
     /// Creates a reason.

@@ -148,6 +148,17 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
         trial.name
     );
 
+    if rejection.is_of_absent_key() {
+        let help = match target.description().client.driver {
+            Some(_) => "this key was never written, so the driver must return `\"value\":null`",
+            None => {
+                "this key was never written; describe the store's response to that with `absent` in \
+                 `http.read`, such as `absent: { status: 500, text: not found }`"
+            }
+        };
+        return Diagnostic::new(message, help);
+    }
+
     let read = target.description().client.http.get(&OpKind::Read);
     if let Some(pointer) = read.and_then(|read| read.value.as_ref())
         && rejection.has_overlooked_value()
@@ -156,6 +167,11 @@ fn explain(target: &Target, trial: &Trial, rejection: &Rejection) -> Diagnostic 
         return Diagnostic::new(message, help);
     }
     if rejection.is_error() {
+        let has_slash = rejection.op.keys().iter().any(|key| key.as_str().contains('/'));
+        if has_slash && target.description().client.driver.is_none() {
+            let advice = "if this key is part of a path, the store's route must accept a `/` in it";
+            return Diagnostic::new(message, format!("{help}; {advice}"));
+        }
         return Diagnostic::new(message, help);
     }
 

@@ -24,6 +24,8 @@ pub(crate) enum Expect {
     AnyValue,
     /// A success without a value.
     NoValue,
+    /// Like [`Expect::NoValue`], for a key that was never written.
+    Absent,
     /// Like [`Expect::Valid`], but without this value.
     Without(Value),
     /// Siblings with a context.
@@ -60,7 +62,7 @@ impl Expect {
             Expect::Mismatch(value) => outcome.is_unmet_condition() && values.contains(value),
             Expect::Value(value) => values.contains(value),
             Expect::AnyValue => !values.is_empty(),
-            Expect::NoValue => values.is_empty(),
+            Expect::NoValue | Expect::Absent => values.is_empty(),
             Expect::Without(value) => !values.contains(value),
             Expect::Context => matches!(reply, Reply::Siblings(read) if !read.context.is_empty()),
             Expect::Event(key, value) => {
@@ -106,6 +108,7 @@ impl fmt::Display for Expect {
             Expect::Value(value) => write!(f, "the value {value}"),
             Expect::AnyValue => f.write_str("a value"),
             Expect::NoValue => f.write_str("no value"),
+            Expect::Absent => f.write_str("an absent key"),
             Expect::Without(value) => write!(f, "a valid response without another key's {value}"),
             Expect::Context => f.write_str("a context"),
             Expect::Event(key, value) => write!(f, "an event for {key}={value}"),

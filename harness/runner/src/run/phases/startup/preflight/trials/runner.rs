@@ -42,6 +42,11 @@ impl Rejection {
         self.outcome.is_unmet_condition()
     }
 
+    /// Returns whether the operation read a key that was never written.
+    pub(crate) fn is_of_absent_key(&self) -> bool {
+        self.expected == Expect::Absent
+    }
+
     /// Describes the rejection in a sentence. `subject` names the node or the driver.
     pub(crate) fn describe(&self, subject: &str) -> String {
         let Rejection { op, expected, outcome, answer, .. } = self;
@@ -49,8 +54,8 @@ impl Rejection {
             Outcome::Ok(Reply::Read(None)) => "an absent key".to_string(),
             Outcome::Ok(Reply::Read(Some(value))) => format!("the value {value}"),
             Outcome::Ok(reply) => serde_json::to_string(reply).expect("plain data"),
-            Outcome::Fail(reason) => format!("a failure ({reason})"),
-            Outcome::Info(reason) => format!("an unknown outcome ({reason})"),
+            Outcome::Fail(reason) => format!("a failure ({})", reason.code()),
+            Outcome::Info(reason) => format!("an unknown outcome ({})", reason.code()),
         };
         format!("{subject} responded to `{op}` with {answer}; expected {expected}, got {got}")
     }
@@ -176,6 +181,7 @@ impl<'a> Runner<'a> {
         patience: Duration,
     ) -> Result<Outcome, Box<Rejection>> {
         let deadline = Instant::now() + patience;
+        let first_node = self.nodes_for(&op)[0];
         let mut rejections = Vec::new();
 
         loop {
@@ -205,6 +211,9 @@ impl<'a> Runner<'a> {
             }
 
             if !op.is_read() || Instant::now() >= deadline {
+                // The first node served the previous operation, so its response wins a tie. The
+                // others may be followers that reject everything.
+                rejections.sort_by_key(|rejection| rejection.node == first_node);
                 return Err(most_informative(rejections));
             }
             sleep(RETRY_PAUSE).await;

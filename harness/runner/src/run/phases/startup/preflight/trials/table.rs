@@ -80,7 +80,7 @@ fn register(scratch: &Scratch<'_>) -> Vec<Probe> {
     // attempts can share its key.
     let mut probes = vec![write(&key, FIRST), write(&Key::new("preflight"), SECOND)];
     probes.extend(at_each_level(scratch, read, &key, Expect::Value(FIRST)));
-    probes.push((read(absent, Consistency::Linearizable), Expect::Valid));
+    probes.push((read(absent, Consistency::Linearizable), Expect::Absent));
     probes
 }
 

@@ -49,6 +49,7 @@ fn keys_have_the_punctuation_of_the_workload() {
 
     assert!(tried(&workload("set")).iter().all(has_slash));
     assert!(!tried(&workload("register")).iter().any(has_slash));
+    assert!(!tried(&workload("set").adapted(&[])).iter().any(has_slash));
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
