@@ -332,7 +332,18 @@ fn init_connects_a_store_with_a_seed_another_port_and_files_in_its_working_direc
 
     assert!(code == 0 && text.contains("the store wrote no file in `{data}`"), "{text}");
     let suite = fs::read_to_string(directory.path().join("suite.yaml")).unwrap();
-    assert!(suite.contains("ports: [metrics]"), "{suite}");
+    assert!(suite.contains("ports:\n  - metrics\n"), "{suite}");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_store_that_numbers_its_nodes_from_zero_names_its_leader_by_index() {
+    Toy::new()
+        .nodes(2)
+        .command(&format!("{COMMAND} --flaw unused={{index}}"))
+        .flaw("leader-index")
+        .target("leader: /leader")
+        .ends(PASS, &[]);
 }
 
 #[test]

@@ -221,6 +221,9 @@ def status():
     known = max(committed, len(log))
     body = {"role": "leader" if IS_LEADER else "follower", "applied": len(log), "committed": known}
     body["lag"] = known - len(log)
+    # leader-index: names the leader by its number, counting from 0.
+    if "leader-index" in FLAWS:
+        body["leader"] = 0
     # lingering-lag: reports a lag until a second after its last write.
     if "lingering-lag" in FLAWS and time.monotonic() - last_write < 1:
         body["lag"] = 5

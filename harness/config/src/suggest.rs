@@ -32,10 +32,11 @@ pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Optio
 }
 
 /// Returns whether one word starts with the other, or fewer than half of their letters differ.
-/// Jaro-Winkler alone would suggest names that merely have letters in common.
+/// Two swapped letters count as one. Jaro-Winkler alone would suggest names that merely have
+/// letters in common.
 fn is_close(got: &str, name: &str) -> bool {
     let length = got.chars().count().max(name.chars().count());
-    name.starts_with(got) || got.starts_with(name) || strsim::levenshtein(got, name) * 2 < length
+    name.starts_with(got) || got.starts_with(name) || strsim::osa_distance(got, name) * 2 < length
 }
 
 /// Returns a help text that suggests the [`nearest`] name, or `fallback` if there is none.

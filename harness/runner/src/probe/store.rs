@@ -282,7 +282,9 @@ fn absence(missing: &Response, value: &str) -> Option<Json> {
 fn quote(response: &anyhow::Result<Response>) -> String {
     match response {
         Ok(Response { status, text, .. }) => {
-            format!("{status} `{:.150}`", secret::masked(text.trim()))
+            let masked = secret::masked(text);
+            let words: Vec<&str> = masked.split_whitespace().collect();
+            format!("{status} `{:.150}`", words.join(" "))
         }
         Err(_) => "no response".to_string(),
     }
