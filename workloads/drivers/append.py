@@ -41,7 +41,7 @@ def serve(node, seconds, requests):  # one thread per address; each client has o
             answer = {"malformed": error.doc}
         except (OSError, http.client.HTTPException, ValueError) as error:
             connection.close()
-            answer = {"unknown": type(error).__name__}
+            answer = {"unknown": f"{type(error).__name__}: {error}"}
         with output:
             print(json.dumps({"id": request["id"], **answer}), flush=True)
 

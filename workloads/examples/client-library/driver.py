@@ -37,7 +37,7 @@ def respond(request):
     try:
         response = execute(request)
     except redis.RedisError as error:
-        response = {"unknown": type(error).__name__}
+        response = {"unknown": f"{type(error).__name__}: {error}"}
     with output:
         print(json.dumps({"id": request["id"], **response}), flush=True)
 
