@@ -6,6 +6,12 @@ use std::collections::BTreeSet;
 /// letters, or a longer form of the same word.
 const SIMILARITY_MIN: f64 = 0.8;
 
+/// The longest list of names that a message shows in full.
+pub(super) const LISTED_MAX: usize = 50;
+
+/// How many names we show from a longer list.
+const NEAREST_LISTED: usize = 5;
+
 /// Returns the name that's most similar to `got`, if any is similar enough. If `got` is a prefix of
 /// several names, we'd only be guessing, so we don't suggest any of them.
 pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -26,10 +32,11 @@ pub fn nearest<'a>(got: &str, names: impl IntoIterator<Item = &'a str>) -> Optio
 }
 
 /// Returns whether one word starts with the other, or fewer than half of their letters differ.
-/// Jaro-Winkler alone would suggest names that merely have letters in common.
+/// Two swapped letters count as one. Jaro-Winkler alone would suggest names that merely have
+/// letters in common.
 fn is_close(got: &str, name: &str) -> bool {
     let length = got.chars().count().max(name.chars().count());
-    name.starts_with(got) || got.starts_with(name) || strsim::levenshtein(got, name) * 2 < length
+    name.starts_with(got) || got.starts_with(name) || strsim::osa_distance(got, name) * 2 < length
 }
 
 /// Returns a help text that suggests the [`nearest`] name, or `fallback` if there is none.
@@ -44,6 +51,18 @@ pub fn similar<'a>(
 /// Returns a label such as "expected one of `a`, `b`, `c`".
 pub fn one_of(names: &[&str]) -> String {
     format!("expected {}", alternatives(names))
+}
+
+/// Like [`one_of`], but lists only the names nearest to `got` if there are too many to read.
+pub(super) fn one_near(got: &str, names: &[&str]) -> String {
+    if names.len() <= LISTED_MAX {
+        return one_of(names);
+    }
+
+    let mut names = names.to_vec();
+    names.sort_by(|a, b| strsim::jaro_winkler(got, b).total_cmp(&strsim::jaro_winkler(got, a)));
+    let listed = names[..NEAREST_LISTED].join("`, `");
+    format!("expected one of {} names; the nearest are `{listed}`", names.len())
 }
 
 pub(super) fn alternatives(names: &[&str]) -> String {
