@@ -39,7 +39,7 @@ fn a_complete_response_without_a_length_is_still_checked() {
 fn exiting_after_pause(code: u8) -> Toy {
     Toy::new()
         .flaw(&format!("exit-after-pause={code}"))
-        .target("exits-by-design: { cut-off: [3] }")
+        .target("exits-by-design: [3]")
         .target("timeouts: { settle: 5s }")
         .run("duration: 4s")
         .run("faults: [{ pause: { node: n1, at: 1s, for: 300ms } }]")
@@ -116,4 +116,28 @@ fn a_second_disk_is_destroyed_only_when_the_first_node_has_caught_up() {
         let (before_second, _) = events.split_once(r#""fault":2,"#).unwrap();
         assert!(before_second.contains(r#""caught-up":{"fault":1,"node":"n1"}"#), "{events}");
     }
+}
+
+/// Returns a store behind `driver`, whose node is killed once.
+fn behind_driver(driver: &str) -> Toy {
+    Toy::new()
+        .target(&format!("driver: {driver}"))
+        .run("clients: 12")
+        .run("duration: 2m")
+        .run("stop: after-faults")
+        .run("faults: [{ kill: { node: n1, at: 1s, for: 100ms } }]")
+}
+
+#[test]
+#[ignore = "long"]
+fn a_driver_that_waits_for_a_recovering_store_is_not_broken() {
+    let toy = behind_driver("python3 toy_driver.py --waits").flaw("slow-recovery=8");
+    toy.ends(PASS, &["driver-silent"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_driver_that_stays_silent_after_the_recovery_is_broken() {
+    let toy = behind_driver("python3 toy_driver.py --hangs");
+    toy.ends(ENVIRONMENT, &["the driver is broken: it has not responded in time"]);
 }

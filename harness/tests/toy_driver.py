@@ -3,8 +3,18 @@
 import http.client
 import json
 import sys
+import time
 
 connections = {}
+
+
+def is_up(connection):
+    try:
+        connection.request("GET", "/status")
+        return bool(connection.getresponse().read())
+    except (OSError, http.client.HTTPException):
+        connection.close()
+        return False
 
 
 def ask(address, kind, parameters):
@@ -23,6 +33,9 @@ def ask(address, kind, parameters):
         return {"malformed": error.doc}
     except (OSError, http.client.HTTPException):
         connection.close()
+        # With --waits, it ignores `timeout_ms` until the node is back. With --hangs, it does so for good.
+        while "--hangs" in sys.argv or ("--waits" in sys.argv and not is_up(connection)):
+            time.sleep(0.1)
         return {"unknown": "disconnected"}
 
 

@@ -86,8 +86,41 @@ def append(key, value):
     # memory-only=FROM-TO: does not save these entries of its log.
     if len(log) in range(*map(int, FLAWS.get("memory-only", "0-0").split("-"))):
         return
-    log_file.write(json.dumps([key, value]) + "\n")
+    # Padding keeps a later entry from writing the same page again.
+    log_file.write(json.dumps([key, value]).ljust(8192 if "syncs" in FLAWS else 0) + "\n")
     log_file.flush()
+    if "syncs" in FLAWS:
+        sync_log()
+
+
+def sync_log():
+    """syncs=REACTION: syncs every entry. If that fails, it ignores the error, turns read-only, closes
+    its port, hangs, or ends with this exit code or signal."""
+    try:
+        os.fsync(log_file.fileno())
+    except OSError as error:
+        reaction = FLAWS["syncs"]
+        print(f"cannot sync the log: {error}", flush=True)
+        if reaction == "ignore":
+            return
+        if reaction == "hang":
+            threading.Event().wait()
+        if reaction == "close":
+            os.execvp("sleep", ["sleep", "600"])
+        if reaction != "read-only":
+            end(reaction)
+        FLAWS["read-only-after"] = 0
+        raise
+
+
+def rewrite_log():
+    """Keeps the log's whole entries. After a failed sync, some of them may only be in the page cache."""
+    with open("log.jsonl") as old, open("new.jsonl", "w") as new:
+        new.writelines(line for line in old if re.fullmatch(r"\[[^\0]*\] *\n", line))
+        new.flush()
+        os.fsync(new.fileno())
+    os.rename("new.jsonl", "log.jsonl")
+    os.fsync(os.open(".", os.O_RDONLY))
 
 
 def commit(key, value):
@@ -133,6 +166,9 @@ def serve(kind, request):
     # read-only-after-restart: refuses every write after the first restart.
     if is_write and "read-only-after-restart" in FLAWS and WAS_RESTARTED:
         return 503, {"error": "read-only"}
+    # dead-after-restart: refuses everything after the first restart.
+    if "dead-after-restart" in FLAWS and WAS_RESTARTED:
+        return 503, {"error": "no-quorum"}
     # drops-after-restart: acknowledges every write after the first restart, but executes none.
     if is_write and "drops-after-restart" in FLAWS and WAS_RESTARTED:
         return 200, {}
@@ -358,6 +394,10 @@ class Server(ThreadingHTTPServer):
 
 
 if WAS_RESTARTED:
+    if "syncs" in FLAWS:
+        rewrite_log()
+    # slow-recovery=SECONDS: takes that long to restart.
+    time.sleep(float(FLAWS.get("slow-recovery", 0)))
     with open("log.jsonl") as lines:
         for line in lines:
             key, value = json.loads(line)
@@ -366,6 +406,13 @@ if WAS_RESTARTED:
     recovered.update(values)
     print(f"recovered {len(log)} entries", flush=True)
 log_file = open("log.jsonl", "a")
+# tells-of-restart: a restarted node says so again and again.
+if "tells-of-restart" in FLAWS and WAS_RESTARTED:
+    def tell():
+        while True:
+            print("restarted-before", flush=True)
+            time.sleep(0.05)
+    threading.Thread(target=tell, daemon=True).start()
 # on-stop=END: answers SIGTERM by ending with that exit code, or of that signal.
 signal.signal(signal.SIGTERM, lambda *_: end(FLAWS.get("on-stop", "0")))
 # rewrites-on-stop: replaces a file in place when it shuts down, so a crash then leaves it unreadable.

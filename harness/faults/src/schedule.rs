@@ -184,6 +184,8 @@ pub struct PlannedFault {
     /// The step that the fault belongs to, if any. The times in `start` then count from the fault's
     /// turn in that step.
     pub step: Option<StepId>,
+    /// How many earlier attempts at the step have missed. This is zero in a saved plan.
+    pub retry: u8,
     /// When the fault starts.
     pub start: Start,
     /// When the fault is healed.
@@ -276,6 +278,7 @@ impl PlannedFault {
             id,
             fault,
             step: None,
+            retry: 0,
             start: Start::At(at),
             end: End::After(lasts),
             before: None,
@@ -314,6 +317,9 @@ impl PlannedFault {
         }
         if let Some(node) = self.otherwise {
             text.push_str(&format!(", otherwise {node}"));
+        }
+        if self.retry > 0 {
+            text.push_str(&format!(", attempt {}", self.retry + 1));
         }
         text
     }

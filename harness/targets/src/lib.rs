@@ -48,7 +48,7 @@ pub use splitbrain_record::GroupId;
 
 pub use client::prefix::KeyPrefix;
 pub use commands::{COMMAND_HOST, COMMANDS};
-pub use description::exits::{AllowedExit, ExitsByDesign};
+pub use description::exits::AllowedExit;
 pub use description::node_kinds::NodeKind;
 pub use description::timeouts::{Timeouts, TimeoutsSpec};
 pub use launcher::{Child, Launcher};

@@ -55,9 +55,11 @@ pub enum NodeChange {
     Admit,
     /// Kill the node for good. Until another `Join`, all other changes to it are ignored.
     Leave,
-    /// From now on, if the node exits with an error, blame the fault instead of counting a crash.
+    /// From now on, blame the fault if the running process stops safely, or a later one exits with
+    /// an error.
     ExpectExit,
-    /// End [`NodeChange::ExpectExit`], start the node if it has exited, and wait until it is ready.
+    /// End [`NodeChange::ExpectExit`], restart the node if it has exited or refuses requests, and
+    /// wait until it is ready.
     Revive,
     /// Change these settings, for all of the node's later starts.
     Configure(Settings),

@@ -50,8 +50,14 @@ impl Watchdog {
     /// Reports a failure that happened since the last successful check, unless we already reported
     /// it.
     pub(crate) fn report(&self, events: &EventLog, why: &str) {
+        let ago = self.last_success.lock().elapsed();
+        self.report_earlier(events, why, ago);
+    }
+
+    /// Like [`Watchdog::report`], for a failure that began this long `ago`.
+    pub(crate) fn report_earlier(&self, events: &EventLog, why: &str, ago: Duration) {
         if self.reported.lock().insert(why.to_string()) {
-            let within = micros(self.last_success.lock().elapsed() + DETECTION_DELAY);
+            let within = micros(ago + DETECTION_DELAY);
             events.emit(Event::InstrumentFailed { why: secret::masked(why), within });
         }
     }

@@ -11,7 +11,7 @@ use splitbrain_history::{History, Micros};
 use splitbrain_record::{
     Activity, Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution,
     ExitCause, FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange,
-    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
+    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit, units,
 };
 
 use crate::checks::network::Network;
@@ -324,6 +324,24 @@ impl<'a> Facts<'a> {
             Some(problem) => Outcome::Unknown(Cause::Setup, problem),
             None => Outcome::Unknown(cause, why.to_string()),
         }
+    }
+
+    /// Returns the time from the last heal until the end of the run.
+    pub(crate) fn after_faults(&self) -> Window {
+        let heals = self.faults.iter().filter_map(|fault| fault.healed.or(fault.failed));
+        let from = heals.fold(self.load().from, Micros::max);
+        Window { from, to: self.events.last().map_or(from, |record| record.us) }
+    }
+
+    /// Returns the outcome for a time limit that the store missed during `wait`. Leaving out the
+    /// starved time is not enough: overload also makes a store's own timers expire, so that it may
+    /// hold one election after another.
+    pub(crate) fn too_late(&self, what: &str, wait: Window) -> Outcome {
+        let starvation = Starvation::from_events(self.events, Micros(0));
+        let Some(starved) = starvation.explains(wait) else { return self.too_slow(what) };
+
+        let starved = units::duration(starved);
+        self.unknown(Cause::Overload, &format!("{what}, but {} for {starved}", starvation.cause()))
     }
 
     /// Returns the outcome for a missed limit. This only counts against the store if its setup

@@ -86,6 +86,10 @@ fn why_unknown(check: &Check, cause: Cause) -> String {
             | CheckName::AssertionLines,
             _,
         ) => text.to_string(),
+        // This text names the command that hung.
+        (CheckName::Operations | CheckName::TrafficIntoFaults, Cause::NoResponse) => {
+            text.to_string()
+        }
         (CheckName::AnyFault, _) => format!("no fault took effect ({text})"),
         (CheckName::Checker(_), _) => format!("{name}: {text}"),
         _ if name.is_gate() => format!("gate {name} ({rule}) is unknown: {text}"),

@@ -9,14 +9,16 @@ use std::collections::BTreeSet;
 use consistency_checker::check::check_run;
 use splitbrain_history::operation::NodeId;
 use splitbrain_history::{Header, History, Kind, Operations};
-use splitbrain_record::{Cause, Check, CheckName, EventRecord, Metric, Settling, Symptom};
+use splitbrain_record::{
+    Cause, Check, CheckName, EventRecord, FaultRecord, Metric, Settling, StepId, Symptom,
+};
 
 use crate::checks::{built_in, evidence};
 use crate::facts::Facts;
 use crate::measure::members::highest_member;
 use crate::measure::members::members_at;
 use crate::measure::serving::{self, Service};
-use crate::{measure, measured_faults, tolerated};
+use crate::{checks, expectation, measure, measured_faults, tolerated};
 
 /// Returns whether more load could decide a check, now that all faults have ended. Doesn't run any
 /// checkers.
@@ -36,6 +38,46 @@ pub fn lacks_load(events: &[EventRecord], history: &History) -> bool {
         };
         longest.is_some_and(|interval| interval.at_most.is_none())
     })
+}
+
+/// Returns the steps that keep the run from passing, because a fault had no effect or no client ran
+/// into it.
+pub fn missed_steps(events: &[EventRecord], history: &History) -> BTreeSet<StepId> {
+    let Some(run) = Facts::collect(events, history) else { return BTreeSet::new() };
+    let expectation = expectation::for_run(&run);
+    let lacking = |faults: &[FaultRecord]| -> BTreeSet<CheckName> {
+        let mut checks = evidence::fault_checks(&run, faults);
+        // An unmet `until` is the store's doing, and not bad luck.
+        checks.retain(|check| !expectation.accepts(check) && check.name != CheckName::WaitsMet);
+        checks.into_iter().map(|check| check.name).collect()
+    };
+
+    let faults = measured_faults(&run, &[]);
+    let lacking_in_run = lacking(&faults);
+    let mut steps: BTreeSet<StepId> = faults.iter().filter_map(|fault| fault.step).collect();
+    steps.retain(|step| {
+        let own: Vec<_> =
+            faults.iter().filter(|fault| fault.step == Some(*step)).cloned().collect();
+        !lacking(&own).is_disjoint(&lacking_in_run)
+    });
+    steps
+}
+
+/// Returns whether the run has already failed, because a node is down or the store has not served
+/// in time.
+pub fn has_broken_down(events: &[EventRecord], history: &History) -> bool {
+    let Some(run) = Facts::collect(events, history) else { return false };
+
+    let mut gates = built_in::came_back(&run);
+    if !run.down.is_empty() {
+        gates.extend(built_in::no_crash(&run));
+    }
+    if run.has_history() && !run.setup.needs_operator {
+        gates.push(checks::serving::gate(&run));
+    }
+
+    let expectation = expectation::for_run(&run);
+    gates.iter().any(|gate| gate.outcome.is_broken() && !expectation.accepts(gate))
 }
 
 /// Returns whether the store has an anomaly, has not settled or is not serving, unless a known bug

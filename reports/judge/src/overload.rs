@@ -15,14 +15,16 @@ pub fn was_overloaded(run: &RunRecord) -> bool {
         return run.load.0 == 0 && run.starved.as_secs_f64() > SETUP_STARVED_MIN;
     }
 
-    let may_be_overload =
-        |cause| matches!(cause, Cause::Imprecise | Cause::TooLittleLoad | Cause::FaultMissed);
-    let mut causes = run.workloads().flat_map(|workload| {
-        let required = workload.checks.iter().filter(|check| !workload.expectation.accepts(check));
-        required.filter_map(|check| check.outcome.cause())
-    });
+    let causes: Vec<Cause> = run.workloads().flat_map(causes_of_required_checks).collect();
+    let is_starved = run.starved.as_secs_f64() > STARVED_MIN * run.load.as_secs_f64();
+    let lacks_time = |cause: &Cause| matches!(cause, Cause::Imprecise | Cause::TooLittleLoad);
 
+    // The audit stops after a missed time limit, which leaves other checks unknown too.
     run.result == RunResult::Undecided
-        && run.starved.as_secs_f64() > STARVED_MIN * run.load.as_secs_f64()
-        && causes.all(may_be_overload)
+        && (causes.contains(&Cause::Overload) || (is_starved && causes.iter().all(lacks_time)))
+}
+
+fn causes_of_required_checks(workload: &RunRecord) -> impl Iterator<Item = Cause> {
+    let required = workload.checks.iter().filter(|check| !workload.expectation.accepts(check));
+    required.filter_map(|check| check.outcome.cause())
 }

@@ -8,7 +8,7 @@ use splitbrain_history::operation::NodeId;
 use splitbrain_history::verdict::Judgement;
 use splitbrain_history::{Micros, Operation};
 use splitbrain_record::FaultEnding;
-use splitbrain_record::{CommandKind, ExecutionEnd, FaultRecord, Link, OnLinks, units};
+use splitbrain_record::{CommandKind, Event, ExecutionEnd, FaultRecord, Link, OnLinks, units};
 
 use crate::facts::Facts;
 use crate::measure::{Window, leaders, repeated_write};
@@ -34,8 +34,27 @@ pub(crate) fn all(run: &Facts<'_>, judgements: &[Judgement]) -> Vec<String> {
         let end = if run.down.contains(&node) { ", and stayed down" } else { "" };
         remarks.push(format!("{node} refused to run on damaged data{end}"));
     }
+    remarks.extend(safe_stop(run));
     remarks.extend(unfinished_test(run));
     remarks
+}
+
+/// Describes the first safe stop, and counts the others.
+fn safe_stop(run: &Facts<'_>) -> Option<String> {
+    let mut stops = run.events.iter().filter_map(|record| match &record.event {
+        Event::SafeStop { node, how, line } => Some((node, how, line)),
+        _ => None,
+    });
+    let (node, how, line) = stops.next()?;
+
+    let mut remark = format!("{node} {how} after a disk error, and was restarted");
+    if let others @ 1.. = stops.count() as u64 {
+        remark += &format!(" ({} followed)", units::counted(others, "more safe stop"));
+    }
+    if let Some(line) = line {
+        remark += &format!("; it logged \"{line}\"");
+    }
+    Some(remark)
 }
 
 /// Names a run's only driver if we cut it short. A test runner reports its failures only when it exits.

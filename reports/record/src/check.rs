@@ -123,6 +123,8 @@ pub enum Cause {
     HarnessBug,
     /// A problem with the machine or the target kept the run from going as planned.
     Setup,
+    /// The store missed a time limit while the machine was overloaded.
+    Overload,
     /// The run ended early.
     Interrupted,
     /// A fault did not start, take effect or end as planned.
@@ -139,9 +141,10 @@ pub enum Cause {
 
 impl Cause {
     /// Every cause.
-    pub const ALL: [Cause; 8] = [
+    pub const ALL: [Cause; 9] = [
         Cause::HarnessBug,
         Cause::Setup,
+        Cause::Overload,
         Cause::Interrupted,
         Cause::FaultMissed,
         Cause::CheckerLimit,

@@ -71,6 +71,16 @@ pub enum Event {
         /// How the process exited.
         exit: WorkerExit,
     },
+    /// A node stopped on purpose after a disk error, and is being restarted. No result depends on
+    /// this event.
+    SafeStop {
+        /// The node.
+        node: NodeId,
+        /// What the node did, such as "refused requests".
+        how: String,
+        /// The log line that most likely gives its reason.
+        line: Option<String>,
+    },
     /// A node was still running when `timeouts.stop` expired. If it exits after the heal, nothing
     /// restarts it.
     StopOverdue {

@@ -83,6 +83,9 @@ pub struct FaultRecord {
     /// The step that the fault belongs to, if it is listed under `steps`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<StepId>,
+    /// How many earlier attempts at the fault's step have missed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub retry: u8,
     /// Whether the fault provides no evidence itself, and so only counts if clients noticed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_client_evidence: bool,
@@ -127,6 +130,10 @@ pub struct FaultRecord {
     pub recovered_after: Option<Interval>,
     /// The lost writes that `measure/loss.rs` attributes to this fault.
     pub lost_writes: Option<u64>,
+}
+
+fn is_zero(count: &u8) -> bool {
+    *count == 0
 }
 
 impl FaultRecord {
@@ -176,6 +183,7 @@ impl FaultRecord {
             may_restart: false,
             from_mix: false,
             step: None,
+            retry: 0,
             needs_client_evidence: false,
             planned: None,
             start_wait: None,

@@ -38,9 +38,10 @@ pub struct SuiteRecord {
     /// The runs whose files a search discarded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub discarded: Vec<RunOutcome>,
-    /// The runs that we repeated on their own, because the machine was overloaded the first time.
+    /// The first attempts at the runs that we repeated on their own, because the machine was
+    /// overloaded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub repeated: Vec<String>,
+    pub repeated: Vec<RunOutcome>,
     /// Which part of the suite these runs make up, if it is split between machines.
     pub part: Option<PartRecord>,
     /// The N in `run --repeat N`, if given. Every test name then ends with `-NUMBER`.

@@ -25,8 +25,6 @@ first: --wsrep-new-cluster
 one-by-one: first-start
 # A joining server needs two more ports, for full (SST) and incremental (IST) state transfer.
 ports: [sst, ist]
-# InnoDB aborts if it cannot write or sync its log.
-exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/prepare.sh"]
 links: namespaces
 timeouts: { start: 50s }

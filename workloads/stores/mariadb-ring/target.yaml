@@ -19,8 +19,6 @@ leaders: many
 # By default, the binary log and the replication positions are not synced.
 survives: kill
 run: sh {folder}/server.sh start [{options}...]
-# InnoDB aborts if it cannot write or sync its log.
-exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/server.sh prepare"]
 after-each: [{ command: "sh {folder}/server.sh follow" }]
 # Servers that differ after this time will not agree without an operator.

@@ -17,8 +17,6 @@ survives: power-failure
 run: sh {folder}/operator.sh start [{options}...]
 check: sh {folder}/check.sh [{options}...]
 one-by-one: first-start
-# InnoDB aborts if it cannot write or sync its log.
-exits-by-design: { disk-error: [SIGABRT] }
 before: ["sh {folder}/operator.sh prepare"]
 # The first start creates the tables and sets up replication, so crash images begin after it.
 after: ["sh {folder}/operator.sh check-setup"]

@@ -47,8 +47,6 @@ after: ["sh {folder}/operator.sh tables"]
 stop: SIGINT
 exits: [0]
 crash: ["PANIC:", "TRAP:"]
-# A process that cannot write or sync the log aborts, so that the server recovers from the log.
-exits-by-design: { disk-error: [SIGABRT] }
 # Since version 15, the database `postgres` has OID 5.
 on-disk: { log: "pg_wal/0*", data: "base/5/*", metadata: global/pg_control }
 version: sh {folder}/version.sh

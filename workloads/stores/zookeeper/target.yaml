@@ -15,8 +15,6 @@ spare: *run
 ports: [election]
 links: namespaces
 exits: [143]
-# A standalone server shuts down after a failed log write, but reports success.
-exits-by-design: { disk-error: [0] }
 on-disk: { log: "version-2/log.*", snapshot: "version-2/snapshot.*", metadata: "version-2/*Epoch" }
 # A leader keeps the last 500 transactions in memory (commitLogCount).
 snapshots: { set: { snapshot-count: "80" }, behind: 600, log: Getting a snapshot from leader }

@@ -367,6 +367,7 @@ impl FaultTask {
                 || fault.needs().resource() == Resource::Membership,
             needs_client_evidence: fault.needs().client_evidence,
             step: *step,
+            retry: self.fault.retry,
             planned: self.fault.fixed_start().map(|at| micros(at.duration())),
             ..FaultRecord::pending(*id, fault.kind())
         }

@@ -156,6 +156,7 @@ fn plan_of_task() -> FaultPlan {
         id: FaultId(1),
         fault: AnyFault::read("task", parameters).unwrap().unwrap(),
         step: None,
+        retry: 0,
         start: Start::At(Time::ZERO),
         end: End::After(Time::from_secs(60)),
         before: None,

@@ -159,9 +159,6 @@ fn description(settings: Settings, program: &Path) -> Json {
         description["invariants"] = json!([]);
         description["timeouts"] = json!({ "settle": "3s" });
     }
-    if settings.variant == Some(Variant::AbortsOnDiskError) {
-        description["exits-by-design"] = json!({ "disk-error": ["SIGABRT"] });
-    }
     description
 }
 

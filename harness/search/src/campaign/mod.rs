@@ -249,8 +249,7 @@ impl<'a> Campaign<'a> {
 
     fn may_start(&self, budget: Duration) -> bool {
         let is_first = self.running.is_empty() && !self.has_results();
-        (is_first || self.elapsed() < budget)
-            && !self.batch.pool.signals.is_interrupted()
+        (is_first || self.elapsed() < budget) && !self.batch.pool.signals.is_interrupted()
     }
 
     /// Counts a proposal as running, and returns its job.

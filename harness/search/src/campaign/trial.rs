@@ -250,7 +250,7 @@ impl Trial {
         self.result == RunResult::Fail || (self.result == RunResult::Pass && self.is_complete)
     }
 
-    pub(super) fn to_outcome(&self) -> RunOutcome {
+    pub(crate) fn to_outcome(&self) -> RunOutcome {
         let Trial { name, result, why, assertions, .. } = self.clone();
         RunOutcome { name, result, why, assertions }
     }

@@ -84,7 +84,7 @@ impl Crash {
     /// Returns the fault that follows the cut, if any.
     fn after_cut(self, witness: NodeId) -> Option<Json> {
         match self {
-            // A store may refuse to run after a disk error, until it is restarted.
+            // Only a restart shows what a disk error has left in the files.
             Crash::Kill | Crash::DiskError => Some(kill(witness)),
             Crash::PowerFailure => {
                 Some(json!({ "power-failure": { "node": witness, "for": "10ms", "down": "10ms" } }))

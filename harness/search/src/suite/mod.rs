@@ -103,7 +103,8 @@ impl<'a> SuiteRun<'a> {
             let results = RefCell::new(Ok(Vec::new()));
             let join = || {
                 if let Some(thread) = thread.take() {
-                    *results.borrow_mut() = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+                    *results.borrow_mut() =
+                        thread.join().unwrap_or_else(|panic| resume_unwind(panic));
                 }
             };
 
@@ -173,8 +174,11 @@ fn summary(campaign: &Campaign<'_>, goals: &SuitePlan) -> SuiteRecord {
         .runs
         .sort_by_cached_key(|run| goals.goals.iter().position(|goal| goal.name == run.name));
 
-    let names = summary.runs.iter().map(|run| run.name.clone());
-    summary.repeated = names.filter(|name| campaign.log.runs_of(name).count() > 1).collect();
+    for run in &summary.runs {
+        if let [first, _, ..] = campaign.log.runs_of(&run.name).collect::<Vec<_>>()[..] {
+            summary.repeated.push(first.to_outcome());
+        }
+    }
     summary
 }
 

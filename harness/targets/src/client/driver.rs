@@ -16,7 +16,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use async_trait::async_trait;
@@ -44,9 +44,17 @@ const GRACE: Duration = Duration::from_millis(250);
 /// must not exhaust our memory.
 const LINE_MAX: u64 = 64 << 20;
 
-/// We consider a driver broken after this many consecutive timeouts, even if it responds later.
-/// Otherwise, a slow driver would look like an outage of the store.
+/// A driver is silent after this many consecutive timeouts, even if it responds to those requests
+/// later.
 const SILENCES_MAX: u64 = 20;
+
+/// Consecutive requests that a driver did not respond to in time.
+#[derive(Clone, Copy)]
+struct Silence {
+    requests: u64,
+    /// When the first of them timed out.
+    since: Instant,
+}
 
 /// A running driver, shared by all clients in a run.
 pub struct Driver {
@@ -59,8 +67,8 @@ pub struct Driver {
     next_id: AtomicU64,
     /// With `urls`: the connection string for each address that a request can name.
     urls: Mutex<HashMap<SocketAddr, String>>,
-    /// How many consecutive requests the driver didn't respond to in time.
-    silences: AtomicU64,
+    /// The requests that have timed out since the last timely response.
+    silence: Mutex<Option<Silence>>,
     /// The driver's first protocol violation.
     fault: Mutex<Option<String>>,
     /// The task that reads responses. It never sees end-of-file, because we also hold the FIFO open
@@ -106,7 +114,7 @@ impl Driver {
             waiting: Mutex::default(),
             next_id: AtomicU64::new(1),
             urls: Mutex::default(),
-            silences: AtomicU64::new(0),
+            silence: Mutex::default(),
             fault: Mutex::default(),
             reader: reader.abort_handle(),
         });
@@ -190,6 +198,12 @@ impl Driver {
         ended().or(fault)
     }
 
+    /// Returns how long the driver has been silent, if it is.
+    pub fn silent_for(&self) -> Option<Duration> {
+        let Silence { requests, since } = (*self.silence.lock())?;
+        (requests >= SILENCES_MAX).then(|| since.elapsed())
+    }
+
     /// Kills the driver.
     pub async fn stop(&self) {
         self.process.kill().await;
@@ -224,7 +238,7 @@ impl Driver {
     }
 
     /// Sends a request, and waits for the response until shortly after `limit`. Returns `None` on
-    /// timeout. Too many timeouts in a row count as a protocol violation.
+    /// timeout.
     async fn exchange(
         &self,
         address: SocketAddr,
@@ -250,16 +264,11 @@ impl Driver {
 
         let Ok(Ok(answer)) = tokio::time::timeout(limit + GRACE, asking).await else {
             self.waiting.lock().remove(&id);
-            let silences = self.silences.fetch_add(1, Ordering::Relaxed) + 1;
-            if silences == SILENCES_MAX {
-                self.blame(format!(
-                    "it did not respond in time to {SILENCES_MAX} requests in a row; it is stuck, \
-                     it ignores `timeout_ms`, or the machine is overloaded"
-                ));
-            }
+            let mut silence = self.silence.lock();
+            silence.get_or_insert(Silence { requests: 0, since: Instant::now() }).requests += 1;
             return None;
         };
-        self.silences.store(0, Ordering::Relaxed);
+        *self.silence.lock() = None;
         Some(answer)
     }
 

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use splitbrain_config::Either;
 
-use super::exits::ExitsByDesign;
+use super::exits::AllowedExit;
 use super::files::{FilePattern, FileRole, Snapshots};
 use super::node_kinds::NodeKind;
 use super::request::{self, Request};
@@ -73,8 +73,9 @@ pub struct Launch {
     /// The allowed exit codes after the `stop` signal, such as `[0, 143]`. Any other code fails the
     /// `no-crash` gate. By default, any code that does not indicate a crash is allowed.
     pub exits: Vec<i32>,
-    /// The exits that are the store's intended reaction to a fault.
-    pub exits_by_design: ExitsByDesign,
+    /// The exits with which a node reacts on purpose to losing its peers or its lease, such as
+    /// `[3, SIGABRT]`. They are allowed under any fault, and the node is restarted.
+    pub exits_by_design: Vec<AllowedExit>,
     /// Strings in a node's log that indicate a crash or a failed assertion. They fail the `no-crash`
     /// gate.
     pub crash: Vec<String>,

@@ -299,11 +299,7 @@ impl Cluster {
             NodeChange::Admit => self.set_membership(node, Membership::Member),
             NodeChange::Leave => self.leave(node).await?,
             // Until `Revive`, we blame any exit on the fault rather than counting it as a crash.
-            NodeChange::ExpectExit => {
-                let pid = self.process(node).await.map(|process| process.pid);
-                self.exits.expected().begin(node, pid);
-            }
-            // Start the node if it has exited, and wait until it is ready.
+            NodeChange::ExpectExit => self.expect_exit(node).await,
             NodeChange::Revive => self.revive(node).await?,
             NodeChange::Configure(changed) => self.configure(node, changed).await?,
             NodeChange::Data(change) => self.change_data(node, change).await?,
@@ -419,25 +415,6 @@ impl Cluster {
         let status = self.host.exit_status(node, self.layout.timeouts.stop).await;
         let status = status.with_context(|| format!("{node} has no process after its restart"))?;
         bail!(self.describe_exit(node, status, "on restart").await)
-    }
-
-    /// Implements [`NodeChange::Revive`].
-    async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
-        if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
-            self.start_node(node).await?;
-        }
-
-        // The fault may still bring the node down one more time.
-        if !self.wait_until_ready(node).await? {
-            self.start_node(node).await?;
-            if !self.wait_until_ready(node).await? {
-                let tail = self.latest_output(node).await;
-                bail!(tail.failure(format!("{node} crashes on every restart"), ""));
-            }
-        }
-
-        self.exits.expected().end(node);
-        Ok(())
     }
 }
 

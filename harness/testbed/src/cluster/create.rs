@@ -321,6 +321,8 @@ impl Parts {
             exits,
             services,
             starts: Default::default(),
+            refusals: Default::default(),
+            recovery: Default::default(),
             restore_stage: Default::default(),
             watchdog: Default::default(),
         }

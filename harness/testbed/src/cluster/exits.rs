@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Event, ExitCause, ProcessChange, TargetFailure, WorkerExit};
-use splitbrain_targets::{ExitWatch, ExitsByDesign};
+use splitbrain_targets::{AllowedExit, ExitWatch};
 use tokio::sync::watch;
 
 use super::Cluster;
@@ -79,7 +79,7 @@ impl ExitWatch for ExitLog {
 impl ExitLog {
     pub(super) fn new(
         events: Arc<EventLog>,
-        by_design: ExitsByDesign,
+        by_design: Vec<AllowedExit>,
         directory: &Path,
     ) -> ExitLog {
         let expected = Mutex::new(ExpectedExits::new(by_design));
@@ -191,7 +191,7 @@ impl Cluster {
         for node in self.current_members() {
             if self.host.owns_nodes()
                 && self.host.main_process(node).await.is_none()
-                && !self.restart_if_declared(node).await.unwrap_or(false)
+                && !self.restart_if_allowed(node).await.unwrap_or(false)
             {
                 exited.push(node);
             }

@@ -1,11 +1,11 @@
 //! Decides whether a fault explains an exit, or whether the node crashed.
 //!
-//! A node is right to exit with an error if its disk fails or its data is damaged, and in some
-//! stores a removed member exits too. The target can also declare exits that are allowed under any
-//! fault. Any other exit is a crash.
+//! A node is right to stop if its disk fails, and to exit with an error if its data is damaged. In
+//! some stores a removed member exits too. The target can also declare exits that are allowed under
+//! any fault. Any other exit is a crash.
 //!
-//! For example, if we fill n1's disk and n1 exits with code 1, we blame the fault. If n1 dies of
-//! SIGSEGV instead, or n2 exits with code 1, that is a crash unless the target declares it.
+//! For example, if n1's syncs fail and n1 aborts, that is a *safe stop*. If n1 dies of SIGSEGV
+//! instead, or n2 aborts, that is a crash.
 //!
 //! Exits are reported with a delay, so we track these expectations per process rather than per
 //! node.
@@ -15,18 +15,33 @@ use std::time::{Duration, Instant};
 
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::ExitCause;
-use splitbrain_targets::ExitsByDesign;
+use splitbrain_targets::AllowedExit;
 
 use crate::host::ExitStatus;
 use crate::host::exit_kind::ExitKind;
 use crate::process::handle::{Exit, Purpose};
 
 /// The C library's error messages for a failing disk (strerror(3)).
-const DISK_ERRORS: [&str; 3] = ["No space left on device", "Input/output error", "File too large"];
+pub(super) const DISK_ERRORS: [&str; 3] =
+    ["No space left on device", "Input/output error", "File too large"];
 
-/// How long we still allow declared exits after a heal. For example, a paused node only notices
-/// that its lease has expired once it runs again.
+/// How long we still allow declared exits and safe stops after a heal. For example, a paused node
+/// only notices that its lease has expired once it runs again, and an abort may take a while.
 const AFTER_HEAL: Duration = Duration::from_secs(3);
+
+/// The process that was running when its node's disk began to fail.
+#[derive(Clone, Copy, Debug)]
+struct Victim {
+    pid: u32,
+    /// When its time for a safe stop is over, or `None` while the disk is still failing.
+    until: Option<Instant>,
+}
+
+impl Victim {
+    fn may_stop(&self) -> bool {
+        self.until.is_none_or(|until| Instant::now() < until)
+    }
+}
 
 /// The nodes and processes that may exit with an error.
 #[derive(Debug, Default)]
@@ -35,6 +50,10 @@ pub(super) struct ExpectedExits {
     /// Includes the node, because processes in different containers can have
     /// the same PID.
     pids: BTreeSet<(NodeId, u32)>,
+    /// The victim of each node's latest disk fault.
+    victims: BTreeMap<NodeId, Victim>,
+    /// The nodes that are down after a safe stop, with their exits.
+    safe_stops: BTreeMap<NodeId, ExitStatus>,
     /// The nodes that have ever had a disk fault.
     ever: BTreeSet<NodeId>,
     /// Each node's latest main process.
@@ -47,16 +66,16 @@ pub(super) struct ExpectedExits {
     active_faults: u32,
     /// The time until which healed faults still allow declared exits.
     allowed_until: Option<Instant>,
-    /// The nodes that are down after a declared exit.
+    /// The nodes that are down after a declared exit, or after a safe stop that outlasted its fault.
     to_restart: BTreeSet<NodeId>,
     /// The nodes that the harness killed or stopped. The code that took them down also restarts
     /// them.
     kept_down: BTreeSet<NodeId>,
-    by_design: ExitsByDesign,
+    by_design: Vec<AllowedExit>,
 }
 
 impl ExpectedExits {
-    pub(super) fn new(by_design: ExitsByDesign) -> ExpectedExits {
+    pub(super) fn new(by_design: Vec<AllowedExit>) -> ExpectedExits {
         ExpectedExits { by_design, ..ExpectedExits::default() }
     }
 
@@ -65,7 +84,10 @@ impl ExpectedExits {
     pub(super) fn begin(&mut self, node: NodeId, pid: Option<u32>) {
         self.nodes.insert(node);
         self.ever.insert(node);
-        self.pids.extend(pid.map(|pid| (node, pid)));
+        if let Some(pid) = pid {
+            self.pids.insert((node, pid));
+            self.victims.insert(node, Victim { pid, until: None });
+        }
     }
 
     /// Allows a node's latest process to exit with one of `codes`.
@@ -84,6 +106,7 @@ impl ExpectedExits {
     pub(super) fn started(&mut self, node: NodeId, pid: u32) {
         self.latest.insert(node, pid);
         self.to_restart.remove(&node);
+        self.safe_stops.remove(&node);
         self.kept_down.remove(&node);
         if self.nodes.contains(&node) {
             self.pids.insert((node, pid));
@@ -94,14 +117,37 @@ impl ExpectedExits {
     pub(super) fn end(&mut self, node: NodeId) {
         self.nodes.remove(&node);
         self.pids.retain(|(of, pid)| *of != node || self.latest.get(&node) != Some(pid));
+
+        if let Some(victim) = self.victims.get_mut(&node) {
+            victim.until.get_or_insert(Instant::now() + AFTER_HEAL);
+        }
+        if self.safe_stops.contains_key(&node) {
+            self.to_restart.insert(node);
+        }
+    }
+
+    /// Returns whether a node's latest process has met a failing disk, and may still stop for that.
+    pub(super) fn may_stop_safely(&self, node: NodeId) -> bool {
+        let victim = self.victims.get(&node);
+        victim
+            .is_some_and(|victim| victim.may_stop() && self.latest.get(&node) == Some(&victim.pid))
+    }
+
+    /// Returns a node's exit, if it is down after a safe stop.
+    pub(super) fn safe_stop(&self, node: NodeId) -> Option<ExitStatus> {
+        self.safe_stops.get(&node).copied()
+    }
+
+    /// Returns whether an exit of this node could make [`ExpectedExits::needs_restart`] true.
+    pub(super) fn may_need_restart(&self, node: NodeId) -> bool {
+        !self.by_design.is_empty() || self.may_stop_safely(node) || self.needs_restart(node)
     }
 
     /// Returns the log text that reveals a crash when a disk fault would excuse the node's exit
     /// code. We need this because a Go program exits with 2 after both a nil dereference and a
     /// deliberate panic.
     pub(super) fn hidden_crash_marker(&self, node: NodeId) -> Option<&'static str> {
-        let is_allowed = ExitStatus::Code(2).is_among(&self.by_design.disk_error);
-        (self.ever.contains(&node) && !is_allowed).then_some("panic: runtime error")
+        self.ever.contains(&node).then_some("panic: runtime error")
     }
 
     /// Returns whether a log line reports a disk error that a fault explains.
@@ -120,7 +166,7 @@ impl ExpectedExits {
         self.allowed_until = self.allowed_until.max(Some(end + AFTER_HEAL));
     }
 
-    fn is_under_fault(&self) -> bool {
+    pub(super) fn is_under_fault(&self) -> bool {
         self.active_faults > 0 || self.allowed_until.is_some_and(|until| Instant::now() < until)
     }
 
@@ -128,7 +174,8 @@ impl ExpectedExits {
     pub(super) fn allows_any(&self) -> bool {
         let is_leaving = self.latest.keys().any(|node| self.may_have_left(*node));
         let has_reason = is_leaving || !self.by_design.is_empty();
-        !self.nodes.is_empty() || (has_reason && self.is_under_fault())
+        let may_stop = self.victims.keys().any(|node| self.may_stop_safely(*node));
+        !self.nodes.is_empty() || may_stop || (has_reason && self.is_under_fault())
     }
 
     /// Prevents the automatic restart of a node that the harness is about to kill or stop.
@@ -136,7 +183,7 @@ impl ExpectedExits {
         self.kept_down.insert(node);
     }
 
-    /// Returns whether a node is down after a declared exit, and no fault will restart it.
+    /// Returns whether a node is down after an allowed exit, and no fault will restart it.
     pub(super) fn needs_restart(&self, node: NodeId) -> bool {
         self.to_restart.contains(&node) && !self.kept_down.contains(&node)
     }
@@ -153,14 +200,18 @@ impl ExpectedExits {
         }
 
         let status = exit.status;
-        let reports_error =
-            status.kind() == ExitKind::Error || status.is_among(&self.by_design.disk_error);
-        if (has_disk_fault && reports_error) || self.has_left(node, &exit) {
+        if status.is_deliberate() && self.is_of_victim(node, &exit) {
+            if exit.purpose == Purpose::Node(node) {
+                self.note_safe_stop(node, status);
+            }
+            return Exit { cause: ExitCause::Fault, ..exit };
+        }
+        if (has_disk_fault && status.kind() == ExitKind::Error) || self.has_left(node, &exit) {
             // Healing the fault will restart the node.
             return Exit { cause: ExitCause::Fault, ..exit };
         }
 
-        if !self.is_under_fault() || !self.is_declared(status) {
+        if !self.is_under_fault() || !status.is_among(&self.by_design) {
             return exit;
         }
         if exit.purpose == Purpose::Node(node) {
@@ -169,12 +220,23 @@ impl ExpectedExits {
         Exit { cause: ExitCause::Fault, ..exit }
     }
 
-    /// Returns whether the target allows this exit when the disk is healthy. A store that aborts on
-    /// a disk error also aborts on a failed assertion, which must still count as a crash.
-    fn is_declared(&self, status: ExitStatus) -> bool {
-        let ExitsByDesign { disk_error, cut_off } = &self.by_design;
-        status.is_among(cut_off)
-            || (status.is_among(disk_error) && status.kind() != ExitKind::Crash)
+    /// Returns whether the process that exited has met a failing disk, or is a worker of one that has.
+    fn is_of_victim(&self, node: NodeId, exit: &Exit) -> bool {
+        let Some(victim) = self.victims.get(&node) else { return false };
+        victim.may_stop() && (exit.pid == victim.pid || exit.purpose == Purpose::Worker(node))
+    }
+
+    fn note_safe_stop(&mut self, node: NodeId, status: ExitStatus) {
+        // An exit may be reported after the next process has started.
+        if !self.may_stop_safely(node) {
+            return;
+        }
+
+        self.safe_stops.insert(node, status);
+        // As long as the disk is failing, the restart is left to the heal.
+        if !self.nodes.contains(&node) {
+            self.to_restart.insert(node);
+        }
     }
 
     /// Returns whether the node exited with an allowed code after we asked to remove it.
@@ -250,57 +312,69 @@ mod tests {
         assert!(!expected.excuses(NodeId(1), "TRAP: FailedAssertion"));
     }
 
-    #[test]
-    fn a_panic_a_clean_exit_and_a_signal_remain_crashes() {
+    const ABORT: ExitStatus = ExitStatus::Signal(Signal::SIGABRT as i32);
+
+    /// Returns the expectations once the disk has begun to fail under n1's process 7.
+    fn with_failing_disk() -> ExpectedExits {
         let mut expected = ExpectedExits::default();
+        expected.started(NodeId(1), 7);
         expected.begin(NodeId(1), Some(7));
-        let abort = ExitStatus::Signal(Signal::SIGABRT as i32);
-        for status in [ExitStatus::Code(0), ExitStatus::Code(101), ExitStatus::Code(139), abort] {
-            assert_eq!(cause(&mut expected, 7, status), ExitCause::Crash);
-        }
-        let too_large = ExitStatus::Signal(Signal::SIGXFSZ as i32);
-        assert_eq!(cause(&mut expected, 7, too_large), ExitCause::Fault);
-    }
-
-    fn by_design(exits: &str) -> ExpectedExits {
-        let text = format!("exits-by-design: {exits}");
-        let description = splitbrain_targets::description::Description::parse(&text).unwrap();
-        ExpectedExits::new(description.launch.exits_by_design)
+        expected
     }
 
     #[test]
-    fn an_abort_by_design_is_allowed_under_a_disk_fault_also_behind_a_shell() {
-        let mut expected = by_design("{ disk-error: [SIGABRT] }");
-        expected.begin_fault();
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Crash);
+    fn an_exit_a_panic_and_an_abort_are_safe_stops_but_a_segmentation_fault_is_not() {
+        for status in [0, 1, 101, 134].map(ExitStatus::Code).into_iter().chain([ABORT]) {
+            let mut expected = with_failing_disk();
+            assert_eq!(cause(&mut expected, 7, status), ExitCause::Fault, "{status}");
+            assert_eq!(expected.safe_stop(NodeId(1)), Some(status));
+            assert!(!expected.needs_restart(NodeId(1)), "its disk is still failing");
+        }
 
-        expected.begin(NodeId(1), Some(7));
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Signal(6)), ExitCause::Fault);
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(134)), ExitCause::Fault);
-        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(139)), ExitCause::Crash);
+        for status in [ExitStatus::Code(139), ExitStatus::Signal(Signal::SIGSEGV as i32)] {
+            assert_eq!(cause(&mut with_failing_disk(), 7, status), ExitCause::Crash, "{status}");
+        }
+    }
+
+    #[test]
+    fn an_abort_on_restart_is_a_crash() {
+        let mut expected = with_failing_disk();
+        expected.started(NodeId(1), 8);
+        assert_eq!(cause(&mut expected, 8, ABORT), ExitCause::Crash);
+    }
+
+    #[test]
+    fn a_safe_stop_may_end_shortly_after_the_heal() {
+        let mut expected = with_failing_disk();
+        expected.end(NodeId(1));
+        assert_eq!(cause(&mut expected, 7, ABORT), ExitCause::Fault);
+        assert!(expected.needs_restart(NodeId(1)));
+
+        let mut later = with_failing_disk();
+        later.end(NodeId(1));
+        later.victims.get_mut(&NodeId(1)).unwrap().until = Some(Instant::now());
+        assert_eq!(cause(&mut later, 7, ABORT), ExitCause::Crash);
     }
 
     #[test]
     fn a_declared_exit_is_allowed_from_the_start_of_any_fault_until_shortly_after_its_heal() {
-        for exits in ["{ cut-off: [3] }", "{ disk-error: [3] }"] {
-            let mut expected = by_design(exits);
-            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
+        let mut expected = ExpectedExits::new(vec![AllowedExit::Code(3)]);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
 
-            expected.begin_fault();
-            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
-            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
-            expected.end_fault(Instant::now() - AFTER_HEAL);
-            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
+        expected.begin_fault();
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(1)), ExitCause::Crash);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
+        expected.end_fault(Instant::now() - AFTER_HEAL);
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Crash);
 
-            expected.begin_fault();
-            expected.end_fault(Instant::now());
-            assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
-        }
+        expected.begin_fault();
+        expected.end_fault(Instant::now());
+        assert_eq!(cause(&mut expected, 7, ExitStatus::Code(3)), ExitCause::Fault);
     }
 
     #[test]
     fn a_node_is_restarted_after_a_declared_exit_unless_a_fault_keeps_it_down() {
-        let mut expected = by_design("{ cut-off: [3] }");
+        let mut expected = ExpectedExits::new(vec![AllowedExit::Code(3)]);
         expected.begin_fault();
 
         for pid in [7, 8] {

@@ -374,26 +374,24 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until a node is ready. Returns `false` if its process exits instead, unless the target
-    /// declares that exit.
+    /// Waits until a node is ready. Returns `false` if its process exits instead, unless that exit
+    /// is allowed.
     pub(super) async fn wait_until_ready(&self, node: NodeId) -> anyhow::Result<bool> {
-        let timeout = self.layout.timeouts.start;
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + self.layout.timeouts.start;
         // A line in the log stays there after its process has exited.
         while self.exits.expected().needs_restart(node) || !self.is_ready(node).await {
+            self.recovery.goes_on();
             // A node that is still joining may need to be added first.
             if self.membership(node) != Membership::Member {
                 return Ok(true);
             }
             if self.host.main_process(node).await.is_none()
-                && !self.restart_if_declared(node).await?
+                && !self.restart_if_allowed(node).await?
             {
                 return Ok(false);
             }
             if Instant::now() >= deadline {
-                let summary = format!("{node} did not respond for {} s", timeout.as_secs());
-                let note = format!("\n  {}", self.readiness(node).await);
-                bail!(self.latest_output(node).await.failure(summary, &note));
+                return Err(self.did_not_respond(node).await);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -401,6 +399,19 @@ impl Cluster {
         self.starts.restarting.lock().take_if(|restarting| *restarting == node);
         self.shared.proxies.refresh(self.layout.parent(node)).await?;
         Ok(true)
+    }
+
+    /// Returns the error for a node that has not become ready in time. That is not the node's failure
+    /// if the driver is silent.
+    pub(super) async fn did_not_respond(&self, node: NodeId) -> anyhow::Error {
+        if let Err(error) = self.require_responsive_driver() {
+            return error;
+        }
+
+        let seconds = self.layout.timeouts.start.as_secs();
+        let summary = format!("{node} did not respond for {seconds} s");
+        let note = format!("\n  {}", self.readiness(node).await);
+        self.latest_output(node).await.failure(summary, &note).into()
     }
 }
 

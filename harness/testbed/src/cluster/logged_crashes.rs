@@ -53,9 +53,10 @@ fn first_crash(
     is_excused: impl Fn(&str) -> bool,
 ) -> Option<String> {
     while let Some(line) = lines.find(|line| markers.iter().any(|marker| line.contains(marker))) {
-        // Python names the error below the stack, on the first line that isn't indented.
-        let is_traceback = line.contains("Traceback (most recent call last)");
-        let error = if is_traceback { lines.find(|line| !line.starts_with(' ')) } else { None };
+        // After Python's "Traceback" and Rust's "panicked at", the next line that isn't indented
+        // names the error.
+        let is_heading = line.trim_end().ends_with(':');
+        let error = if is_heading { lines.find(|line| !line.starts_with(' ')) } else { None };
 
         if !is_excused(error.as_ref().unwrap_or(&line)) {
             return Some(line);

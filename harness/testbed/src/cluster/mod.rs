@@ -11,6 +11,7 @@ mod addresses;
 mod control;
 mod create;
 mod database;
+mod driver_silence;
 mod executions;
 mod exits;
 mod expected_exits;
@@ -23,9 +24,11 @@ mod logged_crashes;
 mod members;
 pub mod preview;
 mod recovery;
+mod refusals;
 mod replication;
 mod restarts;
 mod restore;
+mod safe_stop;
 mod seed;
 mod services;
 mod settings;
@@ -45,11 +48,13 @@ use tokio::sync::watch;
 
 use crate::layout::Layout;
 use database::Database;
+use driver_silence::Recovery;
 pub use executions::{Place, RunningCommand};
 use exits::ExitLog;
 pub use freeze::Frozen;
 pub use launch::BeforeFailed;
 pub use preview::preview;
+use refusals::Refusals;
 pub use restore::RestoreStage;
 pub use shared::Shared;
 use starts::Starts;
@@ -108,6 +113,8 @@ pub struct Cluster {
 
     starts: Starts,
     exits: Arc<ExitLog>,
+    refusals: Refusals,
+    recovery: Recovery,
     restore_stage: watch::Sender<RestoreStage>,
     database: Database,
 }
@@ -242,7 +249,8 @@ impl Cluster {
                 bail!("the driver is broken: {fault}{tail}");
             }
             self.links.check()
-        })
+        })?;
+        self.check_driver_silence()
     }
 
     /// Returns the load balancer that clients follow, if there is one.

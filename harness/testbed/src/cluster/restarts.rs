@@ -1,4 +1,4 @@
-//! Restarts a node after an exit that the target declares, as a service manager would.
+//! Restarts a node after a declared exit or a late safe stop, as a service manager would.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::host::POLL_INTERVAL;
 const RESTART_DELAY: Duration = Duration::from_millis(200);
 
 impl Cluster {
-    /// Restarts nodes after their declared exits. Only returns if a problem with the environment
+    /// Restarts nodes after their allowed exits. Only returns if a problem with the environment
     /// prevents a restart.
     pub async fn supervise(&self) -> anyhow::Error {
         let mut supervisors = Vec::new();
-        for cluster in self.with_services().filter(|cluster| cluster.has_declared_exits()) {
+        for cluster in self.with_services() {
             let nodes = cluster.topology.nodes.keys();
             supervisors.extend(nodes.map(|node| Box::pin(cluster.supervise_node(*node))));
         }
@@ -48,10 +48,10 @@ impl Cluster {
         }
     }
 
-    /// Restarts a node whose process is gone, if its exit was declared. Returns whether the node is
+    /// Restarts a node whose process is gone, if its exit was allowed. Returns whether the node is
     /// running again.
-    pub(super) async fn restart_if_declared(&self, node: NodeId) -> anyhow::Result<bool> {
-        if !self.has_declared_exits() {
+    pub(super) async fn restart_if_allowed(&self, node: NodeId) -> anyhow::Result<bool> {
+        if !self.exits.expected().may_need_restart(node) {
             return Ok(false);
         }
 
@@ -64,11 +64,7 @@ impl Cluster {
             // Another caller may have restarted it.
             return Ok(self.host.main_process(node).await.is_some());
         }
-        self.start_node(node).await?;
+        self.start_after_exit(node).await?;
         Ok(true)
-    }
-
-    fn has_declared_exits(&self) -> bool {
-        !self.target.description().launch.exits_by_design.is_empty()
     }
 }

@@ -66,6 +66,13 @@ impl ExitStatus {
         }
     }
 
+    /// Returns whether the program chose to end: it exited, panicked or aborted.
+    pub(crate) fn is_deliberate(self) -> bool {
+        matches!(self.kind(), ExitKind::Clean | ExitKind::Error)
+            || self == ExitStatus::Code(PANIC)
+            || self.behind_shell() == ExitStatus::Signal(Signal::SIGABRT as i32)
+    }
+
     /// Returns whether this exit is in `allowed`. A signal also matches the shell's exit code for
     /// it.
     pub(crate) fn is_among(self, allowed: &[AllowedExit]) -> bool {

@@ -69,16 +69,10 @@ fn missed_recovery(
     crashed: BTreeSet<NodeId>,
     wait: Window,
 ) -> Check {
-    let outcome = match run.doubt().starvation.explains(wait) {
-        _ if !crashed.is_empty() => {
-            Outcome::Broken(Proof { summary: what, crashed, ..Proof::default() })
-        }
-        Some(starved) => {
-            let starved = units::duration(starved);
-            let why = format!("{what}, but {} for {starved}", run.starvation().cause());
-            run.unknown(Cause::Imprecise, &why)
-        }
-        None => run.too_slow(&what),
+    let outcome = if crashed.is_empty() {
+        run.too_late(&what, wait)
+    } else {
+        Outcome::Broken(Proof { summary: what, crashed, ..Proof::default() })
     };
     Check::new(CheckName::CameBack, "every node recovers from a fault", outcome)
 }
@@ -129,7 +123,9 @@ fn settled(run: &Facts<'_>) -> Check {
                 outcome,
             );
         }
-        Some(Settling::Never { why, .. }) => run.too_slow(&format!("not in time: {why}")),
+        Some(Settling::Never { why, .. }) => {
+            run.too_late(&format!("not in time: {why}"), run.after_faults())
+        }
         None => Facts::not_reached(),
     };
 

@@ -7,8 +7,8 @@
 
 use splitbrain_history::Micros;
 use splitbrain_record::{
-    ActivityUnit, AssertionState, Cause, Check, CheckName, CommandKind, Execution, FaultRecord,
-    Outcome, units,
+    ActivityUnit, AssertionState, Cause, Check, CheckName, CommandKind, Execution, ExecutionEnd,
+    FaultRecord, Outcome, units,
 };
 
 use super::evidence::{AROUND_EACH_FAULT, PER_KIND_MIN, window_around};
@@ -20,8 +20,32 @@ pub(crate) fn checks(run: &Facts<'_>) -> Vec<Check> {
     [requests(run), assertions(run)].into_iter().chain(around_faults(run)).collect()
 }
 
-fn check(name: CheckName, rule: &str, is_met: bool, observed: String) -> Check {
-    Check::new(name, rule, Outcome::evidence(is_met, Cause::TooLittleLoad, observed))
+/// Returns the check on a number of requests. If too few came because a command hung, we say so,
+/// since more load would not help.
+fn enough_requests(
+    run: &Facts<'_>,
+    name: CheckName,
+    rule: &str,
+    is_met: bool,
+    observed: String,
+) -> Check {
+    let outcome = match run.executions.iter().find(|execution| execution.end == ExecutionEnd::Stuck)
+    {
+        Some(hung) if !is_met => Outcome::Unknown(Cause::NoResponse, describe_hang(hung, run)),
+        _ => Outcome::evidence(is_met, Cause::TooLittleLoad, observed),
+    };
+    Check::new(name, rule, outcome)
+}
+
+fn describe_hang(hung: &Execution, run: &Facts<'_>) -> String {
+    let samples = run.activity.iter().filter(|(at, _)| *at <= hung.ended);
+    let last_request = samples.map(|(at, _)| *at).fold(hung.began, Micros::max);
+    format!(
+        "{} hung {}, and we stopped it {} later; give its requests a timeout",
+        hung.name,
+        wording::when(last_request, &run.faults),
+        units::duration(hung.ended - last_request)
+    )
 }
 
 fn unit(run: &Facts<'_>) -> ActivityUnit {
@@ -62,7 +86,8 @@ fn requests(run: &Facts<'_>) -> Check {
     if count < PER_KIND_MIN && run.commands.iter().any(|(_, kind)| *kind == CommandKind::Line) {
         observed += "; `run` starts its command once, unless you add `repeat: true`";
     }
-    check(
+    enough_requests(
+        run,
         CheckName::Operations,
         &format!("{noun}s >= {PER_KIND_MIN}"),
         count >= PER_KIND_MIN,
@@ -102,7 +127,8 @@ pub(super) fn assertions(run: &Facts<'_>) -> Check {
     } else {
         "none; add an `eventually_` command that checks the store".to_string()
     };
-    check(CheckName::Assertions, "an \"always\" assertion or a final check", is_met, observed)
+    let outcome = Outcome::evidence(is_met, Cause::TooLittleLoad, observed);
+    Check::new(CheckName::Assertions, "an \"always\" assertion or a final check", outcome)
 }
 
 /// Requires that the commands were active around every listed fault, and around at least one fault
@@ -122,7 +148,7 @@ fn around_faults(run: &Facts<'_>) -> Option<Check> {
         observed += "; the commands must keep working from before each fault until after it";
     }
     let rule = format!("{}s before and after each heal >= {AROUND_EACH_FAULT}", unit(run).noun());
-    Some(check(CheckName::TrafficIntoFaults, &rule, is_met, observed))
+    Some(enough_requests(run, CheckName::TrafficIntoFaults, &rule, is_met, observed))
 }
 
 /// Counts the requests shortly before or during a fault, and the requests after its heal. Returns

@@ -105,10 +105,7 @@ fn problem(execution: &Execution, run: &Facts<'_>) -> Option<Outcome> {
                         raise `timeout` in `commands`";
             Outcome::Unknown(
                 Cause::NoResponse,
-                format!(
-                    "{name} did not exit within {}, and may be stuck on the store; {help}",
-                    took()
-                ),
+                format!("{name} hung, and had not exited after {}; {help}", took()),
             )
         }
         // A command line that runs forever reports through assertions, just like a driver that runs

@@ -73,23 +73,30 @@ pub(crate) fn plan_checks(run: &Facts<'_>) -> Vec<Check> {
         checks.extend(groups(history, &run.groups, faults));
     }
 
-    if !faults.is_empty() {
-        checks.extend(schedule::checks(faults, setup.any_of, run.live_check.stopped.is_some()));
-    }
-    if run.has_history() {
-        // A fault that was healed before the load began cannot overlap with any request.
-        let is_in_load = |fault: &&FaultRecord| fault.healed.is_none_or(|at| at >= run.load().from);
-        checks.extend(traffic(
-            history,
-            &faults.iter().filter(is_in_load).cloned().collect::<Vec<_>>(),
-        ));
-        checks.extend(served(run));
-    }
+    checks.extend(fault_checks(run, faults));
 
     if setup.has_backup {
         checks.push(backup(run.backup));
     }
     checks.extend(run.regions.map(distances));
+    checks
+}
+
+/// Requires that `faults` took effect, and that the clients ran into them.
+pub(crate) fn fault_checks(run: &Facts<'_>, faults: &[FaultRecord]) -> Vec<Check> {
+    if faults.is_empty() {
+        return Vec::new();
+    }
+
+    let mut faults = schedule::without_missed_attempts(faults);
+    let mut checks = schedule::checks(&faults, run.setup.any_of, run.live_check.stopped.is_some());
+    if run.has_history() {
+        let served = served(run, &faults);
+        // A fault that was healed before the load began cannot overlap with any request.
+        faults.retain(|fault| fault.healed.is_none_or(|at| at >= run.load().from));
+        checks.extend(traffic(run.history, &faults));
+        checks.extend(served);
+    }
     checks
 }
 
@@ -319,12 +326,12 @@ fn is_ended_by_kill(fault: &FaultRecord, node: NodeId, faults: &[FaultRecord]) -
 /// Requires that the store served requests shortly before or during every listed fault. A random
 /// mix may inject a fault while the store is still down from the previous fault, so only one fault
 /// from the mix has to qualify.
-fn served(run: &Facts<'_>) -> Option<Check> {
+fn served(run: &Facts<'_>, faults: &[FaultRecord]) -> Option<Check> {
     let count = |fault: &FaultRecord| {
         Some((coverage::succeeded_in(run.history, window_around(fault, run)?), fault.id))
     };
-    let listed = best_of_each_step(run.faults.iter().filter(|fault| !fault.from_mix), count);
-    let best_of_mix = run.faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
+    let listed = best_of_each_step(faults.iter().filter(|fault| !fault.from_mix), count);
+    let best_of_mix = faults.iter().filter(|fault| fault.from_mix).filter_map(count).max();
     let (lowest, fault) = listed.into_iter().chain(best_of_mix).min()?;
 
     let rule = format!("successes just before or during each fault >= {AROUND_EACH_FAULT}");

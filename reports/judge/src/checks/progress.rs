@@ -42,7 +42,13 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
 
     let limit = Limit::new(Comparison::AtMost, Bound::Time(bound));
     Some(match longest_wait(run, bound) {
-        Some(reading) => reading.gate(run, CheckName::Progress, rule, limit),
+        Some(reading) => {
+            let gate = reading.gate(run, CheckName::Progress, rule, limit);
+            if !gate.outcome.is_broken() {
+                return Some(gate);
+            }
+            Check { outcome: run.too_late(gate.outcome.text(), run.load()), ..gate }
+        }
         None => {
             let why = "no connected majority got writes for long enough";
             Check::new(CheckName::Progress, rule, run.unknown(Cause::TooLittleLoad, why))

@@ -4,7 +4,9 @@
 //! A randomly drawn fault may be impossible in the state that earlier faults left behind, so it
 //! doesn't have to start or reach its `until`.
 
-use splitbrain_record::{Cause, Check, CheckName, Effect, FaultKind, FaultRecord, Outcome};
+use std::collections::BTreeSet;
+
+use splitbrain_record::{Cause, Check, CheckName, Effect, FaultKind, FaultRecord, Outcome, StepId};
 
 use crate::wording;
 
@@ -34,6 +36,23 @@ pub(crate) fn checks(
     ];
     checks.extend(waits(faults));
     checks
+}
+
+/// Leaves out the attempts at a step in which a fault missed, if all faults of another attempt took
+/// effect.
+pub(super) fn without_missed_attempts(faults: &[FaultRecord]) -> Vec<FaultRecord> {
+    let has_missed = |member: &FaultRecord| {
+        let attempt =
+            faults.iter().filter(|own| (own.step, own.retry) == (member.step, member.retry));
+        attempt.filter_map(why_untested).next().is_some()
+    };
+    let complete = faults.iter().filter(|fault| !has_missed(fault));
+    let tested: BTreeSet<StepId> = complete.filter_map(|fault| fault.step).collect();
+
+    let is_replaced = |fault: &FaultRecord| {
+        fault.step.is_some_and(|step| tested.contains(&step)) && has_missed(fault)
+    };
+    faults.iter().filter(|fault| !is_replaced(fault)).cloned().collect()
 }
 
 fn count_effective(faults: &[FaultRecord]) -> String {
@@ -98,6 +117,21 @@ mod tests {
     #[test]
     fn no_other_fault_replaces_a_listed_one() {
         assert_eq!(unknown(&[effective(), skipped()]), [CheckName::FaultsTookEffect]);
+    }
+
+    #[test]
+    fn a_step_needs_one_attempt_in_which_all_its_faults_take_effect() {
+        let attempt = |step, retry, faults: [FaultRecord; 2]| {
+            faults.map(|fault| FaultRecord { step: Some(StepId(step)), retry, ..fault })
+        };
+        let is_enough = |later: [FaultRecord; 2]| {
+            let faults = [attempt(1, 0, [effective(), skipped()]), later].concat();
+            unknown(&without_missed_attempts(&faults)).is_empty()
+        };
+
+        assert!(is_enough(attempt(1, 1, [effective(), effective()])));
+        assert!(!is_enough(attempt(1, 1, [skipped(), effective()])));
+        assert!(!is_enough(attempt(2, 0, [effective(), effective()])));
     }
 
     #[test]

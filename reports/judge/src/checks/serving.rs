@@ -1,9 +1,9 @@
 //! The `serving` gate: whatever worked before the faults must work after them.
 
-use splitbrain_record::{Cause, Check, CheckName, Outcome, units};
+use splitbrain_record::{Cause, Check, CheckName, Outcome, Phase, units};
 
 use crate::facts::Facts;
-use crate::measure::serving::{self, Deadline, Service};
+use crate::measure::serving::{self, Deadline, Service, time_of};
 
 /// Evaluates the `serving` gate.
 pub(crate) fn gate(run: &Facts<'_>) -> Check {
@@ -12,8 +12,11 @@ pub(crate) fn gate(run: &Facts<'_>) -> Check {
     let keys = serving::judge_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
-        Service::Failed(what) => run.too_slow(&what),
+        Service::Failed(what) => run.too_late(&what, run.after_faults()),
         _ if run.is_cut_short() => Facts::not_reached(),
+        Service::Unproven(_) if time_of(run.events, Phase::Rewrite).is_none() => {
+            run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem")
+        }
         Service::Unproven(why) => run.unknown(Cause::TooLittleLoad, &why),
         Service::Restored => Outcome::Held("as before".to_string()),
     };

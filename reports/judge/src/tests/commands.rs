@@ -80,7 +80,7 @@ fn a_stuck_command_is_not_excused_by_its_own_next_execution() {
             _ => execution.end = ExecutionEnd::Stuck,
         }
     });
-    assert!(decision.contains("may be stuck"), "{decision}");
+    assert!(decision.contains("finally_unique.sh hung"), "{decision}");
 }
 
 #[test]
@@ -146,4 +146,27 @@ fn a_required_assertion_must_hold_in_one_run_of_the_suite() {
     assert_eq!(result(&[], ["awaited", "awaited"]), RunResult::Pass);
     assert_eq!(result(&[REQUIRED], ["awaited", "awaited"]), RunResult::Fail);
     assert_eq!(result(&[REQUIRED], ["reached", "awaited"]), RunResult::Pass);
+}
+
+#[test]
+fn a_command_that_sends_nothing_after_a_fault_is_reported_as_hung() {
+    let (mut events, history) = load_case(CASE, &[]);
+    let began = events.iter().find_map(|record| match &record.event {
+        Event::FaultEnded(fault) => fault.in_force,
+        _ => None,
+    });
+    events.retain(|record| !matches!(record.event, Event::Activity(_)) || Some(record.us) < began);
+    for record in &mut events {
+        match &mut record.event {
+            Event::Executed(check) if check.kind == CommandKind::Finally => {
+                check.kind = CommandKind::Eventually;
+            }
+            Event::Executed(driver) if driver.kind.is_driver() => driver.end = ExecutionEnd::Stuck,
+            _ => {}
+        }
+    }
+
+    let record = evaluate(&events, &history).unwrap().record;
+    assert_eq!(record.result, RunResult::Undecided);
+    assert!(record.why.contains(" hung ") && !record.why.contains("not enough"), "{}", record.why);
 }

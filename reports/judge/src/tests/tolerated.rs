@@ -105,14 +105,28 @@ fn a_known_failure_of_a_command_does_not_hide_its_hang() {
     assert_eq!(evaluate(&events, &history).unwrap().record.result, Undecided);
 }
 
-#[test]
-fn only_an_undecided_run_on_a_starved_machine_is_worth_repeating() {
-    let starved = r#"{"starved":5000000}"#;
-    let is_repeated =
-        |case, edits: &[Edit], added: &[&str]| was_overloaded(&judge_case(case, edits, added));
+/// Judges a case as if the harness had been starved throughout.
+fn judge_starved(case: &str, edits: &[Edit], added: &[&str]) -> RunRecord {
+    judge_case(case, edits, &[added, &[r#"{"starved":100000000}"#]].concat())
+}
 
-    assert!(is_repeated("pass", &[NO_EFFECT], &[starved]));
-    assert!(!is_repeated("pass", &[NO_EFFECT], &[]));
-    assert!(!is_repeated("pass", &[NO_EFFECT], &[starved, r#""interrupted""#]));
-    assert!(!is_repeated("lost-write", &[], &[starved]));
+#[test]
+fn a_time_limit_that_is_missed_under_overload_is_unknown_and_worth_repeating() {
+    let unsettled = r#"{"settling":{"never":{"behind":["n1"],"why":"n1 is behind"}}}"#;
+    assert_eq!(judge_case("pass", &[], &[unsettled]).result, Fail);
+
+    let starved = judge_starved("pass", &[], &[unsettled]);
+    assert_eq!(starved.result, Undecided);
+    assert!(starved.why.contains("the machine was overloaded"), "{}", starved.why);
+    assert!(was_overloaded(&starved));
+}
+
+#[test]
+fn overload_explains_neither_a_missed_fault_nor_a_violation() {
+    assert!(!was_overloaded(&judge_starved("pass", &[NO_EFFECT], &[])));
+    assert!(!was_overloaded(&judge_starved("pass", &[], &[r#""interrupted""#])));
+
+    let lost = judge_starved("lost-write", &[], &[]);
+    assert_eq!(lost.result, Fail);
+    assert!(!was_overloaded(&lost));
 }

@@ -49,7 +49,7 @@ fn outcome_line(run: &RunRecord, name_width: usize) -> Option<String> {
 
 /// Renders the line for a run that we will repeat because the machine was overloaded.
 pub fn deferred_line(run: &RunRecord, name_width: usize, style: &Style) -> String {
-    let why = "undecided, perhaps for lack of CPU time; will run again, alone";
+    let why = "undecided while short of CPU time; will run again, alone";
     theme::finish(&[format!("BUSY  {:name_width$}  {why}", run.name)], style)
 }
 

@@ -39,9 +39,13 @@ pub(crate) fn last_line(doc: &mut Document, code: u8, reason: &str) {
 
 /// Adds a suite's verdict: `FAIL  1 of 6 tests failed in 41.2 s (seed 0x43d0c3ac)`.
 pub(crate) fn section(doc: &mut Document, suite: &SuiteRecord) {
-    if !suite.repeated.is_empty() {
-        let names = words::row(&suite.repeated);
-        let note = format!("{names} had no result while short of CPU time, and ran again alone.");
+    for first in &suite.repeated {
+        let why = first.why.lines().next().unwrap_or_default();
+        let note = format!(
+            "{} ran again alone, because its first attempt was short of CPU time and had no \
+             result: {why}.",
+            first.name
+        );
         doc.paragraph("Note: ", &note);
     }
 

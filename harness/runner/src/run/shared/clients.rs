@@ -352,6 +352,7 @@ impl Worker {
             Origin::Final => self.client.call_final(op).await,
             _ => self.client.call(op).await,
         };
+        let took = began.elapsed();
 
         // `route.node` is where the request ended up, after any redirect. We replace the connection
         // after an unknown outcome (`Info`). If closing it shows that the request never reached
@@ -380,6 +381,7 @@ impl Worker {
         }
         if may_write {
             self.pool.recorder.count(route.node, op, &outcome);
+            self.pool.cluster.note_response(route.node, op, &outcome, took, self.timeout);
             if op.is_acknowledged_write(&outcome) {
                 // If this write triggers a fault, the client waits here until the fault is
                 // injected.

@@ -1,6 +1,7 @@
 //! One workload's clients and files.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::run::shared::clients::ClientPool;
 use crate::run::shared::recording::Recording;
@@ -33,6 +34,8 @@ pub(crate) struct Workload<'a> {
     pub(crate) generator: SharedGenerator,
     /// A preflight write to a key outside the workload, which we can safely repeat.
     pub(crate) scratch_write: Mutex<Option<Op>>,
+    /// Whether the run had failed before its audit, because the store was down or not serving.
+    pub(crate) has_broken_down: AtomicBool,
 }
 
 impl<'a> Workload<'a> {
@@ -66,6 +69,7 @@ impl<'a> Workload<'a> {
             clients: Arc::new(clients),
             generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
             scratch_write: Mutex::default(),
+            has_broken_down: AtomicBool::new(false),
         }
     }
 }

@@ -617,6 +617,7 @@ fn plan_fault(fault: AnyFault, start: Start, schedule: &Schedule) -> PlannedFaul
         id: FaultId(0),
         fault,
         step: None,
+        retry: 0,
         start,
         end: end(schedule),
         before,

@@ -20,6 +20,7 @@ use splitbrain_testbed::events::EventLog;
 
 use crate::run::phases::audit::connections::RETRY_PAUSE;
 use crate::run::phases::audit::final_reads::send_final_reads;
+use crate::run::phases::audit::patience::patience;
 use crate::run::phases::audit::stage::Stage;
 use crate::run::shared::clients::Auditor;
 use crate::run::shared::clients::Worker;
@@ -59,6 +60,8 @@ pub(super) struct Comparison {
     timeout: Duration,
     /// How long a node may go without responding.
     silence_timeout: Duration,
+    /// How long the comparison may take, even if the data keeps changing.
+    total_timeout: Duration,
     clock: Clock,
     /// The time from which the judge measures convergence.
     healed: Micros,
@@ -79,7 +82,7 @@ impl Comparison {
         let last = self.rounds.last().expect("a round was made");
         let since = |time: Micros| Duration::from_micros(last.began.0 - time.0);
         let elapsed = since(self.began);
-        if elapsed >= extended(self.silence_timeout) * TIMEOUTS_MAX {
+        if elapsed >= extended(self.total_timeout) {
             return true;
         }
 
@@ -119,6 +122,7 @@ pub(super) async fn begin_comparison(
     }
     let timeout =
         comparison_timeout(workload.plan, &workload.target, &workload.cluster, stage, settling);
+    let longest_timeout = timeout.max(settle_timeout(&workload.target));
 
     // Without local reads there are no clients, and nothing is compared.
     let reads = workload.plan.workload.final_reads(keys, Consistency::Local);
@@ -141,7 +145,8 @@ pub(super) async fn begin_comparison(
         is_converging: measures_convergence && stage == Stage::Healed,
         // Replicas may differ for `timeout`, and a node may be unresponsive for `silence_timeout`.
         timeout,
-        silence_timeout: timeout.max(settle_timeout(&workload.target)),
+        silence_timeout: patience(workload, longest_timeout),
+        total_timeout: longest_timeout * TIMEOUTS_MAX,
         clock: workload.clock,
         healed: convergence::heal_time(&workload.events.records()).expect("the audit has begun"),
         began: workload.clock.now(),

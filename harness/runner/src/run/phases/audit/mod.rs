@@ -15,6 +15,7 @@ mod connections;
 mod final_reads;
 mod followers;
 mod other_nodes;
+mod patience;
 mod restart;
 mod retries;
 mod rewrite;
@@ -27,9 +28,11 @@ use std::time::Duration;
 
 use consistency_checker::check::failing_final_state;
 use futures_util::future::try_join_all;
+use splitbrain_history::Micros;
 use splitbrain_history::operation::{Consistency, Key};
 use splitbrain_judge::ongoing;
 use splitbrain_record::{Event, KnownBug, Phase, Restart, Settling};
+use splitbrain_testbed::clock::micros;
 use splitbrain_workloads::WorkloadSpec;
 use tokio::time::{sleep, timeout};
 
@@ -41,6 +44,8 @@ use crate::run::phases::audit::connections::RETRY_PAUSE;
 use crate::run::phases::audit::final_reads::send_final_reads;
 use crate::run::phases::audit::followers::read_at_followers;
 use crate::run::phases::audit::other_nodes::ask_other_nodes;
+use crate::run::phases::audit::other_nodes::fails_on_stale_reads;
+use crate::run::phases::audit::patience::note_breakdown;
 use crate::run::phases::audit::restart::restart_all;
 use crate::run::phases::audit::rewrite::rewrite_keys;
 use crate::run::phases::audit::stage::Stage;
@@ -49,11 +54,13 @@ use crate::run::shared::demands::catch_up_timeout;
 use crate::run::shared::demands::has_one_leader;
 use crate::run::shared::demands::may_write;
 use crate::run::shared::demands::planned_restart;
+use crate::run::shared::demands::settle_timeout;
 use crate::run::shared::history::with_history;
 use crate::run::shared::load::Load;
 use crate::run::shared::nudge::while_nudging;
 use crate::run::shared::owners::refresh_owners;
 use crate::run::shared::tolerated::record_known_bugs;
+use crate::run::shared::waits::extended;
 use crate::run::shared::waits::sleep_unstarved;
 use crate::run::shared::workload::Workload;
 use crate::suite::plan::PlannedRun;
@@ -85,6 +92,7 @@ pub(super) async fn audit(
 
 /// Takes all workloads through each stage together, because the restart affects them all.
 async fn run_stages(run: &Run<'_>, before: &ClusterStatus) -> anyhow::Result<()> {
+    note_breakdown(run).await?;
     run.events.emit(Event::Phase(Phase::Quiesce));
     run_stage(run, Stage::Healed, before).await?;
     if run.recorded_workloads().is_empty() || has_new_damage(run).await? {
@@ -185,9 +193,12 @@ async fn read_final_state(
         }
     }
 
+    let mut last_change = workload.clock.now();
     loop {
         // Decide this before reading, so that the last reads start after the deadline.
-        let may_repeat = !is_late(&workload.events, &comparison) && may_read_again(workload.plan);
+        let may_repeat = !is_late(&workload.events, &comparison)
+            && !is_lost_for_good(workload, last_change)
+            && may_read_again(workload.plan);
         send_final_reads(workload, &reads).await?;
         if !may_repeat {
             return ask_other_nodes(workload).await;
@@ -202,12 +213,24 @@ async fn read_final_state(
         if !again.is_empty() {
             reads = again;
         }
+        if comparison.suspects != failing {
+            last_change = workload.clock.now();
+        }
         comparison.suspects = failing;
 
         // A new leader may only learn what is committed from its first write.
         while_nudging(workload, sleep(RETRY_PAUSE.max(comparison.elapsed() / 4))).await;
         compare(workload, &mut comparison).await?;
     }
+}
+
+/// Returns whether we can stop waiting for the missing writes, none of which has appeared since
+/// `last_change`. If a stale read fails the run too, the wait can only change the anomaly's name.
+fn is_lost_for_good(workload: &Workload<'_>, last_change: Micros) -> bool {
+    let limit = extended(&workload.events, settle_timeout(&workload.target) / 4, last_change);
+    has_one_leader(&workload.target)
+        && fails_on_stale_reads(workload.plan)
+        && workload.clock.now() - last_change >= micros(limit)
 }
 
 /// Returns whether the checkers would still notice a forbidden miss after a second read. For queues,

@@ -41,7 +41,7 @@ pub(super) async fn ask_other_nodes(workload: &Workload<'_>) -> anyhow::Result<(
 
 /// Returns whether the run would still fail if a follower had the write. Otherwise, its response
 /// could hide that the leader lacks the write for good.
-fn fails_on_stale_reads(plan: &PlannedRun) -> bool {
+pub(super) fn fails_on_stale_reads(plan: &PlannedRun) -> bool {
     use Kind::{Append, Counter, Deletes, IdempotentRetry, Lock, Register, Set};
 
     matches!(

@@ -11,6 +11,7 @@ use std::time::Instant;
 use crate::run::phases::audit::connections::Connections;
 use crate::run::phases::audit::connections::RETRY_PAUSE;
 use crate::run::phases::audit::connections::connect;
+use crate::run::phases::audit::patience::patience;
 use crate::run::shared::demands::settle_timeout;
 use crate::run::shared::replicas::is_answer;
 use crate::run::shared::waits::extended;
@@ -34,6 +35,7 @@ async fn read_share(workload: &Workload<'_>, nodes: &[NodeId], reads: &[Op]) -> 
     let mut pending: VecDeque<&Op> = reads.iter().collect();
     let limit =
         settle_timeout(&workload.target).max(workload.plan.liveness.unwrap_or_default().duration());
+    let limit = patience(workload, limit);
     let began = workload.clock.now();
     let mut last_success = Instant::now();
 

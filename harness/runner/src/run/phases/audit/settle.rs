@@ -19,6 +19,7 @@ use splitbrain_testbed::events::EventLog;
 use splitbrain_testbed::status::ClusterStatus;
 use tokio::time::timeout;
 
+use crate::run::phases::audit::patience::patience;
 use crate::run::phases::audit::stage::Stage;
 use crate::run::shared::demands::catch_up_timeout;
 use crate::run::shared::demands::has_one_leader;
@@ -132,9 +133,11 @@ async fn await_settled(workload: &Workload<'_>, stage: Stage, before: &ClusterSt
 
     // Ignore a timeout, since the judge reports any replica that never comes back.
     let mut status = workload.cluster.status();
-    timeout(limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
+    let ready_limit = patience(workload, limit);
+    timeout(ready_limit, status.wait_for(|status| has_all_replicas(status, before))).await.ok();
 
-    let deadline = sleep_unstarved(&workload.events, workload.clock, workload.clock.now(), limit);
+    let deadline =
+        sleep_unstarved(&workload.events, workload.clock, workload.clock.now(), ready_limit);
     let ready_since = await_stable(&workload.cluster, workload.clock, period, deadline, |status| {
         members_only(status).since(began).is_ready()
     })

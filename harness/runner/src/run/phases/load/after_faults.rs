@@ -5,36 +5,60 @@ use crate::run::shared::context::Run;
 use crate::run::shared::demands::settle_timeout;
 use crate::run::shared::history::ended_now;
 use crate::run::shared::history::with_history;
+use crate::run::shared::waits::extended;
 use crate::run::shared::workload::Workload;
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use splitbrain_judge::measure::failover;
-use splitbrain_record::{Event, ExitCause, ProcessChange};
+use splitbrain_record::{Event, ExitCause, Expect, ProcessChange, Symptom};
 
 /// How many acknowledged writes we wait for after the last heal, over all workloads.
 const WRITES: u64 = 40;
 
+/// How much longer than the `progress` gate we wait for a write, so that the gate is broken first.
+const OVERTIME: Duration = Duration::from_secs(5);
+
+/// How often we look at the nodes while no write succeeds.
+const TICK: Duration = Duration::from_millis(250);
+
+/// Why more load under the faults would not change the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The faults have ended, and the store accepts writes again.
+    Recovered,
+    /// The store has failed, or has not accepted writes in time.
+    InTrouble,
+}
+
 /// Waits until the outcome is known. Either the faults have `ended` and the store recovered or ran
-/// out of time, or the store `failed` during a fault, or it crashed.
-pub(super) async fn outcome_is_certain(
+/// out of time, or the store `failed` during a fault, crashed, broke its guarantee or stood still.
+pub(super) async fn await_outcome(
     run: &Run<'_>,
     ended: impl Future<Output = ()>,
     failed: impl Future<Output = ()>,
-) {
+) -> Ending {
     let recovery = async {
         ended.await;
         let writes = WRITES.div_ceil(run.loads.len() as u64);
         let served = join_all(run.loads.iter().map(|load| load.await_requests(writes)));
-        tokio::time::timeout(settle_timeout(&run.target), served).await.ok();
+        tokio::time::timeout(settle_timeout(&run.target), served).await
     };
 
     tokio::select! {
-        () = recovery => {}
+        served = recovery => {
+            if served.is_ok() {
+                return Ending::Recovered;
+            }
+        }
         () = failed => {}
         () = await_crash(run) => {}
+        () = await_violation(run.observed()), if run.plan.expect == Expect::Pass => {}
+        // A hand-written test may keep its store down on purpose, and needs all its faults.
+        () = await_standstill(run), if run.plan.optional_faults => {}
     }
+    Ending::InTrouble
 }
 
 /// Waits until clients have seen a failover, and the store has been stable since.
@@ -62,4 +86,50 @@ async fn await_crash(run: &Run<'_>) {
         }
     }
     std::future::pending().await
+}
+
+/// Waits until the live check finds a violation that cannot be a known bug.
+async fn await_violation(workload: &Workload<'_>) {
+    let mut events = workload.events.subscribe();
+    while let Some(record) = events.recv().await {
+        if let Event::ViolationFound(found) = record.event
+            && !workload.plan.is_known(&Symptom::Anomaly(found.kind))
+        {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Waits until the store has accepted no write for so long that the remaining faults would only wait
+/// for one in vain, each in its turn.
+async fn await_standstill(run: &Run<'_>) {
+    let liveness = run.plan.liveness.unwrap_or_default().duration();
+    // The timeout grows with the store's failover time, as the faults do.
+    let limit =
+        settle_timeout(&run.target).max(liveness) + OVERTIME + 10 * run.plan.timeout.duration();
+
+    loop {
+        let next_write = select_all(run.loads.iter().map(|load| load.await_requests(1)));
+        tokio::select! {
+            _ = next_write => tokio::time::sleep(TICK).await,
+            () = sleep_while_all_respond(run, limit) => break,
+        }
+    }
+
+    let note =
+        format!("the faults end early, because no write succeeded for {} s", limit.as_secs());
+    run.events.emit(Event::Note(note));
+}
+
+/// Sleeps for `time`, not counting overload or the time in which some node is down or starting.
+async fn sleep_while_all_respond(run: &Run<'_>, time: Duration) {
+    let began = run.clock.now();
+    let mut counted = Duration::ZERO;
+    while counted < extended(&run.events, time, began) {
+        tokio::time::sleep(TICK).await;
+        if run.cluster.status().borrow().silent_nodes().is_empty() {
+            counted += TICK;
+        }
+    }
 }

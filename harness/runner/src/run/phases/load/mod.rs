@@ -8,6 +8,7 @@
 mod after_faults;
 mod backup;
 mod live_check;
+mod retry;
 
 use std::pin::pin;
 
@@ -22,9 +23,10 @@ use tokio::sync::watch;
 
 use crate::run::observers::resources::ResourceObserver;
 use crate::run::phases::load::after_faults::await_failover;
-use crate::run::phases::load::after_faults::outcome_is_certain;
+use crate::run::phases::load::after_faults::await_outcome;
 use crate::run::phases::load::backup::back_up_under_load;
 use crate::run::phases::load::live_check::LiveCheck;
+use crate::run::phases::load::retry::complete_faults;
 use crate::run::shared::context::CleanupState;
 use crate::run::shared::context::Run;
 use crate::run::shared::injection::begin_heal;
@@ -119,7 +121,7 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
         && run.observed().plan.backup.is_none();
     tokio::select! {
         () = tokio::time::sleep(run.plan.duration.duration()) => {}
-        () = outcome_is_certain(run, injection.ended(), injection.failed()), if stops_after_faults => {}
+        over = complete_faults(run, injection), if stops_after_faults => over?,
         // Once the load can send no more requests, there is nothing left to record.
         () = run.main_load().await_requests(u64::MAX), if run.plan.is_recorded() => {}
         over = await_failover(run.observed()), if run.plan.stop == Stop::AfterFailover => over?,
@@ -129,7 +131,7 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
     heal(&run.events, injection).await?;
     if run.plan.stop == Stop::AfterFailover {
         // The heal may bring the old primary back, which must not accept writes.
-        outcome_is_certain(run, async {}, injection.failed()).await;
+        await_outcome(run, async {}, injection.failed()).await;
     }
 
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;

@@ -1,0 +1,147 @@
+//! Brings a node back once its disk has healed.
+//!
+//! After an I/O error, a store can no longer tell what its files contain, so a good one stops. For
+//! example, one store aborts after a failed sync, and another keeps running but closes its port. An
+//! operator would restart both, and so do we. A node that hangs without a response is left alone,
+//! so that it fails the run.
+
+use std::time::{Duration, Instant};
+
+use anyhow::bail;
+use splitbrain_history::operation::NodeId;
+use splitbrain_record::Event;
+use splitbrain_results::logs;
+use splitbrain_targets::Membership;
+
+use super::Cluster;
+use super::control::EXIT_GRACE;
+use super::expected_exits::DISK_ERRORS;
+use super::refusals::is_prompt;
+use crate::host::{POLL_INTERVAL, Signal};
+use crate::interface::Testbed as _;
+
+/// How long a node may go on refusing after its disk has healed, before we restart it.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// How many characters of a node's message we quote.
+const QUOTED_MAX: usize = 160;
+
+impl Cluster {
+    /// Implements [`NodeChange::ExpectExit`](crate::NodeChange::ExpectExit).
+    pub(super) async fn expect_exit(&self, node: NodeId) {
+        let pid = self.process(node).await.map(|process| process.pid);
+        self.exits.expected().begin(node, pid);
+        self.refusals.watch(node, self.leads(node));
+    }
+
+    /// Implements [`NodeChange::Revive`](crate::NodeChange::Revive).
+    pub(super) async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
+        let healed = Instant::now();
+        if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
+            self.start_after_exit(node).await?;
+        } else if self.keeps_refusing(node, healed).await? {
+            self.record_safe_stop(node, "refused requests".to_string()).await;
+            self.signal(node, Signal::Kill).await?;
+            self.start_node(node).await?;
+        }
+
+        // The fault may still bring the node down one more time.
+        if !self.wait_until_ready(node).await? {
+            self.start_after_exit(node).await?;
+            if !self.wait_until_ready(node).await? {
+                let tail = self.latest_output(node).await;
+                bail!(tail.failure(format!("{node} crashes on every restart"), ""));
+            }
+        }
+
+        self.exits.expected().end(node);
+        Ok(())
+    }
+
+    /// Starts a node that has exited by itself. If that was a safe stop, records it first.
+    pub(super) async fn start_after_exit(&self, node: NodeId) -> anyhow::Result<()> {
+        let safe_stop = self.exits.expected().safe_stop(node);
+        if let Some(status) = safe_stop {
+            self.record_safe_stop(node, format!("stopped ({status})")).await;
+        }
+        self.start_node(node).await
+    }
+
+    /// Returns whether the process that met the failing disk still refuses its readiness check or its
+    /// writes, some time after the disk has `healed`.
+    async fn keeps_refusing(&self, node: NodeId, healed: Instant) -> anyhow::Result<bool> {
+        while self.is_running_victim(node).await {
+            let asked = Instant::now();
+            let is_ready = self.is_ready(node).await;
+            let is_overdue = asked >= healed + PATIENCE;
+
+            if is_ready {
+                let Some(refused) = self.refusals.latest(node, self.leads(node)) else { break };
+                if is_overdue {
+                    return Ok(refused >= healed);
+                }
+            } else if is_overdue && is_prompt(asked.elapsed(), self.layout.timeouts.status) {
+                return Ok(true);
+            } else if healed.elapsed() >= self.layout.timeouts.start {
+                return Err(self.did_not_respond(node).await);
+            }
+            tokio::time::sleep(5 * POLL_INTERVAL).await;
+        }
+        Ok(false)
+    }
+
+    async fn is_running_victim(&self, node: NodeId) -> bool {
+        let may_stop = self.exits.expected().may_stop_safely(node);
+        may_stop
+            && self.membership(node) == Membership::Member
+            && self.process(node).await.is_some()
+    }
+
+    fn leads(&self, node: NodeId) -> bool {
+        !self.status().borrow().led_by(node).is_empty()
+    }
+
+    async fn record_safe_stop(&self, node: NodeId, how: String) {
+        let folder = self.shared.directory.node(node);
+        let offsets = self.topology.nodes[&node].log_offsets();
+        let search = move || {
+            let own_logs = logs::LOGS.iter().zip(offsets);
+            let mut lines = own_logs.flat_map(|(log, since)| logs::lines(&folder.join(log), since));
+            lines.find_map(|line| up_to_disk_error(&line))
+        };
+
+        let mut line =
+            tokio::task::spawn_blocking(search).await.expect("the search does not panic");
+        if line.is_none() {
+            let last_error = self.latest_output(node).await.error_line;
+            line = last_error.map(|line| logs::printable(&line, QUOTED_MAX));
+        }
+        self.shared.events.emit(Event::SafeStop { node, how, line });
+    }
+}
+
+/// Returns the part of a log line that ends with a disk error's name, if it has one. A structured
+/// log's line is long, and its message comes last.
+fn up_to_disk_error(line: &str) -> Option<String> {
+    let end = DISK_ERRORS.iter().find_map(|error| Some(line.find(error)? + error.len()))?;
+    let text = logs::printable(line[..end].trim_start(), usize::MAX);
+
+    let excess = text.chars().count().saturating_sub(QUOTED_MAX);
+    let ellipsis = if excess > 0 { "..." } else { "" };
+    Some(ellipsis.chars().chain(text.chars().skip(excess)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_line_is_quoted_up_to_its_disk_error() {
+        let line = format!("{} fsync: Input/output error, code 5", "x".repeat(500));
+        let quoted = up_to_disk_error(&line).unwrap();
+
+        assert!(quoted.starts_with("...x") && quoted.ends_with("fsync: Input/output error"));
+        assert_eq!(quoted.len(), QUOTED_MAX + 3);
+        assert_eq!(up_to_disk_error("shutting down"), None);
+    }
+}

@@ -1,0 +1,41 @@
+//! Tests that steps are repeated if they miss, and given up on a dead cluster.
+
+use crate::broken_stores::{FAIL, PASS, Toy, UNDECIDED};
+
+fn with_steps(steps: &str) -> Toy {
+    Toy::new().run("duration: 10m").run("stop: after-faults").run(&format!("steps: {steps}"))
+}
+
+/// A step that only takes effect once the node has been restarted.
+const PAUSE_AFTER_RECOVERY: &str = "{ faults: [{ pause: { node: n1, for: 500ms, at-most: 1s, \
+                                    trigger: { event: log-line, match: restarted-before } } }] }";
+
+/// Returns a store whose node keeps logging that it has restarted.
+fn telling_of_restart(steps: &str) -> Toy {
+    with_steps(steps).flaw("tells-of-restart")
+}
+
+#[test]
+fn a_step_that_misses_is_tried_again_after_the_others() {
+    let kill = "{ faults: [{ kill: { node: n1, for: 500ms } }] }";
+    telling_of_restart(&format!("[{PAUSE_AFTER_RECOVERY}, {kill}]")).ends(PASS, &["attempt 2"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_step_that_always_misses_leaves_the_run_undecided() {
+    let toy = telling_of_restart(&format!("[{PAUSE_AFTER_RECOVERY}]"));
+    let report = toy.ends(UNDECIDED, &["never began", "attempt 4"]);
+    assert!(!report.contains("attempt 5"), "{report}");
+}
+
+#[test]
+#[ignore = "long"]
+fn generated_steps_do_not_each_wait_for_a_dead_cluster() {
+    let kill = "{ kill: { node: n1, when: { acknowledged: 5 }, at-most: 2m, for: 100ms } }";
+    with_steps(&format!("[{{ repeat: 3, faults: [{kill}] }}]"))
+        .flaw("dead-after-restart")
+        .target("timeouts: { settle: 4s }")
+        .run("optional-faults: true")
+        .ends(FAIL, &["gate serving", "the load had ended"]);
+}
