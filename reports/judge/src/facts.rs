@@ -333,9 +333,14 @@ impl<'a> Facts<'a> {
         Window { from, to: self.events.last().map_or(from, |record| record.us) }
     }
 
-    /// Returns the outcome for a time limit that the store missed during `wait`. Leaving out the
-    /// starved time is not enough: overload also makes a store's own timers expire, so that it may
-    /// hold one election after another.
+    /// Like [`Facts::too_late`], for a limit that was already extended by the starved time. That is
+    /// enough for one node. In a cluster, overload also makes the nodes' own timers expire, so that
+    /// they may hold one election after another.
+    pub(crate) fn too_late_despite_extension(&self, what: &str, wait: Window) -> Outcome {
+        if self.setup.target.nodes > 1 { self.too_late(what, wait) } else { self.too_slow(what) }
+    }
+
+    /// Returns the outcome for a time limit that the store missed during `wait`.
     pub(crate) fn too_late(&self, what: &str, wait: Window) -> Outcome {
         let starvation = Starvation::from_events(self.events, Micros(0));
         let Some(starved) = starvation.explains(wait) else { return self.too_slow(what) };

@@ -25,8 +25,8 @@ impl Recovery {
         *self.0.lock() = Some(Instant::now());
     }
 
-    fn has_ended_for(&self, time: Duration) -> bool {
-        self.0.lock().is_none_or(|at| at.elapsed() >= time)
+    fn time_since(&self) -> Option<Duration> {
+        self.0.lock().map(|at| at.elapsed())
     }
 }
 
@@ -36,9 +36,13 @@ impl Cluster {
         if self.exits.expected().is_under_fault() {
             self.recovery.goes_on();
         }
+        if self.driver_silence().is_none() {
+            return Ok(());
+        }
 
         // A wait for a node renews the recovery once for each of its requests.
-        if self.recovery.has_ended_for(self.silence_limit() + self.layout.timeouts.status) {
+        let grace = self.silence_limit() + self.layout.timeouts.status;
+        if self.recovery.time_since().is_none_or(|time| self.unstarved(time) >= grace) {
             self.require_responsive_driver()?;
         }
         Ok(())
@@ -46,10 +50,10 @@ impl Cluster {
 
     /// Fails if the driver is silent.
     pub(super) fn require_responsive_driver(&self) -> anyhow::Result<()> {
-        let silence = self.topology.driver.as_ref().and_then(|driver| driver.silent_for());
-        let Some(silence) = silence.filter(|silence| *silence >= self.silence_limit()) else {
+        let Some(silence) = self.driver_silence() else { return Ok(()) };
+        if self.unstarved(silence) < self.silence_limit() {
             return Ok(());
-        };
+        }
 
         let why = format!(
             "the driver is broken: it has not responded in time for {}; it is stuck, or it ignores \
@@ -59,6 +63,17 @@ impl Cluster {
         );
         self.watchdog.report_earlier(&self.shared.events, &why, silence);
         bail!(why)
+    }
+
+    fn driver_silence(&self) -> Option<Duration> {
+        self.topology.driver.as_ref()?.silent_for()
+    }
+
+    /// Returns how much of the last `time` was not lost to an overloaded machine.
+    fn unstarved(&self, time: Duration) -> Duration {
+        let events = &self.shared.events;
+        let starved = events.starved_since(events.now().saturating_sub(micros(time)));
+        time.saturating_sub(Duration::from_micros(starved.0))
     }
 
     /// The `serving` gate needs failures for twice as long.

@@ -124,7 +124,7 @@ fn settled(run: &Facts<'_>) -> Check {
             );
         }
         Some(Settling::Never { why, .. }) => {
-            run.too_late(&format!("not in time: {why}"), run.after_faults())
+            run.too_late_despite_extension(&format!("not in time: {why}"), run.after_faults())
         }
         None => Facts::not_reached(),
     };

@@ -47,7 +47,10 @@ pub(crate) fn gate(run: &Facts<'_>) -> Option<Check> {
             if !gate.outcome.is_broken() {
                 return Some(gate);
             }
-            Check { outcome: run.too_late(gate.outcome.text(), run.load()), ..gate }
+            Check {
+                outcome: run.too_late_despite_extension(gate.outcome.text(), run.load()),
+                ..gate
+            }
         }
         None => {
             let why = "no connected majority got writes for long enough";

@@ -12,7 +12,7 @@ pub(crate) fn gate(run: &Facts<'_>) -> Check {
     let keys = serving::judge_keys(run.events, run.history);
 
     let outcome = match serving::worst(nodes.into_iter().chain([keys])) {
-        Service::Failed(what) => run.too_late(&what, run.after_faults()),
+        Service::Failed(what) => run.too_late_despite_extension(&what, run.after_faults()),
         _ if run.is_cut_short() => Facts::not_reached(),
         Service::Unproven(_) if time_of(run.events, Phase::Rewrite).is_none() => {
             run.unknown(Cause::NoResponse, "the audit stopped at an earlier problem")
