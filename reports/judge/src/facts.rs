@@ -11,7 +11,7 @@ use splitbrain_history::{History, Micros};
 use splitbrain_record::{
     Activity, Assertion, Backup, Cause, CommandKind, Convergence, Event, EventRecord, Execution,
     ExitCause, FaultClass, FaultRecord, LiveCheckRecord, Outcome, Phase, ProcessChange,
-    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit,
+    RegionsRecord, RunSetup, Settling, UserCheckRecord, WorkerExit, units,
 };
 
 use crate::checks::network::Network;
@@ -324,6 +324,29 @@ impl<'a> Facts<'a> {
             Some(problem) => Outcome::Unknown(Cause::Setup, problem),
             None => Outcome::Unknown(cause, why.to_string()),
         }
+    }
+
+    /// Returns the time from the last heal until the end of the run.
+    pub(crate) fn after_faults(&self) -> Window {
+        let heals = self.faults.iter().filter_map(|fault| fault.healed.or(fault.failed));
+        let from = heals.fold(self.load().from, Micros::max);
+        Window { from, to: self.events.last().map_or(from, |record| record.us) }
+    }
+
+    /// Like [`Facts::too_late`], for a limit that was already extended by the starved time. That is
+    /// enough for one node. In a cluster, overload also makes the nodes' own timers expire, so that
+    /// they may hold one election after another.
+    pub(crate) fn too_late_despite_extension(&self, what: &str, wait: Window) -> Outcome {
+        if self.setup.target.nodes > 1 { self.too_late(what, wait) } else { self.too_slow(what) }
+    }
+
+    /// Returns the outcome for a time limit that the store missed during `wait`.
+    pub(crate) fn too_late(&self, what: &str, wait: Window) -> Outcome {
+        let starvation = Starvation::from_events(self.events, Micros(0));
+        let Some(starved) = starvation.explains(wait) else { return self.too_slow(what) };
+
+        let starved = units::duration(starved);
+        self.unknown(Cause::Overload, &format!("{what}, but {} for {starved}", starvation.cause()))
     }
 
     /// Returns the outcome for a missed limit. This only counts against the store if its setup
