@@ -244,7 +244,7 @@ fn driver_test_checks_a_driver_without_a_cluster() {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     };
     test("register.py", 0, "claimed no success without a node");
-    test("while read -r line; do :; done", 1, "it did not respond in time to 20 requests");
+    test("while read -r line; do :; done", 1, "it did not respond to `read r0`");
     test(
         r#"while read -r line; do i=${line#*:}; echo "{\"id\":${i%%,*},\"ok\":true}"; done"#,
         1,

@@ -191,8 +191,9 @@ impl Finding {
 
         let mut findings: Vec<Finding> = Vec::new();
         for candidate in candidates {
-            if !findings.iter().any(|finding| finding.covers(&candidate)) {
-                findings.push(candidate);
+            match findings.iter_mut().find(|finding| finding.may_cause(&candidate)) {
+                Some(finding) => finding.date_back_to(&candidate),
+                None => findings.push(candidate),
             }
         }
         findings
@@ -229,11 +230,24 @@ impl Finding {
 
     /// Returns whether `other` is the same finding, or may follow from this one.
     pub fn covers(&self, other: &Finding) -> bool {
+        self.may_cause(other) && self.entry.under.is_subset(&other.faults)
+    }
+
+    /// Like [`Finding::covers`], but regardless of the faults.
+    fn may_cause(&self, other: &Finding) -> bool {
         let has_message =
             |text: &String| other.message.as_ref().is_some_and(|line| line.contains(text));
         self.covered.contains(&other.entry.symptoms[0])
-            && self.entry.under.is_subset(&other.faults)
             && self.entry.log.as_ref().is_none_or(has_message)
+    }
+
+    /// Forgets the faults that came after a `consequence` in the same run. For example, only the final reads
+    /// prove a lost write, but a stale read may have shown the damage long before.
+    fn date_back_to(&mut self, consequence: &Finding) {
+        if !self.covers(consequence) {
+            self.faults = &self.faults & &consequence.faults;
+            self.entry.under = most_telling(&self.faults);
+        }
     }
 
     /// Widens the entry to a finding that this one [covers](Finding::covers).

@@ -24,7 +24,7 @@ pub(crate) fn assess(fault: &FaultRecord, run: &Facts<'_>, has_anomaly: bool) ->
     // If the injector saw no effect, it can't tell synced data from data that is somewhere else.
     if matches!(fault.effect, Effect::None(_))
         && fault.began().is_some()
-        && fault.on_data.is_some_and(OnData::is_in_data_directory)
+        && fault.on_data.is_some_and(|data| data.is_in_data_directory() && !data.is_destructive())
         && let Some(why) = why_missed(fault, run)
     {
         return Effect::None(why);

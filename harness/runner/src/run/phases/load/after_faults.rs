@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, select_all};
 use splitbrain_judge::measure::failover;
-use splitbrain_record::{Event, ExitCause, Expect, ProcessChange, Symptom};
+use splitbrain_record::{Event, ExitCause, Expect, ProcessChange};
 
 /// How many acknowledged writes we wait for after the last heal, over all workloads.
 const WRITES: u64 = 40;
