@@ -6,7 +6,6 @@ The suite is stopped at its first failure. Only a failure counts as caught; an u
 import argparse
 import fnmatch
 import json
-import signal
 import subprocess
 import tempfile
 import time
@@ -18,7 +17,7 @@ EXIT_CODES = {0: "missed", 3: "missed (undecided)"}
 
 
 def first_failure(out):
-    """Returns the first failed run in a suite that may still be running."""
+    """Returns the first failed run in a suite, if it has one."""
     summary = out / "latest/summary.json"
     runs = json.loads(summary.read_text())["runs"] if summary.exists() else []
     return next((run for run in runs if run["result"] == "fail"), None)
@@ -26,12 +25,8 @@ def first_failure(out):
 
 def run_suite(bug, out):
     """Runs the suite until it ends or a test fails. Returns its exit code."""
-    command = [SPLITBRAIN, "run", *bug.subject.split(), "--standard", "--quiet", "--out", out]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as suite:
-        while suite.poll() is None and not first_failure(out):
-            time.sleep(0.5)
-        suite.send_signal(signal.SIGINT)
-    return suite.returncode
+    command = [SPLITBRAIN, "run", *bug.subject.split(), "--standard", "--fail-fast", "--quiet", "--out", out]
+    return subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False).returncode
 
 
 def describe(run):

@@ -243,6 +243,14 @@ impl<'a> Facts<'a> {
         !self.setup.workload.is_commands()
     }
 
+    /// Returns whether the run began from a crash image that predates every write. Its replicas have
+    /// no keys to compare.
+    pub(crate) fn crashed_before_first_write(&self) -> bool {
+        let load = self.load();
+        let mut sent = self.history.operations.iter().filter(|sent| sent.invoked.at <= load.to);
+        self.setup.image.is_some() && sent.all(|sent| sent.op.written_keys(&sent.outcome).is_empty())
+    }
+
     /// Returns the fault classes that were injected.
     pub(crate) fn fault_classes(&self) -> BTreeSet<FaultClass> {
         let injected = self.faults.iter().filter(|fault| fault.requested.is_some());

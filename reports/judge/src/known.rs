@@ -206,7 +206,7 @@ impl Finding {
             under: if is_gate { BTreeSet::new() } else { most_telling(&faults) },
             tests: if is_gate { vec![test.to_string()] } else { Vec::new() },
             log: None,
-            issue: format!("seen in {test}"),
+            issue: format!("{symptom}, found by {test}"),
             until: None,
             symptoms: vec![symptom],
         };

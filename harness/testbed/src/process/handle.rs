@@ -203,6 +203,11 @@ impl PreparedProcess {
         self.process.root()
     }
 
+    /// Returns a handle that can kill the process, whether or not its program has run.
+    pub(crate) fn process(&self) -> &Process {
+        &self.process
+    }
+
     /// Lets the process execute its program, and waits until it has.
     ///
     /// # Errors

@@ -112,6 +112,10 @@ fn from_zero_if_starved(run: &Facts<'_>, reading: Reading) -> Reading {
 }
 
 fn convergence(run: &Facts<'_>) -> Measured {
+    if run.crashed_before_first_write() {
+        return Err(Outcome::NotApplicable("the crash came before the first write".to_string()));
+    }
+
     let (from, at_least, agreed) = match run.convergence {
         Some(Convergence::After { from, at_least, at_most }) => (from, at_least, from + at_most),
         Some(Convergence::Never { from, at_least, .. }) => (from, at_least, measure::END),

@@ -67,6 +67,8 @@ pub(crate) struct LocalHost {
 pub(crate) struct LocalHostState {
     /// Each node's latest main process.
     latest: Mutex<BTreeMap<NodeId, Process>>,
+    /// Each node's latest fork. It differs from `latest` if a start was cancelled halfway.
+    forked: Mutex<BTreeMap<NodeId, Process>>,
     hashes: Hashes,
     observer: OnceLock<Observer>,
     breakpoints: Arc<Breakpoints>,
@@ -93,8 +95,11 @@ impl Host for LocalHost {
         self.topology.nodes[&node].mark_log_start();
         self.supervise_calls(node, &spec.cwd)?;
 
-        // The proxies and the tracer must know the process before its program runs.
+        // This future may be dropped at any `await`, and `shutdown` must still find the process.
         let prepared = self.reaper.prepare(spec).await?;
+        self.state.forked.lock().insert(node, prepared.process().clone());
+
+        // The proxies and the tracer must know the process before its program runs.
         let mut roots = self.roots_sharing_links(node);
         roots.push(prepared.root().clone());
         (self.on_fork)(node, prepared.pid(), &roots);
@@ -195,7 +200,7 @@ impl Host for LocalHost {
         self.topology.nodes.keys().for_each(|node| self.observer().release(*node));
 
         // Services have the highest IDs and die last, so that no node complains that they are gone.
-        let processes: Vec<Process> = self.state.latest.lock().values().cloned().collect();
+        let processes: Vec<Process> = self.state.forked.lock().values().cloned().collect();
         let mut result = self.check_instruments();
         for process in processes {
             // A process that survives its kill is reported when the reaper shuts down.
