@@ -62,7 +62,7 @@ pub(super) struct Args {
     /// Request that writes a key, such as 'PUT /keys/{key} {"value":"{value}"}'
     #[arg(long, value_name = "REQUEST")]
     write: Option<String>,
-    /// Python driver to use instead of --read and --write, for a store without HTTP. If the file does not
+    /// Driver program to use instead of --read and --write, for a store without HTTP. If a .py file does not
     /// exist, a small working driver is written there, for you to edit
     #[arg(long, value_name = "FILE", conflicts_with_all = ["read", "write", "like"])]
     driver: Option<PathBuf>,
@@ -99,7 +99,7 @@ pub(super) fn main(args: &Args) -> CommandResult {
         return Err(Failure::usage(Diagnostic::new(message, "create it, or name another file")));
     }
 
-    if let Some(driver) = &args.driver {
+    if let Some(driver) = args.driver.as_deref().filter(|driver| is_python(driver)) {
         write_driver_if_absent(driver)?;
     }
 
@@ -195,6 +195,24 @@ fn copy_example(name: &str) -> CommandResult {
     Ok(ExitCode::Pass)
 }
 
+fn is_python(driver: &Path) -> bool {
+    driver.extension().is_some_and(|extension| extension == "py")
+}
+
+/// Returns the command line that starts a driver. A name that is not a file is left to the `PATH`.
+fn driver_command(driver: &Path, args: &Args) -> anyhow::Result<String> {
+    let words = if is_python(driver) {
+        vec!["python3".into(), path_in_suite(driver, args)?]
+    } else if driver.exists() {
+        vec![Path::new(".").join(path_in_suite(driver, args)?)]
+    } else {
+        vec![driver.to_path_buf()]
+    };
+
+    let words: Vec<String> = words.iter().map(|word| word.display().to_string()).collect();
+    shlex::try_join(words.iter().map(String::as_str)).context("the driver's path is invalid")
+}
+
 /// Writes a driver template. An existing file belongs to the user, so we keep it even with
 /// `--force`.
 fn write_driver_if_absent(file: &Path) -> anyhow::Result<()> {
@@ -225,9 +243,7 @@ fn target_from_options(args: &Args) -> Result<Json, Failure> {
     };
 
     if let Some(driver) = &args.driver {
-        let path = path_in_suite(driver, args)?.display().to_string();
-        let line = shlex::try_join(["python3", &path]).context("the driver's path is invalid")?;
-        target["driver"] = json!(line);
+        target["driver"] = json!(driver_command(driver, args)?);
     } else if target.get("like").is_none() {
         let like = if args.compose.is_some() { ", or --like for a store that we ship" } else { "" };
         let protocol = &format!(

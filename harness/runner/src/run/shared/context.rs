@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use splitbrain_record::Expect;
 use splitbrain_faults::Injection;
 use splitbrain_record::FaultRecord;
 use splitbrain_results::directory::RunDirectory;
@@ -54,6 +55,11 @@ impl Run<'_> {
     /// Returns the workload that the live check, the backup and the faults' conditions observe.
     pub(crate) fn observed(&self) -> &Workload<'_> {
         self.recorded_workloads().first().copied().unwrap_or(self.main_workload())
+    }
+
+    /// Returns whether the live check has found a violation that fails the run.
+    pub(crate) fn has_failed_live_check(&self) -> bool {
+        self.plan.expect == Expect::Pass && self.observed().has_new_violation()
     }
 
     /// Resets all client connections.

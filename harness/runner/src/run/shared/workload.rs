@@ -9,6 +9,7 @@ use crate::suite::plan::PlannedRun;
 
 use parking_lot::Mutex;
 use splitbrain_history::operation::Op;
+use splitbrain_record::Event;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::Target;
 use splitbrain_testbed::clock::Clock;
@@ -34,8 +35,8 @@ pub(crate) struct Workload<'a> {
     pub(crate) generator: SharedGenerator,
     /// A preflight write to a key outside the workload, which we can safely repeat.
     pub(crate) scratch_write: Mutex<Option<Op>>,
-    /// Whether the run had failed before its audit, because the store was down or not serving.
-    pub(crate) has_broken_down: AtomicBool,
+    /// Whether the run had failed before its audit, through a violation or an outage.
+    pub(crate) has_failed: AtomicBool,
 }
 
 impl<'a> Workload<'a> {
@@ -69,7 +70,13 @@ impl<'a> Workload<'a> {
             clients: Arc::new(clients),
             generator: Arc::new(Mutex::new(plan.workload.generator(plan.seed))),
             scratch_write: Mutex::default(),
-            has_broken_down: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
         }
+    }
+
+    /// Returns whether the live check has found a violation that cannot be a known bug.
+    pub(crate) fn has_new_violation(&self) -> bool {
+        !self.plan.has_known_anomaly()
+            && self.events.any(|event| matches!(event, Event::ViolationFound(_)))
     }
 }

@@ -177,9 +177,10 @@ impl PlannedRun {
         if let Some(Imaging::Recover(image, _)) = &self.imaging { Some(image) } else { None }
     }
 
-    /// Returns whether any known bug has this symptom, ignoring the bug's other conditions.
-    pub fn is_known(&self, symptom: &Symptom) -> bool {
-        self.known.iter().any(|bug| bug.symptoms.contains(symptom))
+    /// Returns whether `known` lists an anomaly. Only the judge can then tell whether a violation fails
+    /// the run, because it may follow from the known one.
+    pub fn has_known_anomaly(&self) -> bool {
+        self.known.iter().any(|bug| bug.anomalies().count() > 0)
     }
 
     /// Describes the faults that the suite lists, such as `kill for 2s`, leaving out anything

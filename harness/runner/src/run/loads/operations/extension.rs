@@ -10,8 +10,7 @@ use std::time::Duration;
 use splitbrain_history::History;
 use splitbrain_judge::measure::serving::{self, Service};
 use splitbrain_judge::ongoing::lacks_load;
-use splitbrain_record::{Event, EventRecord, Symptom};
-use splitbrain_testbed::events::EventLog;
+use splitbrain_record::EventRecord;
 use tokio::time::{Instant, sleep};
 
 use crate::run::shared::demands::may_write;
@@ -21,7 +20,6 @@ use crate::run::shared::history::with_history;
 use crate::run::shared::tolerated::missing_nodes;
 use crate::run::shared::waits::extended;
 use crate::run::shared::workload::Workload;
-use crate::suite::plan::PlannedRun;
 
 /// The minimum pause between history checks.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -75,7 +73,7 @@ pub(super) async fn await_evidence(
                 sleep(OVERTIME).await;
                 break;
             }
-            Service::Unproven(_) if !has_new_violation(workload.plan, &workload.events) => {
+            Service::Unproven(_) if !workload.has_new_violation() => {
                 extended(&workload.events, proof_limit, from).min(4 * proof_limit)
             }
             _ if evidence.is_thin => settle_timeout(&workload.target),
@@ -87,12 +85,4 @@ pub(super) async fn await_evidence(
         sleep(PAUSE.max(4 * look.elapsed())).await;
     }
     Ok(())
-}
-
-/// Returns whether the live check has found a violation that cannot be a known bug.
-fn has_new_violation(plan: &PlannedRun, events: &EventLog) -> bool {
-    events.any(|event| match event {
-        Event::ViolationFound(found) => !plan.is_known(&Symptom::Anomaly(found.kind)),
-        _ => false,
-    })
 }

@@ -45,7 +45,7 @@ use crate::run::phases::audit::final_reads::send_final_reads;
 use crate::run::phases::audit::followers::read_at_followers;
 use crate::run::phases::audit::other_nodes::ask_other_nodes;
 use crate::run::phases::audit::other_nodes::fails_on_stale_reads;
-use crate::run::phases::audit::patience::note_breakdown;
+use crate::run::phases::audit::patience::{has_failed, note_failure};
 use crate::run::phases::audit::restart::restart_all;
 use crate::run::phases::audit::rewrite::rewrite_keys;
 use crate::run::phases::audit::stage::Stage;
@@ -92,7 +92,7 @@ pub(super) async fn audit(
 
 /// Takes all workloads through each stage together, because the restart affects them all.
 async fn run_stages(run: &Run<'_>, before: &ClusterStatus) -> anyhow::Result<()> {
-    note_breakdown(run).await?;
+    note_failure(run).await?;
     run.events.emit(Event::Phase(Phase::Quiesce));
     run_stage(run, Stage::Healed, before).await?;
     if run.recorded_workloads().is_empty() || has_new_damage(run).await? {
@@ -197,7 +197,7 @@ async fn read_final_state(
     loop {
         // Decide this before reading, so that the last reads start after the deadline.
         let may_repeat = !is_late(&workload.events, &comparison)
-            && !is_lost_for_good(workload, last_change)
+            && !is_lost_for_good(workload, settling, last_change)
             && may_read_again(workload.plan);
         send_final_reads(workload, &reads).await?;
         if !may_repeat {
@@ -225,11 +225,13 @@ async fn read_final_state(
 }
 
 /// Returns whether we can stop waiting for the missing writes, none of which has appeared since
-/// `last_change`. If a stale read fails the run too, the wait can only change the anomaly's name.
-fn is_lost_for_good(workload: &Workload<'_>, last_change: Micros) -> bool {
-    let limit = extended(&workload.events, settle_timeout(&workload.target) / 4, last_change);
+/// `last_change`. If the run fails either way, the wait can only change the anomaly's name.
+fn is_lost_for_good(workload: &Workload<'_>, settling: &Settling, last_change: Micros) -> bool {
+    // Once every node has applied the leader's whole log, a write has few places left to wait in.
+    let divisor = if matches!(settling, Settling::After(_)) { 16 } else { 4 };
+    let limit = extended(&workload.events, settle_timeout(&workload.target) / divisor, last_change);
     has_one_leader(&workload.target)
-        && fails_on_stale_reads(workload.plan)
+        && (fails_on_stale_reads(workload.plan) || has_failed(workload))
         && workload.clock.now() - last_change >= micros(limit)
 }
 

@@ -48,7 +48,7 @@ pub(super) fn fails_on_stale_reads(plan: &PlannedRun) -> bool {
         plan.workload.kind(),
         Append | Counter | Deletes | IdempotentRetry | Lock | Register | Set
     ) && plan.consistency.is_none_or(|level| level.is_strongest())
-        && plan.known.iter().all(|bug| bug.anomalies().count() == 0)
+        && !plan.has_known_anomaly()
 }
 
 async fn reads_of_lost_writes(workload: &Workload<'_>) -> anyhow::Result<Vec<Op>> {

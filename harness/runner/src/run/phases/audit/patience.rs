@@ -13,21 +13,31 @@ use crate::run::shared::context::Run;
 use crate::run::shared::history::with_history;
 use crate::run::shared::workload::Workload;
 
-/// Finds out whether the store has broken down, and if so tells all workloads.
-pub(super) async fn note_breakdown(run: &Run<'_>) -> anyhow::Result<()> {
-    for workload in run.workloads() {
-        let events = workload.events.records();
-        if with_history(workload, move |history| ongoing::has_broken_down(&events, &history))
-            .await?
-        {
-            run.workloads().for_each(|each| each.has_broken_down.store(true, Ordering::Relaxed));
-            break;
-        }
+/// Finds out whether the run has already failed, and if so tells all workloads.
+pub(super) async fn note_failure(run: &Run<'_>) -> anyhow::Result<()> {
+    if run.has_failed_live_check() || has_broken_down(run).await? {
+        run.workloads().for_each(|workload| workload.has_failed.store(true, Ordering::Relaxed));
     }
     Ok(())
 }
 
+async fn has_broken_down(run: &Run<'_>) -> anyhow::Result<bool> {
+    for workload in run.workloads() {
+        let events = workload.events.records();
+        let judge = move |history| ongoing::has_broken_down(&events, &history);
+        if with_history(workload, judge).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether the run had failed before its audit began.
+pub(super) fn has_failed(workload: &Workload<'_>) -> bool {
+    workload.has_failed.load(Ordering::Relaxed)
+}
+
 /// Returns how long we wait for a response that is normally due within `limit`.
 pub(super) fn patience(workload: &Workload<'_>, limit: Duration) -> Duration {
-    if workload.has_broken_down.load(Ordering::Relaxed) { limit / 4 } else { limit }
+    if has_failed(workload) { limit / 4 } else { limit }
 }

@@ -90,12 +90,9 @@ async fn await_crash(run: &Run<'_>) {
 
 /// Waits until the live check finds a violation that cannot be a known bug.
 async fn await_violation(workload: &Workload<'_>) {
-    // Only the judge can tell whether an anomaly follows from a known one.
-    let may_be_known = workload.plan.known.iter().any(|bug| bug.anomalies().count() > 0);
-
     let mut events = workload.events.subscribe();
     while let Some(record) = events.recv().await {
-        if matches!(record.event, Event::ViolationFound(_)) && !may_be_known {
+        if matches!(record.event, Event::ViolationFound(_)) && !workload.plan.has_known_anomaly() {
             return;
         }
     }

@@ -76,7 +76,7 @@ pub(super) async fn run_load(run: &Run<'_>, unfinished: &mut CleanupState) -> an
 fn start_live_check(run: &Run<'_>) -> LiveCheck {
     // The check reports only the first anomaly, which may be a known bug that must not end the run.
     let wanted = run.plan.stop.trigger(&run.plan.expect).filter(|trigger| {
-        trigger.kind.is_some() || run.plan.known.iter().all(|bug| bug.anomalies().count() == 0)
+        trigger.kind.is_some() || !run.plan.has_known_anomaly()
     });
     let observed = run.observed();
     LiveCheck::start(observed.directory.history(), wanted, observed.events.clone())
@@ -135,7 +135,9 @@ async fn run_faults(run: &Run<'_>, injection: &mut Injection) -> anyhow::Result<
     }
 
     restart_tolerated_nodes(run.plan, &run.cluster, &run.events).await?;
-    if !ongoing::has_failed_to_recover(&run.events.records()) {
+
+    // Only a pass needs evidence.
+    if !ongoing::has_failed_to_recover(&run.events.records()) && !run.has_failed_live_check() {
         let count = run.loads.len();
         try_join_all(run.loads.iter().map(|load| load.await_evidence(count))).await?;
     }
