@@ -69,7 +69,13 @@ pub(crate) fn for_run(run: &Facts<'_>, judgements: &[Judgement]) -> Expectation 
         expectation.optional.insert(Durable);
     }
 
+    // A gate that a known bug may break need not be decided either.
     let tolerated = tolerated::expectation(run, judgements);
+    for symptom in &tolerated.may_break {
+        if let Symptom::Check(gate) = symptom {
+            expectation.optional.insert(gate.clone());
+        }
+    }
     expectation.may_break.extend(tolerated.may_break);
     expectation.may_crash = tolerated.may_crash;
 

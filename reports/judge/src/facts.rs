@@ -248,7 +248,8 @@ impl<'a> Facts<'a> {
     pub(crate) fn crashed_before_first_write(&self) -> bool {
         let load = self.load();
         let mut sent = self.history.operations.iter().filter(|sent| sent.invoked.at <= load.to);
-        self.setup.image.is_some() && sent.all(|sent| sent.op.written_keys(&sent.outcome).is_empty())
+        self.setup.image.is_some()
+            && sent.all(|sent| sent.op.written_keys(&sent.outcome).is_empty())
     }
 
     /// Returns the fault classes that were injected.

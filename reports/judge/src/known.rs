@@ -22,6 +22,14 @@ use crate::violation;
 const CRASH: Symptom = Symptom::Check(CheckName::NoCrash);
 const TORN: FaultName = FaultName::Kind(FaultKind::DiskTorn);
 
+/// The gates that a stalled cluster breaks. Each usually brings the later ones with it.
+static STALLS: [Symptom; 4] = [
+    Symptom::Check(CheckName::CameBack),
+    Symptom::Check(CheckName::Serving),
+    Symptom::Check(CheckName::Settled),
+    Symptom::Check(CheckName::Progress),
+];
+
 /// The fewest characters of a crash message that can tell it from other messages.
 const MESSAGE_MIN: usize = 10;
 
@@ -98,6 +106,10 @@ fn with_consequences(symptoms: &[Symptom], setup: &RunSetup) -> BTreeSet<Symptom
     let anomalies = symptoms.iter().filter_map(Symptom::anomaly);
     let mut all: BTreeSet<Symptom> =
         anomalies.flat_map(|kind| consequences_of(kind, setup)).collect();
+
+    // A forked log can stall a cluster, but so can any other bug. A stall needs its own entry.
+    all.retain(|symptom| !STALLS.contains(symptom));
+    all.extend(STALLS.iter().skip_while(|stall| !symptoms.contains(stall)).cloned());
     all.extend(symptoms.iter().cloned());
 
     if all.contains(&Symptom::Anomaly(AnomalyKind::Divergence)) && !sets_convergence(setup) {
@@ -184,6 +196,10 @@ impl Finding {
                 .filter(|crash| !record.expectation.may_crash.contains(&crash.node));
             candidates.extend(crashes.map(|crash| Finding::for_crash(crash, &run, &record.name)));
         }
+
+        // A cause must come before its consequences.
+        let mut symptoms = Vec::from_iter(symptoms);
+        symptoms.sort_by_key(|symptom| STALLS.iter().position(|stall| stall == symptom));
         for symptom in symptoms {
             let faults = faults_before(&symptom, &run, &record.judgements);
             candidates.push(Finding::new(symptom, faults, run.setup, &record.name));

@@ -325,7 +325,9 @@ pub enum OnLinks {
     Cut,
     /// The links flap between cut and open.
     CutByTurns,
-    /// All traffic passes, but delayed or at a limited rate.
+    /// All traffic passes, with no more latency than between two data centers.
+    SlightlySlowed,
+    /// All traffic passes, but with a longer delay or at a limited rate.
     Slowed,
     /// Connections are reset, and new ones are accepted.
     Reset,

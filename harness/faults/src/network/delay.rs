@@ -17,6 +17,9 @@ use crate::{
 /// The longest delay. It already exceeds every client timeout.
 const DELAY_MAX: Time = Time::from_secs(60);
 
+/// The longest delay that does not excuse an outage. Links between data centers are this slow.
+const SLIGHT_MAX: Time = Time::from_millis(30);
+
 /// Delays the traffic on nodes' links.
 #[skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -64,7 +67,8 @@ impl Fault for Delay {
     }
 
     fn needs(&self) -> Needs {
-        self.links().needs(OnLinks::Slowed)
+        let is_slight = self.by.plus(self.spread) <= SLIGHT_MAX;
+        self.links().needs(if is_slight { OnLinks::SlightlySlowed } else { OnLinks::Slowed })
     }
 
     fn describe_parameters(&self) -> Vec<String> {

@@ -45,9 +45,12 @@ pub(crate) fn failover_time(record: &RunRecord, reports_leader: bool) -> Option<
         record.faults.iter().filter_map(time_until_met).min()?
     } else {
         // Writes only stop when a fault happens to hit the leader. An outage's upper bound would
-        // include our own clients' timeouts.
-        let survived = record.faults.iter().filter(|fault| time_until_met(fault).is_some());
-        let longest = survived.filter_map(|fault| Some(fault.unavailable?.at_least.0)).max()?;
+        // include our own clients' timeouts, and one that outlasts its fault is due to the next fault.
+        let outage = |fault: &FaultRecord| {
+            let outage = fault.unavailable?.at_least.0;
+            (outage <= time_until_met(fault)?).then_some(outage)
+        };
+        let longest = record.faults.iter().filter_map(outage).max()?;
         if longest < u64::from(ELECTION_ASSUMED.as_millis()) * 1000 {
             return None;
         }

@@ -178,8 +178,8 @@ tests:
     steps:
       - faults: [pause: { node: $it, for: 12s }]
 
-  # The heart of the suite; see ../plans/walk.rs. Slow links leave messages in flight at each change. Progress can only
-  # be required on fast links, and a coordinator may accept fewer majorities than a quorum would.
+  # The heart of the suite; see ../plans/walk.rs. Slow links leave messages in flight at each change. A coordinator may
+  # accept fewer majorities than a quorum would, so we then don't require progress.
   - name: walk
     needs: [store, minority]
     progress: [no-services]
@@ -246,7 +246,7 @@ tests:
       - faults: [partition: { isolate: $leader, scope: $widest-scope, action: $hold, for: 1E + 11s }]
       # A store that fails over after a kill must also replace a leader that can reach nobody.
       - needs: [failover, no-failover-by-cut]
-        faults: [partition: { isolate: leader, scope: $widest-scope, action: $hold, ...: $until-failover }]
+        faults: [partition: { isolate: $each, scope: $widest-scope, action: $hold, ...: $until-failover }]
     otherwise: [partition: { isolate: $follower, scope: $widest-scope, action: $hold, for: 1E + 11s }]
 
   # The leader is cut off, and the others are paused until their timers have run out. They then campaign at the same

@@ -37,6 +37,7 @@ impl Cluster {
     /// Implements [`NodeChange::Revive`](crate::NodeChange::Revive).
     pub(super) async fn revive(&self, node: NodeId) -> anyhow::Result<()> {
         let healed = Instant::now();
+        let had_failing_disk = self.exits.expected().may_stop_safely(node);
         if self.host.exit_status(node, EXIT_GRACE).await.is_some() {
             self.start_after_exit(node).await?;
         } else if self.keeps_refusing(node, healed).await? {
@@ -45,9 +46,13 @@ impl Cluster {
             self.start_node(node).await?;
         }
 
-        // The fault may still bring the node down one more time.
+        // The fault may still bring the node down one more time. On a healed disk, any further exit
+        // is a crash.
         if !self.wait_until_ready(node).await? {
             self.start_after_exit(node).await?;
+            if had_failing_disk {
+                self.exits.expected().end(node);
+            }
             if !self.wait_until_ready(node).await? {
                 let tail = self.latest_output(node).await;
                 bail!(tail.failure(format!("{node} crashes on every restart"), ""));

@@ -8,7 +8,7 @@
 //! We don't require progress in doubtful cases:
 //!
 //! - A running node, a service or a sidecar is under a fault.
-//! - Links are slowed, reset, flapping or cut one way.
+//! - Links are more than slightly slowed, reset, flapping or cut one way.
 //! - A node reaches only part of the majority, and so may disrupt every election.
 //!
 //! In a multi-leader store, each node is its own group. It must accept writes whenever it is
@@ -257,7 +257,7 @@ fn cut_links<'f>(
     faults: impl Iterator<Item = &'f FaultRecord>,
 ) -> Option<BTreeSet<Link>> {
     let mut cut: BTreeSet<Link> = BTreeSet::new();
-    for fault in faults {
+    for fault in faults.filter(|fault| fault.on_links != OnLinks::SlightlySlowed) {
         // Any node may depend on a service or a sidecar. Their IDs come after the nodes' IDs.
         let hits_service = fault.victims.iter().any(|victim| victim.0 > nodes);
         let is_doubtful = if fault.links.is_empty() {
@@ -423,6 +423,12 @@ mod tests {
         let pause = fault(1, "pause", &[3], 2 * SECOND, 8 * SECOND);
         let expected = [(vec![1, 2, 3], 0, 2), (vec![1, 2], 2, 8), (vec![1, 2, 3], 8, 10)];
         assert_eq!(stalls(&events, &[pause]), expected);
+    }
+
+    #[test]
+    fn a_slight_delay_excuses_no_stall() {
+        let delayed = FaultRecord { on_links: OnLinks::SlightlySlowed, ..isolated() };
+        assert_eq!(stalls(&started(), &[delayed]), [(vec![1, 2, 3], 0, 10)]);
     }
 
     #[test]

@@ -104,7 +104,7 @@ fn describe_links(fault: &FaultRecord) -> String {
     let action = match fault.on_links {
         OnLinks::Cut => "cut",
         OnLinks::CutByTurns => "cut repeatedly",
-        OnLinks::Slowed => "slowed",
+        OnLinks::SlightlySlowed | OnLinks::Slowed => "slowed",
         OnLinks::Reset => "reset",
         OnLinks::Packets => "packets disturbed",
     };

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use splitbrain_record::Expect;
 use splitbrain_faults::Injection;
+use splitbrain_record::Expect;
 use splitbrain_record::FaultRecord;
 use splitbrain_results::directory::RunDirectory;
 use splitbrain_targets::Target;

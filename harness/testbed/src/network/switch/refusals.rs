@@ -99,6 +99,7 @@ impl Refusals {
         for (&from, loopback) in &self.loopbacks {
             while let Ok(length) = nix::unistd::read(loopback, &mut buffer) {
                 if let Some(attempt) = refused(from, &buffer[..length])
+                    && !attempt.is_to_node_address()
                     && self.attempts.len() < ATTEMPTS_MAX
                 {
                     self.attempts.entry(attempt).or_insert(Listener::Unknown);
@@ -128,6 +129,12 @@ impl Refusals {
 }
 
 impl Attempt {
+    /// Returns whether the attempt went to the node's own address, which is outside 127.0.0.0/16. A
+    /// refusal there only means that the node is not listening yet, even if its peers use that port.
+    fn is_to_node_address(&self) -> bool {
+        matches!(self.address, SocketAddr::V4(address) if address.ip().octets()[1] != 0)
+    }
+
     /// Returns who is listening on the refused port now.
     fn listener(&self, socket_tables: &mut BTreeMap<NodeId, SockDiag>) -> io::Result<Listener> {
         let mut found = Listener::Unknown;
@@ -150,11 +157,8 @@ impl Attempt {
     }
 
     fn is_served_by_machine(&self) -> io::Result<bool> {
-        // Datagrams to the machine are name lookups and metrics, which a store can do without. On
-        // the nodes' addresses, which are outside 127.0.0.0/16, only our own proxies listen.
-        let belongs_to_node =
-            matches!(self.address, SocketAddr::V4(address) if address.ip().octets()[1] != 0);
-        if self.protocol == Protocol::Udp || belongs_to_node {
+        // Datagrams to the machine are name lookups and metrics, which a store can do without.
+        if self.protocol == Protocol::Udp {
             return Ok(false);
         }
 

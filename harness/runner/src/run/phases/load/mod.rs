@@ -75,9 +75,11 @@ pub(super) async fn run_load(run: &Run<'_>, unfinished: &mut CleanupState) -> an
 /// Starts checking the growing history, so that a run can stop at its first anomaly.
 fn start_live_check(run: &Run<'_>) -> LiveCheck {
     // The check reports only the first anomaly, which may be a known bug that must not end the run.
-    let wanted = run.plan.stop.trigger(&run.plan.expect).filter(|trigger| {
-        trigger.kind.is_some() || !run.plan.has_known_anomaly()
-    });
+    let wanted = run
+        .plan
+        .stop
+        .trigger(&run.plan.expect)
+        .filter(|trigger| trigger.kind.is_some() || !run.plan.has_known_anomaly());
     let observed = run.observed();
     LiveCheck::start(observed.directory.history(), wanted, observed.events.clone())
 }
