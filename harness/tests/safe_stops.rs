@@ -47,6 +47,14 @@ fn a_node_that_cannot_restart_fails() {
 
 #[test]
 #[ignore = "long"]
+fn an_exit_on_the_healed_disk_is_a_crash() {
+    needs!(Fuse);
+    let toy = after_failed_sync("1").flaw("exits-after-restart");
+    toy.target("timeouts: { settle: 5s }").ends(FAIL, &["no-crash", "the log is damaged"]);
+}
+
+#[test]
+#[ignore = "long"]
 fn a_node_that_ignores_the_error_loses_writes() {
     needs!(Fuse);
     after_failed_sync("ignore").ends(FAIL, &["lost"]);

@@ -2,6 +2,7 @@
 //! The built-in store stands in for a third-party store.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -369,6 +370,15 @@ fn init_writes_a_driver_that_works_and_never_replaces_it() {
     assert!(!text.contains("wrote no file"), "{text}");
     let (code, text) = splitbrain(directory.path(), &["validate", "suite.yaml"]);
     assert_eq!(code, 0, "{text}");
+
+    // Any other file is a program of its own.
+    let wrapper = directory.path().join("wrapper");
+    let driver = directory.path().join("driver.py");
+    fs::write(&wrapper, format!("#!/bin/sh\nexec python3 {}\n", driver.display())).unwrap();
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
+    let (code, text) =
+        splitbrain(directory.path(), &["init", "--run", run, "--driver", "wrapper", "--force"]);
+    assert!(code == 0 && text.contains("a written value was read back"), "{text}");
 
     let edited = "import sys; sys.exit('not finished')";
     fs::write(directory.path().join("driver.py"), edited).unwrap();

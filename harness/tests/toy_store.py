@@ -422,6 +422,8 @@ if WAS_RESTARTED:
     print(f"recovered {len(log)} entries", flush=True)
 log_file = open("log.jsonl", "a")
 # tells-of-restart: a restarted node says so again and again.
+if "exits-after-restart" in FLAWS and WAS_RESTARTED:
+    raise SystemExit("the log is damaged")
 if "tells-of-restart" in FLAWS and WAS_RESTARTED:
     def tell():
         while True:

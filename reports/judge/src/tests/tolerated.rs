@@ -31,6 +31,17 @@ fn a_known_bug_hides_no_other_symptom_and_no_doubt() {
 }
 
 #[test]
+fn a_stall_is_covered_by_a_worse_stall_but_not_by_a_known_loss() {
+    let result = |symptom: &str| {
+        let entry = known(&format!(r#""symptoms":"{symptom}""#));
+        judge_case("pass", &[entry], &[NEVER_SETTLED]).result
+    };
+
+    assert_eq!(["serving", "settled"].map(result), [Pass; 2]);
+    assert_eq!(["progress", "lost-write"].map(result), [Fail; 2]);
+}
+
+#[test]
 fn a_known_bug_need_not_appear_but_must_not_outlive_its_date() {
     let absent =
         judge_case("pass", &[known(r#""symptoms":"stale-read","until":"2020-01-01""#)], &[]);
