@@ -20,6 +20,9 @@ use crate::inodes::path_to;
 use crate::layer::{Layer, is_killed};
 use crate::recording::Change;
 
+/// The name of the Unix socket on which a node's layer listens.
+pub const SOCKET_FILE: &str = "layer.sock";
+
 /// A system call that one of the program's threads made.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum LayerCall {
@@ -85,5 +88,5 @@ fn answer(mut harness: UnixStream, layer: &Layer) -> io::Result<()> {
 /// Returns the socket's path. We go through `/proc/self/fd`, because the direct path could exceed
 /// the 108-byte limit (unix(7)).
 fn socket_in(orders: &File) -> PathBuf {
-    path_to(orders).join("layer.sock")
+    path_to(orders).join(SOCKET_FILE)
 }

@@ -40,7 +40,7 @@ use fuser::{Config, Session, SessionACL};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use splitbrain_disk::FaultyDisk;
 
-pub use forwarded::LayerCall;
+pub use forwarded::{LayerCall, SOCKET_FILE};
 use fuse::Adapter;
 use layer::Layer;
 use recording::{Change, Recorder};

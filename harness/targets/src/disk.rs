@@ -14,8 +14,8 @@ use nix::fcntl::{Flock, FlockArg};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
-pub use splitbrain_file_layer::belongs_to_layer;
 use splitbrain_file_layer::{JOURNAL_FILE, KEPT_DIRECTORY};
+pub use splitbrain_file_layer::{SOCKET_FILE, belongs_to_layer};
 
 use splitbrain_results::nofollow::{Access, Dir};
 

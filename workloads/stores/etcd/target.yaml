@@ -148,6 +148,9 @@ explore:
   guarantees:
     - except: { disk-flip: the database file has no checksums }
 
-# Seen in 3.4.23; the suite etcd-stale-read shows it.
+# Seen in 3.4.23; docs/bugs.md has a command that shows each.
 known:
   - { symptoms: stale-read, tests: [late-responses], issue: "https://github.com/etcd-io/etcd/issues/20418" }
+  - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', issue: "https://github.com/etcd-io/etcd/issues/12578" }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, issue: &torn-db bbolt does not survive a torn write while it creates its file }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, issue: *torn-db }

@@ -25,6 +25,7 @@ use nix::time::ClockId;
 use nix::unistd::geteuid;
 use splitbrain_history::operation::NodeId;
 use splitbrain_record::{Bypass, NetworkFinding, Party};
+use splitbrain_targets::disk;
 
 use super::SharedState;
 use super::peer_identity::{PeerIdentity, UnknownProcess};
@@ -328,6 +329,8 @@ impl Sampler {
         let mut unix = self.unix_sockets()?;
         unix.retain(|socket| self.holders.node_of(Some(socket.inode)).is_some());
         self.unix_names = unix.into_iter().filter_map(|socket| socket.name).collect();
+        // The file layer's socket carries no traffic between nodes, and is not worth sampling.
+        self.unix_names.retain(|name| !name.ends_with(disk::SOCKET_FILE));
 
         // TCP and UDP traffic between namespaces always goes through the switch.
         if !self.inside.is_empty() {
