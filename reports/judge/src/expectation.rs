@@ -69,13 +69,10 @@ pub(crate) fn for_run(run: &Facts<'_>, judgements: &[Judgement]) -> Expectation 
         expectation.optional.insert(Durable);
     }
 
-    // A gate that a known bug may break need not be decided either.
+    // If a stall is a known bug, its exact length doesn't matter.
     let tolerated = tolerated::expectation(run, judgements);
-    for symptom in &tolerated.may_break {
-        if let Symptom::Check(gate) = symptom {
-            expectation.optional.insert(gate.clone());
-        }
-    }
+    let is_known = |gate: &CheckName| tolerated.may_break.contains(&Symptom::Check(gate.clone()));
+    expectation.optional.extend(LIVENESS.into_iter().filter(is_known));
     expectation.may_break.extend(tolerated.may_break);
     expectation.may_crash = tolerated.may_crash;
 
