@@ -408,11 +408,18 @@ tests:
     is: [disk-error]
     uses: disks
     any-of: disk-error
-    choose: { workloads: [3], snapshots: [true] }
+    choose: { workloads: [3], clients: [60], rate: [2R], snapshots: [true] }
     steps:
       - needs: [peers]
         faults: [disk-error: { node: $follower, on: writes, for: 500ms }]
       - faults: [disk-error: { node: $leader, on: syncs, for: 1s }]
+      # A failed sync only leaves a hole if no later write shares its pages, so we let writes pile up first. The power
+      # then fails before a checkpoint can cover the hole.
+      - repeat: 2
+        faults:
+          - disk-slow: { node: $leader, by: 300ms, for: 700ms }
+          - disk-error: { node: source, on: syncs, label: error, at: 500ms, for: 500ms }
+          - power-failure: { node: source, trigger: { event: fault-healed, label: error, delay: 700ms }, for: 100ms }
       - faults: [disk-error: { node: $leader, on: writes, for: 1s }]
       # The user's commands may write only now and then.
       - needs: [commands]
