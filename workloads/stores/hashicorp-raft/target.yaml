@@ -49,3 +49,6 @@ redirect: /leader
 explore:
   guarantees:
     - except: { disk-flip: the log has no checksums }
+
+known:
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid database, issue: bbolt does not survive a torn write while it creates its file }
