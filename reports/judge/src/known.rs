@@ -198,7 +198,7 @@ impl Finding {
         }
 
         // A cause must come before its consequences.
-        let mut symptoms = Vec::from_iter(symptoms);
+        let mut symptoms: Vec<Symptom> = symptoms.into_iter().collect();
         symptoms.sort_by_key(|symptom| STALLS.iter().position(|stall| stall == symptom));
         for symptom in symptoms {
             let faults = faults_before(&symptom, &run, &record.judgements);

@@ -142,7 +142,10 @@ fn converged(run: &Facts<'_>) -> Option<Check> {
     if has_own_gate || !run.setup.reads_locally || !run.has_history() {
         return None;
     }
-    let timeout = run.setup.convergence_timeout.filter(|_| !run.crashed_before_first_write())?;
+    if run.crashed_before_first_write() {
+        return None;
+    }
+    let timeout = run.setup.convergence_timeout?;
 
     let observed = wording::convergence(run.convergence.as_ref(), true);
     let outcome = match run.convergence {

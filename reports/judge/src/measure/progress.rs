@@ -8,7 +8,7 @@
 //! We don't require progress in doubtful cases:
 //!
 //! - A running node, a service or a sidecar is under a fault.
-//! - Links are more than slightly slowed, reset, flapping or cut one way.
+//! - Links are reset, flapping, cut one way, throttled, or delayed by more than 30 ms.
 //! - A node reaches only part of the majority, and so may disrupt every election.
 //!
 //! In a multi-leader store, each node is its own group. It must accept writes whenever it is
