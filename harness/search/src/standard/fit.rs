@@ -70,6 +70,15 @@ impl Store<'_> {
             steps.push(StepTemplate::default());
         }
 
+        // Most stores allow every step, and validating a plan is slow.
+        let mut whole = shape.clone();
+        whole.steps.clone_from(&steps);
+        if !steps.is_empty()
+            && let Ok(run) = self.draft(test, &whole)
+        {
+            return Fitted { run: Some(run), obstacle: None };
+        }
+
         let mut run = None;
         let mut obstacles = Vec::new();
         for step in steps {

@@ -17,6 +17,7 @@ pub(crate) mod survey;
 mod tests;
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use splitbrain_config::units::Time;
@@ -46,6 +47,8 @@ pub struct StandardSuite {
     repeat: u32,
     /// This machine's share, if the suite is split across machines.
     part: Option<Part>,
+    /// Each guarantee's survey if the store uses every resource. It is planned on first use.
+    assumed: OnceLock<Vec<Survey>>,
 }
 
 /// One guarantee's test of crash images.
@@ -73,7 +76,7 @@ impl StandardSuite {
         check_skips(&space)?;
 
         let only = Globs::new(only);
-        let suite = StandardSuite { space, only, repeat, part };
+        let suite = StandardSuite { space, only, repeat, part, assumed: OnceLock::new() };
         for survey in suite.surveys(&Outcomes::new(), None) {
             if survey.tests.first().is_none_or(|first| !first.is_baseline()) {
                 let why = survey.scope.untested[0].obstacle.why();
@@ -109,9 +112,8 @@ impl StandardSuite {
     /// Returns the tests as an ordinary suite. We assume that the store uses every resource, and
     /// that its failover takes [`FAILOVER_ASSUMED`].
     pub fn preview(&self, name: &str) -> Suite {
-        let surveys = self.assumed_surveys();
-        let mut tests: Vec<Run> =
-            surveys.into_iter().flat_map(|survey| survey.tests).map(|test| test.run).collect();
+        let ready = self.assumed_surveys().iter().flat_map(|survey| &survey.tests);
+        let mut tests: Vec<Run> = ready.map(|test| test.run.clone()).collect();
 
         let base = &self.space.subject.variants[0].base;
         for test in &mut tests {
@@ -123,7 +125,8 @@ impl StandardSuite {
     /// Returns the selected tests that cannot run, as far as we know before the first run.
     pub fn untestable(&self) -> Vec<Untested> {
         let mut all = Vec::new();
-        for Survey { mut scope, .. } in self.assumed_surveys() {
+        for survey in self.assumed_surveys() {
+            let mut scope = survey.scope.clone();
             self.retain_selected(&mut scope);
             all.extend(scope.untested);
         }
@@ -263,10 +266,8 @@ impl StandardSuite {
 
     /// Returns the names of the selected runs in all parts, if the store uses every resource.
     pub(crate) fn possible_runs(&self) -> Vec<String> {
-        let mut tests: Vec<String> =
-            self.assumed_surveys().into_iter().flat_map(|survey| survey.scope.tests).collect();
-        tests.retain(|test| self.only.matches(test));
-        tests.iter().flat_map(|test| self.run_names(test)).collect()
+        let tests = self.assumed_surveys().iter().flat_map(|survey| &survey.scope.tests);
+        tests.filter(|test| self.only.matches(test)).flat_map(|test| self.run_names(test)).collect()
     }
 
     /// Drops the untested items that `only` does not select.
@@ -275,9 +276,11 @@ impl StandardSuite {
         scope.untested.retain(|untested| self.only.matches(&format!("{prefix}{}", untested.name)));
     }
 
-    fn assumed_surveys(&self) -> Vec<Survey> {
-        let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed())).collect();
-        self.surveys(&outcomes, Some(FAILOVER_ASSUMED))
+    fn assumed_surveys(&self) -> &[Survey] {
+        self.assumed.get_or_init(|| {
+            let outcomes = self.names().into_iter().map(|name| (name, Outcome::assumed()));
+            self.surveys(&outcomes.collect(), Some(FAILOVER_ASSUMED))
+        })
     }
 
     fn surveys(&self, outcomes: &Outcomes, failover: Option<Time>) -> Vec<Survey> {

@@ -406,13 +406,7 @@ impl Description {
     /// Applies the `when` patches that match the settings, and completes each `create` request.
     /// Unless the store has a single leader, also removes the keys that need one.
     pub fn with(&self, settings: &BTreeMap<String, String>) -> Result<Description, ValueError> {
-        let mut json = to_json(self);
-        for (name, value) in settings {
-            if let Some(patch) = self.patch_for(name, value) {
-                merge(&mut json, patch);
-            }
-        }
-        let mut whole: Description = from_json(&json)?;
+        let mut whole = self.patched(settings)?;
 
         for request in whole.client.http.values_mut() {
             let create = request.create.take();
@@ -429,6 +423,22 @@ impl Description {
             whole.client.consistency.entry("local".to_string()).or_insert(ordinary);
         }
         Ok(whole)
+    }
+
+    /// Applies the `when` patches that match the settings.
+    fn patched(&self, settings: &BTreeMap<String, String>) -> Result<Description, ValueError> {
+        let patches: Vec<&Json> =
+            settings.iter().filter_map(|(name, value)| self.patch_for(name, value)).collect();
+        // The round trip through JSON is slow, and planning a suite comes here thousands of times.
+        if patches.is_empty() {
+            return Ok(self.clone());
+        }
+
+        let mut json = to_json(self);
+        for patch in patches {
+            merge(&mut json, patch);
+        }
+        from_json(&json)
     }
 
     /// Returns the `when` patch for a setting's value. `*` matches any non-empty value.
