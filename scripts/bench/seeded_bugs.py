@@ -25,8 +25,13 @@ def first_failure(out):
 
 def run_suite(bug, out):
     """Runs the suite until it ends or a test fails. Returns its exit code."""
-    command = [SPLITBRAIN, "run", *bug.subject.split(), "--standard", "--fail-fast", "--quiet", "--out", out]
-    return subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False).returncode
+    suite = {"suite": bug.switch, "target": bug.target}
+    if bug.level:
+        suite["consistency"] = bug.level
+
+    settings = [f"--set={setting}" for setting in [f"bug={bug.switch}", *bug.settings.split()]]
+    command = [SPLITBRAIN, "run", "-", *settings, "--fail-fast", "--quiet", "--out", out]
+    return subprocess.run(command, input=json.dumps(suite), text=True, stdout=subprocess.DEVNULL).returncode
 
 
 def describe(run):
