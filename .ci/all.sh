@@ -8,7 +8,11 @@ conformance=()
 # Each line of a store's ci.txt is `NAME: ARGUMENTS`, for `splitbrain install NAME` and `splitbrain run
 # ARGUMENTS`. A line that ends in `# alone` is for a store that needs all processors, and would starve the
 # suites beside it. Arguments that begin with `driver conform` are a whole command.
-mapfile -t selection < <(cat workloads/stores/*/ci.txt)
+#
+# A standard suite takes minutes, so each night runs a seventh of the lines with `--standard`.
+mapfile -t selection < <(
+  cat workloads/stores/*/ci.txt | awk -v day="$(date -u +%w)" '!/--standard/ || turn++ % 7 == day'
+)
 
 # Installs the stores, and sorts the lines of those that can run here into the three lists.
 select_suites() {

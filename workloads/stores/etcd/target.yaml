@@ -154,4 +154,5 @@ known:
   - { symptoms: came-back, tests: [crash-images], log: '"commit-index":0}', issue: "https://github.com/etcd-io/etcd/issues/12578" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: invalid freelist page, issue: &torn-db "https://github.com/etcd-io/etcd/issues/16596" }
   - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: failed to open database, issue: *torn-db }
+  - { symptoms: no-crash, tests: [crash-images], under: [disk-torn], log: "SIGBUS: bus error", issue: *torn-db }
   - { symptoms: no-crash, tests: [disk-errors], under: [disk-error, power-failure], log: "Was the raft log corrupted, truncated, or lost?", issue: a failed sync and a power failure shorten the log }
