@@ -107,6 +107,9 @@ fn with_consequences(symptoms: &[Symptom], setup: &RunSetup) -> BTreeSet<Symptom
     let mut all: BTreeSet<Symptom> =
         anomalies.flat_map(|kind| consequences_of(kind, setup)).collect();
 
+    // A loss needs its own entry, or a known divergence would hide a store that never syncs.
+    all.remove(&Symptom::Anomaly(AnomalyKind::LostWrite));
+
     // A forked log can stall a cluster, but so can any other bug. A stall needs its own entry.
     all.retain(|symptom| !STALLS.contains(symptom));
     all.extend(STALLS.iter().skip_while(|stall| !symptoms.contains(stall)).cloned());

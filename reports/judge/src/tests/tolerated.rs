@@ -25,6 +25,7 @@ fn a_known_bug_hides_no_other_symptom_and_no_doubt() {
 
     assert_eq!(decision("lost-write", &[loss], &[]), "pass: only known bugs: #7");
     assert_eq!(result(&[known(r#""symptoms":["stale-read"]"#)], &[]), Fail);
+    assert_eq!(result(&[known(r#""symptoms":["divergence"]"#)], &[]), Fail);
     assert_eq!(result(&[loss], &[OTHER_CRASH]), Fail);
     assert_eq!(result(&[loss], &[r#"{"stop-overdue":{"node":"n1"}}"#]), Undecided);
     assert_eq!(result(&[loss, NO_EFFECT], &[]), Undecided);
