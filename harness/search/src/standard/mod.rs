@@ -47,7 +47,7 @@ pub struct StandardSuite {
     repeat: u32,
     /// This machine's share, if the suite is split across machines.
     part: Option<Part>,
-    /// Each guarantee's survey if the store uses every resource. It is planned on first use.
+    /// The cached result of `assumed_surveys`.
     assumed: OnceLock<Vec<Survey>>,
 }
 

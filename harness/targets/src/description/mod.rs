@@ -429,7 +429,7 @@ impl Description {
     fn patched(&self, settings: &BTreeMap<String, String>) -> Result<Description, ValueError> {
         let patches: Vec<&Json> =
             settings.iter().filter_map(|(name, value)| self.patch_for(name, value)).collect();
-        // The round trip through JSON is slow, and planning a suite comes here thousands of times.
+        // The round trip through JSON is slow, and planning a suite calls this for every fault.
         if patches.is_empty() {
             return Ok(self.clone());
         }
