@@ -141,10 +141,11 @@ fn contains(mask: u64, signal: Signal) -> bool {
 /// Returns the inodes of a process's sockets, or nothing if access is denied.
 ///
 /// The proxies call this for every connection, so we avoid `procfs`, which would also stat every
-/// descriptor.
+/// descriptor. A new socket tends to have a high descriptor, so those come first.
 pub(crate) fn sockets(pid: u32) -> impl Iterator<Item = u32> {
-    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    descriptors.filter_map(|descriptor| {
+    let descriptors: Vec<_> =
+        fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten().collect();
+    descriptors.into_iter().rev().filter_map(|descriptor| {
         let target = fs::read_link(descriptor.path()).ok()?;
         target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
     })
