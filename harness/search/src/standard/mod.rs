@@ -157,12 +157,12 @@ impl StandardSuite {
         plans
     }
 
-    /// Estimates how long the remaining tests will take, if `clusters` run at a time. Returns `None` until
-    /// the baseline has passed.
+    /// Estimates how long the remaining tests will take, if `clusters` run at a time, and each needs
+    /// `overhead` besides its load. Returns `None` until the baseline has passed.
     pub(crate) fn estimate(
         &self,
         finished: &[RunRecord],
-        baseline: Duration,
+        overhead: Duration,
         clusters: usize,
     ) -> Option<Estimate> {
         let surveys = self.surveys(&self.outcomes(finished), None);
@@ -173,12 +173,8 @@ impl StandardSuite {
         let failover = surveys.iter().filter_map(|survey| survey.failover?.time()).max();
         let mut runs = self.possible_runs();
         runs.retain(|name| self.is_in_part(name) && finished.iter().all(|run| run.name != *name));
-        Some(Estimate {
-            tests: runs.len(),
-            overhead: baseline.saturating_sub(Duration::from_micros(finished.first()?.load.0)),
-            failover: failover.map(Time::duration),
-            clusters,
-        })
+        let failover = failover.map(Time::duration);
+        Some(Estimate { tests: runs.len(), overhead, failover, clusters })
     }
 
     /// Returns the tests of crash images, which are due once the baseline has passed.

@@ -152,12 +152,15 @@ impl<'a> SuiteRun<'a> {
     /// Says how long the remaining standard tests will take, unless the user already knows.
     fn announce_estimate(&mut self, standard: &StandardSuite, progress: &dyn Progress) {
         let Campaign { batch, log, records, .. } = &self.campaign;
-        let Some(baseline) = log.trials.first() else { return };
+
+        // The baseline has no final restart, so the latest test is a better guide.
+        let Some(trial) = log.trials.last() else { return };
+        let Some(run) = records.iter().find(|run| run.name == trial.name) else { return };
+        let overhead = Duration::from_micros(trial.took.saturating_sub(run.load).0);
 
         let clusters =
             batch.jobs.map_or_else(|| batch.pool.expected_parallelism(), |jobs| jobs as usize);
-        if let Some(estimate) =
-            standard.estimate(records, Duration::from_micros(baseline.took.0), clusters)
+        if let Some(estimate) = standard.estimate(records, overhead, clusters)
             && estimate.is_news(self.estimate.as_ref())
         {
             progress.expect_duration(&estimate.to_string());
